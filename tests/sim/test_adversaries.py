@@ -59,13 +59,13 @@ class Run:
         self.liar: Any = self.world.hosts[LIAR].node
         self.frames: Frames = self.liar.frames
         self.sent: list[Message] = []
-        self.liar.twist = self._record
+        self.liar.alter_effects = self._record
         self.world.run_until(6 * SECOND)
 
     def _record(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         opened = (self.frames.open(effect.frame) for effect in effects if isinstance(effect, Transmit))
         self.sent += [message for message in opened if message is not None]
-        return Forge.twist(self.liar, now, effects)
+        return Forge.alter_effects(self.liar, now, effects)
 
     def accepts(self, message: Message) -> bool:
         """Return whether the gate of an honest node accepts the message."""
@@ -200,7 +200,7 @@ def test_false_headers_claims_slightly_and_grossly_too_little_work() -> None:
     world = Simulation(config).world
     world.run_until(SECOND)
     liar: Any = world.hosts[1].node
-    true = liar._wanted
-    factors = {true.header.difficulty // liar._falsified(SECOND, true).header.difficulty for _ in range(100)} - {1}
+    true = liar._honest_request
+    factors = {true.header.difficulty // liar._maybe_falsify(SECOND, true).header.difficulty for _ in range(100)} - {1}
     assert min(factors) <= 4
     assert max(factors) >= 100

@@ -94,11 +94,11 @@ def test_liar_without_conflicting_entries_is_convicted_by_inner_protocol(
     """Each liar signs entries for one side only, so that no two of them contradict each other. What it tells itself it
     keeps to itself: proofs and snail blocks of its own. Of six seats two sign an entry: on each side one liar and an
     honest member beside the one that counts (HYB-22)."""
-    twist = Equivocate.twist
+    alter_effects = Equivocate.alter_effects
     first: list[Equivocate] = []
 
     def told(self: Equivocate, now: int, effect: HostEffect) -> Sequence[HostEffect]:
-        said = twist(self, now, (effect,))
+        said = alter_effects(self, now, (effect,))
         if not isinstance(effect, Transmit) or effect.kind not in ("logged", "entry"):
             return said
         if effect.kind == "logged":
@@ -113,7 +113,7 @@ def test_liar_without_conflicting_entries_is_convicted_by_inner_protocol(
     def for_one_side(self: Equivocate, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         return tuple(each for effect in effects for each in told(self, now, effect))
 
-    monkeypatch.setattr(Equivocate, "twist", for_one_side)
+    monkeypatch.setattr(Equivocate, "alter_effects", for_one_side)
     liars = dict.fromkeys((0, 3), LIES)
     shares = (0, 1, 1, 0, 1, 1)
     simulation = Simulation(replace(with_inner(ONE_DAY, inner), nodes=6, liars=liars, hash_shares=shares))

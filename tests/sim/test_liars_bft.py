@@ -173,8 +173,8 @@ def test_votes_are_withheld_all_or_of_one_phase() -> None:
     assert first.kinds == {"prepare", "commit", "checkpoint", "view-change"}
     assert second.kinds == {"commit"}
     said = tuple(Transmit((b"x",), Lane.CONSENSUS, b"", kind) for kind in ("prepare", "commit", "pre-prepare"))
-    assert [effect.kind for effect in first.twist(0, said) if isinstance(effect, Transmit)] == ["pre-prepare"]
-    assert [effect.kind for effect in second.twist(0, said) if isinstance(effect, Transmit)] == [
+    assert [effect.kind for effect in first.alter_effects(0, said) if isinstance(effect, Transmit)] == ["pre-prepare"]
+    assert [effect.kind for effect in second.alter_effects(0, said) if isinstance(effect, Transmit)] == [
         "prepare",
         "pre-prepare",
     ]

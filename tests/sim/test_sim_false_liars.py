@@ -69,7 +69,7 @@ def test_the_liar_tells_some_the_truth_and_leaves_lists_of_one_alone() -> None:
     for count in (1, 3, 7):
         ids = b"".join(bytes([number + 1]) * SHORT_ID_BYTES for number in range(count))
         frame = encode_engine(b"said", ids, public=False)
-        told = liar.twist(0, (Transmit(peers, Lane.CONSENSUS, frame, "block"),))
+        told = liar.alter_effects(0, (Transmit(peers, Lane.CONSENSUS, frame, "block"),))
         heard = {peer: effect.frame for effect in told if isinstance(effect, Transmit) for peer in effect.peers}
         assert set(heard) == set(peers)
         assert frame in heard.values()

@@ -90,7 +90,7 @@ class SecondHistory(Liar):
             effects += tuple(Transmit((event.peer,), Lane(one.lane), one.payload, one.kind) for one in self._frames)
         return effects
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         """Rewrite the node's outgoing status messages to claim twice the length of the true chain."""
         height = 2 * len(self._true_headers)
         status = wire.encode_status(wire.Status(self._node.chain.head.hash, height, height, height))

@@ -37,7 +37,7 @@ class Bodies(Liar):
         random_subset = random.sample(WAYS, random.between(1, len(WAYS)))
         self.ways = [_repeat_tail_undetectably] if random.chance(1, 2) else random_subset
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         out: list[HostEffect] = []
         for effect in effects:
             out += self._lie(effect) if isinstance(effect, Transmit) else [effect]

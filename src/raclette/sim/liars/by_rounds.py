@@ -36,7 +36,7 @@ class LiarByRounds(Liar, ABC, Generic[Decision]):
         self.frames.hear(event)  # the adversary collects received messages for its forgeries
         return super().handle(event)
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         out: list[HostEffect] = []
         for effect in effects:
             if isinstance(effect, Transmit) and (message := self.frames.open(effect.frame)) is not None:

@@ -22,7 +22,7 @@ class Delay(Liar):
             return self._held_frames.pop(event.name)
         return super().handle(event)
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         frames = tuple(effect for effect in effects if isinstance(effect, Transmit))
         if not frames:
             return effects

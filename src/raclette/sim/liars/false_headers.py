@@ -4,7 +4,7 @@ The timestamp is not after the ancestors' median or too far ahead, or the diffic
 the header and the body is valid, so only the header checks can reject the block.
 
 A *liar* is a simulated Byzantine node. Its honest node starts the nonce search for a *candidate* block with the effect
-`Seal`. `twist` swaps the header in that effect, and `handle` catches the resulting `NonceFound`.
+`Seal`. `alter_effects` swaps the header in that effect, and `handle` catches the resulting `NonceFound`.
 """
 
 from raclette.chain.block import Block
@@ -40,7 +40,7 @@ class FalseHeaders(Liar):
         self._adversary = NakamotoAdversary(self._replica, context.random)
         # The transactions of each false candidate, by its prehash (the header's hash without the proof of work).
         self._false_candidates: dict[bytes, tuple[bytes, ...]] = {}
-        self._wanted: Seal | None = None  # the honest node's latest request to mine
+        self._honest_request: Seal | None = None  # the honest node's latest request to mine
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         if isinstance(event, NonceFound):
@@ -49,11 +49,11 @@ class FalseHeaders(Liar):
                 return self._publish(event.now, Block(event.header, transactions))
         return super().handle(event)
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
-        return tuple(self._falsified(now, effect) if isinstance(effect, Seal) else effect for effect in effects)
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+        return tuple(self._maybe_falsify(now, effect) if isinstance(effect, Seal) else effect for effect in effects)
 
-    def _falsified(self, now: int, effect: Seal) -> Seal:
-        self._wanted = effect
+    def _maybe_falsify(self, now: int, effect: Seal) -> Seal:
+        self._honest_request = effect
         honest = self.node.chain.block(effect.header.hash) if self._random.chance(self._percent, 100) else None
         if honest is None:
             return effect
@@ -64,7 +64,7 @@ class FalseHeaders(Liar):
 
     def _publish(self, now: int, block: Block) -> tuple[HostEffect, ...]:
         """Send the block to all peers and resume the search."""
-        next_search = () if self._wanted is None else (self._falsified(now, self._wanted),)
+        next_search = () if self._honest_request is None else (self._maybe_falsify(now, self._honest_request),)
         try:
             self.node.chain.check(block)  # stores the block, so that the node can serve its body
         except PeerFault:

@@ -50,7 +50,7 @@ class FalseHistory(Liar):
         answer = Headers(request.request, tuple(self._answer(request)))
         return (Transmit((event.peer,), Lane.BLOCKS, wire.encode_headers(answer), "headers"),)
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         return tuple(self._inflate_status(effect) for effect in effects) if self._percent else effects
 
     def _inflate_status(self, effect: HostEffect) -> HostEffect:

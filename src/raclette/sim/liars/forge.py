@@ -40,7 +40,7 @@ class Forge(PeriodicLiar):
             self._received.append(received)
         return super().handle(event)
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         return tuple(self._weaken_proof(effect) if isinstance(effect, Transmit) else effect for effect in effects)
 
     def _weaken_proof(self, effect: Transmit) -> Transmit:

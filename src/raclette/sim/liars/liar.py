@@ -8,7 +8,7 @@ from raclette.node.host import Gate, HostedNode, HostEffect, NodeEvent
 
 
 class Liar:
-    """Wrapper that changes nothing; subclasses override `twist`."""
+    """Wrapper that changes nothing; subclasses override `alter_effects`."""
 
     def __init__(self, inner: HostedNode) -> None:
         self.inner = inner
@@ -17,12 +17,12 @@ class Liar:
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         """Pass the event to the honest node and return its altered effects."""
-        return self.twist(event.now, self.inner.handle(event))
+        return self.alter_effects(event.now, self.inner.handle(event))
 
     def submit(self, now: int, transaction: Transaction) -> tuple[HostEffect, ...]:
         """Pass a client's transaction to the honest node. Raises Refused."""
-        return self.twist(now, self.inner.submit(now, transaction))
+        return self.alter_effects(now, self.inner.submit(now, transaction))
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         """Return the effects that reach the host."""
         return effects

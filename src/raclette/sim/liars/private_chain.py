@@ -66,7 +66,7 @@ class DoubleSpender(Pooled):
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         return (*super().handle(event), *self._advance_attempt())
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         """Remove the returns from the mempool's gossip, so that they leave the pool only in its blocks."""
         outgoing: list[HostEffect] = []
         for effect in effects:

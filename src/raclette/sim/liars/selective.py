@@ -14,7 +14,7 @@ class SelectiveSilence(Liar):
         super().__init__(inner)
         self.shunned = frozenset(shunned)
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         return tuple(self._shun(effect) if isinstance(effect, Transmit) else effect for effect in effects)
 
     def _shun(self, effect: Transmit) -> Transmit:

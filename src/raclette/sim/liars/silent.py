@@ -8,7 +8,7 @@ from raclette.sim.liars.liar import Liar
 class Silent(Liar):
     """Liar that drops all outgoing frames."""
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         return tuple(effect for effect in effects if not isinstance(effect, Transmit))
 
 

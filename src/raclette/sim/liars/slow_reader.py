@@ -48,7 +48,7 @@ class SlowReader(BorderAdversary):
         """Drop a client's transaction, too."""
         return ()
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         """Keep the node inside from sending: it knows nothing but genesis."""
         return tuple(effect for effect in effects if not isinstance(effect, Transmit))
 

@@ -32,7 +32,7 @@ class Sybil(BorderAdversary):
         self._identity_count = max(1, len(context.accomplices))
         self._position = context.accomplices.index(context.index) if context.index in context.accomplices else 0
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         """Drop the inner node's answers, and announce its new transactions and blocks to all peers."""
         outgoing = [effect for effect in effects if not (isinstance(effect, Transmit) and _is_withheld(effect))]
         self.withheld += len(effects) - len(outgoing)

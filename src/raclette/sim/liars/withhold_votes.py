@@ -27,7 +27,7 @@ class WithholdVotes(Liar):
         super().__init__(inner)
         self.kinds = frozenset(kinds)
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         return tuple(effect for effect in effects if not (isinstance(effect, Transmit) and effect.kind in self.kinds))
 
 
@@ -38,8 +38,8 @@ class WithholdCertificates(WithholdVotes):
         super().__init__(frames.node, kinds)
         self._frames = frames
 
-    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
-        return tuple(effect for effect in super().twist(now, effects) if not self._reveals_vote(effect))
+    def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+        return tuple(effect for effect in super().alter_effects(now, effects) if not self._reveals_vote(effect))
 
     def _reveals_vote(self, effect: HostEffect) -> bool:
         adversary = self._frames.adversary
