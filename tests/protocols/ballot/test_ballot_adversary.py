@@ -9,7 +9,7 @@ from raclette.engine.effects import Adopt, Effect, Fetch, Publish, Send
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.ballot import admission
 from raclette.protocols.ballot.certificate import decode_certificate, encode_certificate, make_certificate
-from raclette.protocols.ballot.engine import ANSWERS_MAX, Answers
+from raclette.protocols.ballot.engine import ANSWERS_MAX, AnswerLimiter
 from raclette.protocols.ballot.messages import Elected, Question
 from raclette.protocols.ballot.vote_store import ROUNDS_MAX
 from raclette.protocols.ballot.voter import WINDOW
@@ -54,7 +54,7 @@ def test_a_question_asked_again_at_once_is_not_answered_again() -> None:
 
 
 def test_a_peer_gets_few_answers_in_a_period() -> None:
-    desk = Answers(1_000)
+    desk = AnswerLimiter(1_000)
     admitted = [desk.admit(5_000, PEER, bytes((number,)) * 32) for number in range(20)]
     assert sum(admitted) == ANSWERS_MAX
     assert desk.admit(5_000, STRANGER, bytes(32))
@@ -153,7 +153,7 @@ def test_ballot_counts_votes_when_candidate_limit_is_reached(monkeypatch: pytest
     assert world.refused("too-many-candidates") == 2
     world.say(1, block=late)
     world.candidate(late)
-    assert [vote.block_hash for vote in world.engine.polls.book.votes(1, 0).values()] == [late.hash]
+    assert [vote.block_hash for vote in world.engine.polls.vote_store.votes(1, 0).values()] == [late.hash]
     world.sync(elected, certificate(world, elected, 0, 2, 3))
     assert world.head == elected.hash
 

@@ -188,7 +188,7 @@ def test_a_second_vote_is_a_proof_of_guilt_and_does_not_count() -> None:
     assert all(SIGNATURES.holds(claim) and claim.author == voter_id(1) for claim in claims)
     assert [effect for effect in effects if isinstance(effect, Publish)], "everybody gets to see the proof"
     assert world.refused("second-vote") == 1
-    assert world.engine.polls.book.get(1, 0, voter_id(1)).block_hash == one.hash  # type: ignore[union-attr]
+    assert world.engine.polls.vote_store.get(1, 0, voter_id(1)).block_hash == one.hash  # type: ignore[union-attr]
     # A repeat of the vote has no effect.
     assert not world.say(1, block=other)
 
@@ -234,7 +234,7 @@ def test_a_vote_for_an_unknown_candidate_waits_for_it_and_is_refused_if_it_never
     assert [effect for effect in world.say(1, block=block) if isinstance(effect, Fetch)]
     world.say(2, block=never)
     world.candidate(block)
-    assert [vote.block_hash for vote in world.engine.polls.book.votes(1, 0).values()] == [block.hash]
+    assert [vote.block_hash for vote in world.engine.polls.vote_store.votes(1, 0).values()] == [block.hash]
     world.wait(11_000)
     world.fire(WINDOW)
     assert world.refused("unknown-candidate") == 1

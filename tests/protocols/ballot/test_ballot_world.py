@@ -72,11 +72,11 @@ def test_ballot_two_thirds_quorum_loses_no_block_in_partition() -> None:
     """The world of the experiment `ballot-quorum`, for ten blocks."""
     share = liar_share(12, 2, 1)
 
-    def found(quorum: Fraction) -> Any:
+    def measure(quorum: Fraction) -> Any:
         config = config_of(quorum, nodes=12, liars=2, faults=share, apart=6, blocks=10, seed=1)
-        return Spenders(config, (1,)).found()
+        return Spenders(config, (1,)).measure()
 
-    safe = found(Fraction(2, 3))
+    safe = measure(Fraction(2, 3))
     assert (safe.stale, safe.succeeded[1], safe.broken, safe.stalled) == (0, 0, (), ())
     assert safe.attempted > 5
     assert safe.convicted
@@ -85,7 +85,7 @@ def test_ballot_two_thirds_quorum_loses_no_block_in_partition() -> None:
 @pytest.mark.long
 def test_ballot_one_third_quorum_forks_in_partition() -> None:
     config = config_of(Fraction(1, 3), nodes=12, liars=2, faults=Fraction(0), apart=6, blocks=10, seed=3)
-    found = Spenders(config, (1,)).found()
+    found = Spenders(config, (1,)).measure()
     assert found.stale > 0, "the price of a low quorum"
     assert found.succeeded[1] > 0
     assert found.broken == (), "and yet every chain that remains is valid"

@@ -2,7 +2,8 @@
 
 A *candidate* is a mined block that stands for election, and a *certificate* holds the votes that elected one.
 Candidates are cheap to make, but executing one may need an old state, and storing one may evict another side block. So
-`Polls` asks `Admission.ground` which budget admits a candidate, and calls `charge` if the candidate proves valid.
+`Polls` asks `Admission.choose_budget` which budget admits a candidate, and calls `charge` if the candidate proves
+valid.
 
 Beyond the fixed budgets, voters *pay* for the candidates that they voted for: at each height a voter has an allowance
 equal to its voting weight. No money moves. BAL-n are rules of spec/ballot.md.
@@ -18,7 +19,7 @@ from raclette.protocols.ballot.core import Core
 from raclette.protocols.ballot.tree import BallotTree
 from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT, ROUNDS_KEPT
 
-# Candidates on the head that are admitted without votes. Honest miners seal a few each.
+# Most children of the head that are admitted without votes. An honest miner makes only a few.
 CANDIDATES_MAX = 512
 # BAL-54: in voting version 2, once a parent has this many candidates, a new one must be better than all of them.
 OUTDONE_MAX = 16
@@ -29,7 +30,7 @@ BESIDE_MAX = 64
 VOTED_MAX = 64
 
 
-class Standing(NamedTuple):
+class RankedCandidate(NamedTuple):
     """A candidate and its rank; voters prefer the smaller.
 
     `rank` is its creation time (ms; bounded by its arrival, BAL-14), or in version 2 its negated difficulty (BAL-53).
@@ -39,8 +40,8 @@ class Standing(NamedTuple):
     block_hash: bytes
 
 
-class Ground(Enum):
-    """The reason for which a candidate is admitted."""
+class Budget(Enum):
+    """The budget that a candidate is charged to."""
 
     FREE = auto()  # No budget is charged: its parent is the head, or it is already known or elected.
     BESIDE = auto()  # Its parent is not the head; it counts against `BESIDE_MAX`.
@@ -53,44 +54,44 @@ class Admission:
     def __init__(self, core: Core, tree: BallotTree) -> None:
         self._core = core
         self._tree = tree
-        # The height of each candidate that was admitted as `Ground.BESIDE`.
+        # The height of each candidate that was admitted as `Budget.BESIDE`.
         self._side_heights: list[int] = []
         # height -> voter -> weight that it has paid for candidates.
         self._paid: dict[int, dict[bytes, int]] = {}
         # Hashes of the latest unknown candidates that this node wanted to vote for. On the head they need no budget.
         self.required: deque[bytes] = deque(maxlen=ROUNDS_KEPT)
 
-    def ground(
-        self, parent: Header, new: Standing, standing: Sequence[Standing], voters: Sequence[bytes]
-    ) -> Ground | None:
-        """Return the reason to admit the candidate `new` on `parent`, or None to refuse it.
+    def choose_budget(
+        self, parent: Header, new: RankedCandidate, siblings: Sequence[RankedCandidate], voters: Sequence[bytes]
+    ) -> Budget | None:
+        """Return the budget that admits the candidate `new` on `parent`, or None to refuse it.
 
-        `standing` are the known candidates on that parent. `voters` are the node ids that voted for `new`.
+        `siblings` are the known candidates on that parent. `voters` are the node ids that voted for `new`.
         """
         is_on_head = parent.hash == self._tree.head
-        if not is_on_head and not self.is_near(parent):
+        if not is_on_head and not self.is_near_head(parent):
             return None
         if is_on_head and new.block_hash in self.required:
-            return Ground.FREE
+            return Budget.FREE
         # In voting version 2 (`by_stake`), a candidate that is worse than the best of many can enter only through
         # votes.
-        if not (self._core.by_stake and len(standing) >= OUTDONE_MAX and min(standing) < new):  # BAL-54
-            if is_on_head and len(standing) < CANDIDATES_MAX:
-                return Ground.FREE
+        if not (self._core.by_stake and len(siblings) >= OUTDONE_MAX and min(siblings) < new):  # BAL-54
+            if is_on_head and len(siblings) < CANDIDATES_MAX:
+                return Budget.FREE
             if not is_on_head and not self._is_decided(parent) and len(self._side_heights) < BESIDE_MAX:
-                return Ground.BESIDE
-        return Ground.VOTED if self.shares(parent.number + 1, voters) else None
+                return Budget.BESIDE
+        return Budget.VOTED if self.split_cost(parent.number + 1, voters) else None
 
-    def charge(self, ground: Ground, height: int, voters: Sequence[bytes]) -> None:
+    def charge(self, budget: Budget, height: int, voters: Sequence[bytes]) -> None:
         """Count a valid candidate against the budget that admitted it."""
-        if ground is Ground.BESIDE:
+        if budget is Budget.BESIDE:
             self._side_heights.append(height)
-        elif ground is Ground.VOTED:
+        elif budget is Budget.VOTED:
             paid = self._paid.setdefault(height, {})
-            for voter, share in self.shares(height, voters).items():
+            for voter, share in self.split_cost(height, voters).items():
                 paid[voter] = paid.get(voter, 0) + share
 
-    def is_near(self, parent: Header) -> bool:
+    def is_near_head(self, parent: Header) -> bool:
         """Return whether `parent` and the head have a common ancestor within `HEIGHTS_KEPT` blocks of each (BAL-57)."""
         chain = self._core.chain
         cursor: Header | None = parent
@@ -107,7 +108,7 @@ class Admission:
         is_ancestor = parent.number < self._core.chain.head.number and self._core.is_canonical(parent)
         return is_ancestor or self._tree.is_decided(parent.hash)
 
-    def shares(self, height: int, voters: Sequence[bytes]) -> dict[bytes, int]:
+    def split_cost(self, height: int, voters: Sequence[bytes]) -> dict[bytes, int]:
         """Return the weight that each voter pays for one more candidate; empty if they have too little (BAL-58)."""
         # The register has the voters' weights, and their `total`. It is None if the block's state is unavailable.
         register = self._core.register(self._core.chain.head)

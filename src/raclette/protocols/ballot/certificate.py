@@ -99,25 +99,25 @@ def claims_of(certificate: Certificate) -> tuple[Claim, ...]:
 
 
 def check_certificate(
-    certificate: Certificate, header: Header, register: Register, needed: Fraction, *, confirms: bool = False
+    certificate: Certificate, header: Header, register: Register, quorum: Fraction, *, two_phase: bool = False
 ) -> None:
     """Check that the votes elect `header` under its parent's register (BAL-26, BAL-47). Raises InvalidCertificate.
 
-    `needed` is the quorum. `confirms` says that the chain votes in two phases, so that only odd rounds can elect.
+    `two_phase` says that the chain votes in two phases, so that only odd rounds can elect.
     """
     votes = {vote.voter: vote for vote in certificate.votes}
     non_members = [voter for voter in votes if voter not in register.weights]
     if non_members:
         membership = "on the roll without stake" if non_members[0] in register.unweighted else "not on the roll"
         raise InvalidCertificate("unweighted-signer", f"{non_members[0].hex()[:16]} is {membership}")
-    if certificate.round and not is_decisive(needed):  # BAL-32: a quorum below 1/2 has only round 0.
+    if certificate.round and not is_decisive(quorum):  # BAL-32: a quorum below 1/2 has only round 0.
         raise InvalidCertificate("certificate-round", f"round {certificate.round} where there is only one")
-    if confirms and not is_confirmation(certificate.round):  # BAL-47
+    if two_phase and not is_confirmation(certificate.round):  # BAL-47
         raise InvalidCertificate(
             "certificate-round", f"votes of round {certificate.round} only choose and cannot elect"
         )
     # `tally` returns the winner and its weight, or None if the votes fall short of the quorum.
-    outcome = tally(votes, register, needed)
+    outcome = tally(votes, register, quorum)
     if outcome is None:
         raise InvalidCertificate("no-quorum", f"{len(votes)} of {register.size} voters elect no candidate")
     if outcome.block_hash != header.hash:

@@ -35,17 +35,17 @@ class Core(EngineCore):
         self.parameters = parameters
         # Whether this node mines and votes, rather than only following the chain.
         self.active = setup.active
-        rounds_max = CONFIRMED_ROUNDS_MAX if parameters.confirms else ROUNDS_MAX
+        rounds_max = CONFIRMED_ROUNDS_MAX if parameters.two_phase else ROUNDS_MAX
         self.codec = Codec(setup.chain.chain_id, rounds_max)
-        # The quorum as a fraction, and whether it is at least 1/2.
-        self.needed = parameters.needed
-        self.is_decisive = is_decisive(parameters.needed)
+        self.quorum = parameters.quorum_fraction
+        # Whether the quorum is at least 1/2, so that two candidates cannot both reach it without double votes.
+        self.is_decisive = is_decisive(parameters.quorum_fraction)
         # The fraction of the weight that may be Byzantine.
-        self.liars = parameters.liars
+        self.fault_bound = parameters.fault_bound
         # Whether votes weigh by stake (BAL-45); voters then also prefer the candidate with the highest difficulty.
         self.by_stake = parameters.voting_version == 2
         # Whether voting has two phases: even rounds choose a candidate, and odd ones confirm it (BAL-47).
-        self.confirms = parameters.confirms
+        self.two_phase = parameters.two_phase
         # With a quorum below 1/2 a vote is never repeated, so only round 0 exists.
         self.rounds_max = rounds_max if self.is_decisive else 0  # BAL-32, BAL-40
         # Height of the last final block.
@@ -72,7 +72,7 @@ class Core(EngineCore):
         signature = self.signer.sign(unsigned.claim.digest)
         return self.codec.make_vote(height, round_number, block_hash, self.node_id, signature)
 
-    def announcement(self, block: Block, certificate: bytes) -> Candidate:
+    def candidate_message(self, block: Block, certificate: bytes) -> Candidate:
         """Build a candidate's message, with its parent's certificate (BAL-12)."""
         return self.codec.make_candidate(block.header, certificate).with_block(block)
 

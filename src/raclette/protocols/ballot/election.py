@@ -1,7 +1,7 @@
 """Vote counting for the ballot protocol: the result of a round, and which candidates remain possible without one.
 
 All functions are pure. A *candidate* is a block that stands for election, named by its hash. `register` has the voters
-and their weights, `needed` is the quorum as a fraction, and `liars` is the fraction of the weight that may be
+and their weights, and `fault_bound` is the fraction of the weight that may be
 Byzantine. BAL-n are rules of spec/ballot.md.
 """
 
@@ -23,14 +23,14 @@ class Outcome(NamedTuple):
     weight: int
 
 
-def is_decisive(needed: Fraction) -> bool:
+def is_decisive(quorum: Fraction) -> bool:
     """Return whether the quorum is too high for two candidates to reach it (BAL-24)."""
-    return needed.is_at_least(1, 2)
+    return quorum.is_at_least(1, 2)
 
 
-def makes_final(needed: Fraction) -> bool:
+def makes_final(quorum: Fraction) -> bool:
     """Return whether an election with this quorum is final (BAL-30)."""
-    return needed.is_at_least(2, 3)
+    return quorum.is_at_least(2, 3)
 
 
 def support(votes: Votes, register: Register) -> dict[bytes, int]:
@@ -43,28 +43,28 @@ def support(votes: Votes, register: Register) -> dict[bytes, int]:
     return weights
 
 
-def tally(votes: Votes, register: Register, needed: Fraction) -> Outcome | None:
+def tally(votes: Votes, register: Register, quorum: Fraction) -> Outcome | None:
     """Return the candidate that these votes elect, or None (BAL-22 to BAL-24).
 
     More than the quorum must have voted. The heaviest candidate wins, and the lower hash breaks a tie. With a quorum of
     1/2 or more, the winner itself needs more than the quorum of the total weight.
     """
-    if not register.has_turnout(votes, needed):  # BAL-22, BAL-46
+    if not register.has_turnout(votes, quorum):  # BAL-22, BAL-46
         return None
     weights = support(votes, register)
     elected = min(weights, key=lambda block_hash: (-weights[block_hash], block_hash))  # BAL-23
-    if is_decisive(needed) and not needed.is_exceeded(weights[elected], register.total):  # BAL-24
+    if is_decisive(quorum) and not quorum.is_exceeded(weights[elected], register.total):  # BAL-24
         return None
     return Outcome(elected, weights[elected])
 
 
-def is_split(votes: Votes, register: Register, needed: Fraction) -> bool:
+def is_split(votes: Votes, register: Register, quorum: Fraction) -> bool:
     """Return whether more than the quorum of the weight has voted without electing a candidate (BAL-32)."""
     voted = sum(support(votes, register).values())
-    return needed.is_exceeded(voted, register.total) and tally(votes, register, needed) is None
+    return quorum.is_exceeded(voted, register.total) and tally(votes, register, quorum) is None
 
 
-def still_possible(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> list[bytes]:
+def possibly_elected(votes: Votes, register: Register, quorum: Fraction, fault_bound: Fraction) -> list[bytes]:
     """Return, sorted, the candidates that missing and double votes could have elected at another node (BAL-33).
 
     That node may have the votes that we lack, and Byzantine voters may have sent it other votes than they sent us.
@@ -75,7 +75,7 @@ def still_possible(votes: Votes, register: Register, needed: Fraction, liars: Fr
 
     def may_have_quorum(weight: int) -> bool:
         # weight + missing + liars * total > needed * total, in integers. A fraction is `part` / `whole`.
-        scaled_support = (weight + missing) * liars.whole + liars.part * total
-        return scaled_support * needed.whole > needed.part * total * liars.whole
+        scaled_support = (weight + missing) * fault_bound.whole + fault_bound.part * total
+        return scaled_support * quorum.whole > quorum.part * total * fault_bound.whole
 
     return sorted(block_hash for block_hash, weight in weights.items() if may_have_quorum(weight))

@@ -44,24 +44,23 @@ from raclette.protocols.ballot.voter import ROUND, WINDOW, Voter
 from raclette.protocols.mining_patience import mining_report
 from raclette.protocols.parameters import parse_parameters
 
-# Most certificates sent to one peer in one period. Honest branches differ by about so many blocks after a short
+# Most certificates sent to one peer in one period. Honest branches differ by about this many blocks after a short
 # partition.
 ANSWERS_MAX = 8
 
 
-class Answers:
+class AnswerLimiter:
     """BAL-43: rate limit per peer for certificate requests, since 50 bytes can ask for 300 kB."""
 
-    def __init__(self, period: int) -> None:
-        """Set the `period` in nanoseconds."""
-        self._period = period
+    def __init__(self, period_ns: int) -> None:
+        self._period_ns = period_ns
         self._period_start = 0
         # Peer -> hashes of the blocks whose certificates it got in this period.
         self._answered: dict[bytes, dict[bytes, None]] = {}
 
     def admit(self, now: int, peer: bytes, block_hash: bytes) -> bool:
         """Return whether `peer` may get an answer about this block, and record it if so."""
-        if now - self._period_start >= self._period:
+        if now - self._period_start >= self._period_ns:
             self._answered.clear()
             self._period_start = now
         answered = self._answered.setdefault(peer, {})
@@ -82,19 +81,19 @@ class Ballot:
 
     def __init__(self, setup: EngineSetup, parameters: Parameters, seal_check: SealCheck) -> None:
         self.core = core = Core(setup, parameters)
-        # `needed` is the quorum. Elections are final only if it is at least 2/3.
-        self.finalises = makes_final(core.needed)
+        # Elections are final only if the quorum is at least 2/3.
+        self.finalises = makes_final(core.quorum)
         self._rules = CandidateRules(parameters, seal_check)
         self.tree = BallotTree(setup.chain.head, self._stored_weight, setup.chain.header, self._final_height)
         # Block hash -> (height, heaviest known certificate), for recent heights.
         self._certificates: dict[bytes, tuple[int, Certificate]] = {}
         # Ordered set of the blocks whose certificate has become heavier than the one on disk.
-        self._improved: dict[bytes, None] = {}
+        self._unsaved_certificates: dict[bytes, None] = {}
         self.polls = Polls(core, self._rules, self.tree, self._on_elected)
         self._restored = records.restore(setup.records)
         self.voter = Voter(core, self.polls, self._restored)
         self._mining = Mining(setup, parameters) if setup.active else None
-        self._answers = Answers(parameters.round_ms * MILLISECOND // 2)
+        self._answer_limiter = AnswerLimiter(parameters.round_ms * MILLISECOND // 2)
         self._reorganisations = 0
         # Peer that delivered the current event.
         self._peer: bytes | None = None
@@ -114,7 +113,7 @@ class Ballot:
             case Received(_, peer, message):
                 self._on_message(peer, message)
             case BlockReceived(_, peer, block, certificate):
-                self._receive(peer, block, certificate)
+                self._on_block(peer, block, certificate)
             case TimerFired(_, name):
                 self._on_timer(name)
             case Sealed(_, header):  # This node's miner has found a nonce.
@@ -128,7 +127,7 @@ class Ballot:
             case Started():
                 self._on_head()
                 for block in self._restored.blocks:  # BAL-38: the candidates that we voted for before the restart
-                    self._add_candidate(None, block, kept=True)
+                    self._add_candidate(None, block, from_store=True)
                 self._restored.blocks.clear()
                 self.voter.on_start()
         if self.tree.head != old_head:
@@ -144,14 +143,14 @@ class Ballot:
         if name == MINE and self._mining is not None:
             core.emit(*self._mining.start(core.now, self._head()))
         elif name == WINDOW:
-            self._write_improved()
+            self._save_heavier_certificates()
             self.polls.prune(self._head())
             self.voter.on_window()
             # In voting version 2 (`by_stake`) miners look for ever harder candidates until the vote. Stop that now.
-            if self._mining is not None and self.core.by_stake and self.voter.has_voted:  # BAL-10
-                core.emit(*self._mining.rest())
+            if self._mining is not None and self.core.by_stake and self.voter.voting_started:  # BAL-10
+                core.emit(*self._mining.pause())
         elif name == ROUND:
-            self.polls.prune_convictions()  # forgets old equivocations
+            self.polls.prune_equivocations()
             self.voter.on_round()
             # A gap is the (number, hash) of a block whose certificate is missing although a child has one.
             core.emit(*(Broadcast(Question(*gap)) for gap in self.tree.gaps()))  # BAL-41: missing certificates
@@ -163,7 +162,7 @@ class Ballot:
             case Candidate():
                 self._on_candidate(peer, message)
             case Vote():
-                self.polls.hear(peer, message)  # records and counts the vote, and may call `_on_elected`
+                self.polls.add_vote(peer, message)  # records and counts the vote, and may call `_on_elected`
             case Ballots(votes):
                 self._on_ballots(peer, votes)
             case Elected(number, block_hash, certificate):
@@ -192,18 +191,22 @@ class Ballot:
         known = self._certificates.get(block_hash)
         return not self.tree.weight(block_hash) or (known is not None and signers > len(known[1].votes))
 
-    def _add_candidate(self, peer: bytes | None, block: Block, *, kept: bool = False) -> None:
-        """Validate a block and, if it is a candidate, notify voter and miner. `kept`: it is from the local store."""
-        if self.polls.take(peer, block, kept=kept):
+    def _add_candidate(self, peer: bytes | None, block: Block, *, from_store: bool = False) -> None:
+        """Validate a block, and notify the voter and the miner if it is accepted as a candidate."""
+        if self.polls.add_block(peer, block, from_store=from_store):
             self.voter.on_candidate(block.header)
-            if self._mining is not None and block.header.parent_hash == self.tree.head and not self.voter.has_voted:
+            if (
+                self._mining is not None
+                and block.header.parent_hash == self.tree.head
+                and not self.voter.voting_started
+            ):
                 core = self.core
                 core.emit(*self._mining.on_candidate(core.now, self._head(), block.header.difficulty))
 
     def _on_ballots(self, peer: bytes, votes: tuple[Vote, ...]) -> None:
         """Count retransmitted votes, and send the certificate if their height is decided (BAL-37)."""
         for vote in votes:
-            self.polls.hear(peer, vote)
+            self.polls.add_vote(peer, vote)
         height = max(vote.height for vote in votes)
         elected = self.core.chain.canonical(height)
         if elected is not None:
@@ -213,7 +216,7 @@ class Ballot:
         """Send a block's certificate, if known. Rate-limited, since it can be 1,000 times the request (BAL-43)."""
         header = self.core.chain.header(block_hash)
         certificate = self.core.chain.certificate(block_hash) if header is not None and header.number == number else b""
-        if certificate and self._answers.admit(self.core.now, peer, block_hash):
+        if certificate and self._answer_limiter.admit(self.core.now, peer, block_hash):
             self.core.emit(Send(peer, self.core.codec.make_elected(number, block_hash, certificate)))
 
     def _on_certificate(self, peer: bytes | None, number: int, block_hash: bytes, data: bytes) -> None:
@@ -227,17 +230,17 @@ class Ballot:
             self.core.refuse(peer, fault.reason)
             return
         if header is not None:
-            self.polls.show(peer, header, certificate)  # recounts the votes, and calls `_on_elected` if they elect
+            self.polls.add_certificate(peer, header, certificate)  # calls `_on_elected` if it is valid
         elif peer is not None:
-            self.polls.place_later(peer, block_hash, certificate)  # keeps the certificate and fetches its block
+            self.polls.fetch_certified_block(peer, block_hash, certificate)
 
-    def _receive(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
+    def _on_block(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
         """Process a block from sync or from the local store."""
         if certificate and self.core.chain.header(block.hash) is None:
             # Register the certificate first: an elected block is exempt from the limits on candidates.
             with suppress(InvalidCertificate):  # It is refused below, once the block is known.
-                self.polls.expect(block.hash, self.core.codec.read_certificate(block.number, certificate))
-        self._add_candidate(peer, block, kept=peer is None)
+                self.polls.buffer_certificate(block.hash, self.core.codec.read_certificate(block.number, certificate))
+        self._add_candidate(peer, block, from_store=peer is None)
         if self.core.chain.header(block.hash) is not None:
             encoded = certificate or self.core.chain.certificate(block.hash)
             if encoded:
@@ -245,12 +248,12 @@ class Ballot:
 
     def _on_sealed(self, header: Header) -> None:
         """Process an own sealed candidate like any other, and publish it."""
-        block = self._mining.found(header) if self._mining is not None else None
+        block = self._mining.complete_block(header) if self._mining is not None else None
         if block is None:
             return
         self._add_candidate(None, block)
         if self.core.chain.header(block.hash) is not None:
-            self.core.emit(Publish(self.core.announcement(block, self._best_certificate(header.parent_hash))))
+            self.core.emit(Publish(self.core.candidate_message(block, self._best_certificate(header.parent_hash))))
 
     # --- the head -------------------------------------------------------------------------------------------------
 
@@ -263,7 +266,7 @@ class Ballot:
         self._certificates[header.hash] = (header.number, certificate)
         self.tree.certify(header, certificate.weight)
         if not is_first:
-            self._improved[header.hash] = None
+            self._unsaved_certificates[header.hash] = None  # It is saved when the timer `WINDOW` next fires.
             return
         data = encode_certificate(certificate)
         core.emit(Certify(header.hash, data))  # stores the certificate with the block
@@ -274,13 +277,14 @@ class Ballot:
         if header.extra_data[:TAG_BYTES] == core.node_id[:TAG_BYTES]:  # BAL-36: its miner publishes the result
             core.emit(Publish(core.codec.make_elected(header.number, header.hash, data)))
 
-    def _write_improved(self) -> None:
+    def _save_heavier_certificates(self) -> None:
         """Persist the certificates that became heavier since they were stored."""
-        for block_hash in self._improved:
+        for block_hash in self._unsaved_certificates:
             entry = self._certificates.get(block_hash)
             if entry is not None and self.core.chain.header(block_hash) is not None:
-                self.core.emit(Certify(block_hash, encode_certificate(entry[1])))
-        self._improved.clear()
+                _, certificate = entry
+                self.core.emit(Certify(block_hash, encode_certificate(certificate)))
+        self._unsaved_certificates.clear()
 
     def _adopt(self, old_head: bytes) -> None:
         """Adopt the new head (BAL-29), and finalise it if the quorum allows."""
@@ -288,7 +292,7 @@ class Ballot:
         core.emit(Adopt(head.hash))
         if not self._extends(head, old_head):
             self._reorganisations += 1
-        if makes_final(core.needed):  # BAL-30
+        if makes_final(core.quorum):  # BAL-30
             core.emit(Finalize(head.hash, self._best_certificate(head.hash)))
             core.final = head.number
         self._on_head()
@@ -308,8 +312,8 @@ class Ballot:
         if self._mining is not None:
             self.core.emit(*self._mining.on_head())
         self.voter.on_head(head)
-        below = head.number - records.RING  # the number of heights for which own votes are stored
-        for block_hash in [key for key, entry in self._certificates.items() if entry[0] < below]:
+        below = head.number - records.RING  # `RING` is the number of heights for which own votes are stored
+        for block_hash in [key for key, (height, _) in self._certificates.items() if height < below]:
             del self._certificates[block_hash]
 
     def _best_certificate(self, block_hash: bytes) -> bytes:
@@ -360,11 +364,11 @@ class Ballot:
         core = self.core
         parent, decoded = core.chain.header(own.parent_hash), core.codec.read_certificate(header.number, certificate)
         register = (None if parent is None else core.register(parent)) or core.register(self._head())
-        # In two-phase voting (`confirms`), only the votes of a confirmation round can elect.
-        if register is None or (core.confirms and not is_confirmation(decoded.round)):
+        # In two-phase voting, only the votes of a confirmation round can elect.
+        if register is None or (core.two_phase and not is_confirmation(decoded.round)):
             return False
         votes = {vote.voter: vote for vote in decoded.votes if vote.voter in register.weights}
-        outcome = tally(votes, register, core.needed)
+        outcome = tally(votes, register, core.quorum)
         return outcome is not None and outcome.block_hash == header.hash
 
     def voting_power(self) -> Mapping[bytes, int]:
@@ -391,7 +395,7 @@ class Ballot:
         """Return head, round, votes and refusals for status output."""
         core, head = self.core, self._head()
         register = core.register(head)
-        votes = self.polls.book.votes(head.number + 1, self.voter.round)
+        votes = self.polls.vote_store.votes(head.number + 1, self.voter.round)
         return {
             "head": {"number": head.number, "hash": "0x" + head.hash.hex(), "weight": self.tree.weight(head.hash)},
             "quorum": core.parameters.quorum,

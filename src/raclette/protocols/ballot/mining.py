@@ -1,12 +1,12 @@
 """Mining in the ballot protocol: this node's candidates, the low-difficulty blocks among which voters elect one.
 
 A candidate is renewed every `time_refresh_ms`, so that its claimed time is about that of its discovery and its
-transactions are fresh. In voting version 1 the earliest candidate wins, so a miner rests once it has sealed one. In
+transactions are fresh. In voting version 1 the earliest candidate wins, so a miner pauses once it has sealed one. In
 version 2 the hardest wins: a miner searches for one twice as hard as the best that it knows, until voters vote.
 
 A *draft* is a candidate without its nonce. The methods return effects for the node to carry out: `Seal` starts the
-nonce search, whose result comes back to `found`, and the timer `MINE` makes the engine call `start`. `now` is the
-event's time in ns. BAL-n are rules of spec/ballot.md.
+nonce search, whose result comes back to `complete_block`, and the timer `MINE` makes the engine call `start`. `now` is
+the event's time in ns. BAL-n are rules of spec/ballot.md.
 """
 
 from raclette.chain.block import Block
@@ -19,8 +19,9 @@ from raclette.protocols.ballot.parameters import Parameters
 from raclette.protocols.ballot.rules import DIFFICULTY_MAX, MS_PER_S, claimed_ms, extra_data, target_of
 
 MINE = "ballot/mine"
-# Wait before building on a new head: lets the chain adopt it, and a burst of blocks from sync pass.
-SETTLE_NS = 2 * MILLISECOND
+# Delay before mining on a new head. It gives the chain time to adopt the head, and avoids building a candidate for each
+# block of a burst that sync delivers.
+NEW_HEAD_DELAY_NS = 2 * MILLISECOND
 # Drafts that are remembered: the search may report a nonce for a draft that has just been replaced.
 DRAFTS_MAX = 4
 
@@ -37,44 +38,44 @@ class Mining:
         self._drafts: list[Block] = []
         # Hash of the drafts' parent, and whether mining has stopped until the head changes.
         self._head: bytes | None = None
-        self._is_resting = False
+        self._is_paused = False
         # BAL-53: the difficulty (expected hashes) of this node's next candidate on the head.
         self._difficulty = parameters.difficulty
 
     def on_head(self) -> tuple[Effect, ...]:
         """Abandon the search and schedule one on the new head."""
         self._reset(head=None)
-        return (StopSealing(), SetTimer(MINE, SETTLE_NS))
+        return (StopSealing(), SetTimer(MINE, NEW_HEAD_DELAY_NS))
 
     def _reset(self, head: bytes | None) -> None:
         self._drafts.clear()
-        self._head, self._is_resting = head, False
+        self._head, self._is_paused = head, False
         self._difficulty = self._parameters.difficulty
 
     def start(self, now: int, head: Header) -> list[Effect]:
-        """Search for a new candidate on `head`, unless resting or it would be empty without `mine_empty` (BAL-10)."""
+        """Search for a new candidate on `head`, unless paused or it would be empty without `mine_empty` (BAL-10)."""
         if head.hash != self._head:
             self._reset(head.hash)
         parameters = self._parameters
-        if self._is_resting:
+        if self._is_paused:
             return []
         if not parameters.mine_empty and not self._chain.has_pending(head):
             self._drafts.clear()
             return [StopSealing(), CancelTimer(MINE)]
         # The creation time (ms) that the header will claim. BAL-8: one millisecond after the parent's is always
         # accepted, even if the parent is dated in the future.
-        claimed = max(time_of_day(self._chain, now) // MILLISECOND, claimed_ms(head) + 1)
+        created_ms = max(time_of_day(self._chain, now) // MILLISECOND, claimed_ms(head) + 1)
         block = self._chain.build(
             head,
             Draft(
-                claimed // MS_PER_S,
+                created_ms // MS_PER_S,
                 self._beneficiary,
                 self._difficulty,
-                extra_data(self._node_id, claimed),
+                extra_data(self._node_id, created_ms),
                 transactions_max=parameters.transactions_max,
                 # Draw this many pending transactions at random, and keep those with the highest fees.
                 sample=parameters.sample,
-                sample_seed=self._seed(head),
+                sample_seed=self._sample_seed(head),
             ),
         )
         self._drafts.append(block)
@@ -84,34 +85,34 @@ class Mining:
 
     def on_pending(self, now: int, head: Header) -> list[Effect]:
         """Start mining if the miner was waiting for transactions."""
-        return [] if self._drafts or self._is_resting else self.start(now, head)
+        return [] if self._drafts or self._is_paused else self.start(now, head)
 
     def on_candidate(self, now: int, head: Header, difficulty: int) -> list[Effect]:
         """Search for a candidate twice as hard as the one just seen on `head` (BAL-53)."""
-        if not self._hardest_wins or self._is_resting or self._head != head.hash or difficulty < self._difficulty:
+        if not self._hardest_wins or self._is_paused or self._head != head.hash or difficulty < self._difficulty:
             return []
         self._drafts.clear()
         if 2 * difficulty > DIFFICULTY_MAX:
-            return self.rest()
+            return self.pause()
         self._difficulty = 2 * difficulty
         return self.start(now, head)
 
-    def rest(self) -> list[Effect]:
+    def pause(self) -> list[Effect]:
         """Stop mining until the head changes (BAL-10)."""
         self._drafts.clear()
-        self._is_resting = True
+        self._is_paused = True
         return [StopSealing(), CancelTimer(MINE)]
 
-    def found(self, sealed: Header) -> Block | None:
+    def complete_block(self, sealed: Header) -> Block | None:
         """Return the candidate that `sealed` completes; None if it is not ours or no longer wanted."""
         for draft in self._drafts:
             # The prehash omits the nonce, so it is the same before and after sealing.
             if draft.header.prehash == sealed.prehash:
                 self._drafts.clear()
-                self._is_resting = not self._hardest_wins
+                self._is_paused = not self._hardest_wins
                 return Block(sealed, draft.transactions)
         return None
 
-    def _seed(self, head: Header) -> int:
+    def _sample_seed(self, head: Header) -> int:
         """Return the seed with which pending transactions are sampled; it depends on miner and head (BAL-11)."""
         return int.from_bytes(sha256(head.hash + self._node_id)[:8], "big")

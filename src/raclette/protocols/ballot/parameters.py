@@ -90,18 +90,18 @@ class Parameters(ProtocolParameters):
         return value
 
     @model_validator(mode="after")
-    def _fit_together(self) -> "Parameters":
+    def _check_consistency(self) -> "Parameters":
         if not self.quorum:
             raise ValueError("quorum is empty")
         if self.sample and self.sample < self.transactions_max:
             raise ValueError("sample is below transactions_max: a lottery keeps no more than it draws")
         if self.round_cap_ms < self.round_ms:
             raise ValueError("round_cap_ms is below round_ms")
-        part, whole = self.needed
+        part, whole = self.quorum_fraction
         # Two quorums overlap in 2 * quorum - 1 of the weight, so at most that much may be Byzantine. Two-phase voting
         # tolerates a third of that.
-        faults_max = Fraction(max(0, 2 * part - whole), whole * (3 if self.confirms else 1))  # BAL-48
-        if self.faults and not faults_max.is_at_least(*self.liars):
+        faults_max = Fraction(max(0, 2 * part - whole), whole * (3 if self.two_phase else 1))  # BAL-48
+        if self.faults and not faults_max.is_at_least(*self.fault_bound):
             raise ValueError(
                 f"faults is {self.faults}; quorum {self.quorum} tolerates at most {faults_max.part}/{faults_max.whole}"
             )
@@ -116,8 +116,8 @@ class Parameters(ProtocolParameters):
         register, online = register_of(members, by_stake=self.voting_version == 2), names[offline:]
         weight = sum(register.weights.get(name, 0) for name in online)
         # More than the quorum must vote. If the quorum is at least 1/2 (decisive), the winner needs that weight too.
-        can_elect = register.has_turnout(online, self.needed) and (
-            not is_decisive(self.needed) or self.needed.is_exceeded(weight, register.total)
+        can_elect = register.has_turnout(online, self.quorum_fraction) and (
+            not is_decisive(self.quorum_fraction) or self.quorum_fraction.is_exceeded(weight, register.total)
         )
         return Rational(not can_elect)
 
@@ -137,7 +137,7 @@ class Parameters(ProtocolParameters):
 
     def cautions(self) -> Iterator[str]:
         """Warn of a quorum that allows forks, and of voting version 1. spec/ballot.md explains both risks."""
-        if not self.needed.is_at_least(1, 2):
+        if not self.quorum_fraction.is_at_least(1, 2):
             yield (
                 f"quorum {self.quorum}: blocks are never final and a partition can fork the chain, for good after some "
                 "hundred blocks; quorum 2/3 is safe while at most a ninth of the stake lies, but halts unless more "
@@ -150,9 +150,9 @@ class Parameters(ProtocolParameters):
             )
 
     @property
-    def confirms(self) -> bool:
+    def two_phase(self) -> bool:
         """BAL-47: whether a choice must be confirmed in a second phase before it elects."""
-        return self.voting_version == 2 and self.needed.is_at_least(1, 2)
+        return self.voting_version == 2 and self.quorum_fraction.is_at_least(1, 2)
 
     @property
     def difficulty(self) -> int:
@@ -160,14 +160,14 @@ class Parameters(ProtocolParameters):
         return max(1, self.initial_difficulty // self.candidates)
 
     @property
-    def needed(self) -> Fraction:
+    def quorum_fraction(self) -> Fraction:
         """The parameter `quorum` as an exact fraction."""
         return parse_fraction(self.quorum)
 
     @property
-    def liars(self) -> Fraction:
+    def fault_bound(self) -> Fraction:
         """The fraction of the weight that may be Byzantine: the parameter `faults`, or its default."""
         if self.faults:
             return parse_fraction(self.faults)
-        part, whole = self.needed
+        part, whole = self.quorum_fraction
         return Fraction(max(0, 2 * part - whole), 3 * whole)

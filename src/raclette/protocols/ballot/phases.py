@@ -1,7 +1,7 @@
 """Two-phase ballot voting: voters choose a candidate block in even rounds and confirm it in odd ones.
 
 These are pure functions of one round's votes, used in voting version 2 with a quorum of 1/2 or more (BAL-47 to BAL-51).
-`register` has the voters and their weights. `needed` is the parameter `quorum`, and `liars` the parameter `faults`: the
+`register` has the voters and their weights. `fault_bound` is the parameter `faults`: the
 fraction of the weight that may be Byzantine. A *blank* vote confirms no candidate, and names their parent instead.
 spec/ballot.md has the rules BAL-n and the argument for the thresholds.
 """
@@ -36,19 +36,19 @@ def leader_of(register: Register, parent: bytes, round_number: int) -> bytes | N
     return voters[bisect_right(list(accumulate(register.weights[voter] for voter in voters)), point)]
 
 
-def agreed(votes: Votes, register: Register, liars: Fraction) -> bytes | None:
+def agreed_candidate(votes: Votes, register: Register, fault_bound: Fraction) -> bytes | None:
     """Return the candidate that more than (1 + `faults`) / 2 of the weight chose in an even round (BAL-48).
 
     Two candidates reach that only if more than `faults` of the weight voted twice.
     """
     # `support` sums the votes' weights by candidate. A fraction is `part` / `whole`.
     for block_hash, weight in support(votes, register).items():
-        if 2 * weight * liars.whole > (liars.whole + liars.part) * register.total:
+        if 2 * weight * fault_bound.whole > (fault_bound.whole + fault_bound.part) * register.total:
             return block_hash
     return None
 
 
-def locked(votes: Votes, register: Register, liars: Fraction, blank: bytes) -> bytes | None:
+def locked_candidate(votes: Votes, register: Register, fault_bound: Fraction, blank: bytes) -> bytes | None:
     """Return the candidate that more than `faults` of the weight, hence an honest voter, confirmed (BAL-50).
 
     Returns None if there is none. `blank` is the hash that a blank vote names.
@@ -56,17 +56,17 @@ def locked(votes: Votes, register: Register, liars: Fraction, blank: bytes) -> b
     weights = support(votes, register)
     weights.pop(blank, None)
     best = min(weights, key=lambda block_hash: (-weights[block_hash], block_hash), default=None)
-    return best if best is not None and liars.is_exceeded(weights[best], register.total) else None
+    return best if best is not None and fault_bound.is_exceeded(weights[best], register.total) else None
 
 
-def joined(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> bytes | None:
+def vote_to_copy(votes: Votes, register: Register, quorum: Fraction, fault_bound: Fraction) -> bytes | None:
     """Return the hash to vote for in an odd round by copying the `votes` of that same round, or None (BAL-56).
 
     This lets a voter join although it lacks the votes of the round before. It copies the heaviest choice, provided that
     more than 2 * `quorum` - 1 of the weight has voted, and more than `faults` for that choice.
     """
     weights = support(votes, register)
-    if not Fraction(2 * needed.part - needed.whole, needed.whole).is_exceeded(sum(weights.values()), register.total):
+    if not Fraction(2 * quorum.part - quorum.whole, quorum.whole).is_exceeded(sum(weights.values()), register.total):
         return None
     best = min(weights, key=lambda block_hash: (-weights[block_hash], block_hash))
-    return best if liars.is_exceeded(weights[best], register.total) else None
+    return best if fault_bound.is_exceeded(weights[best], register.total) else None

@@ -1,14 +1,14 @@
 """Collection of ballot candidates and votes, and the forming of certificates.
 
-The engine passes received blocks to `Polls.take`, votes to `hear`, and certificates to `show`; the node has already
-verified their signatures. `peer` is the peer that delivered the item, or None if there is none to blame. A *candidate*
-is a mined block that stands for election, and its *certificate* holds the votes that elected it. A block is *early* if
-it is dated too far ahead of the local clock.
+The engine passes received blocks to `Polls.add_block`, votes to `add_vote`, and certificates to `add_certificate`; the
+node has already verified their signatures. `peer` is the peer that delivered the item, or None if there is none to
+blame. A *candidate* is a mined block that stands for election, and its *certificate* holds the votes that elected it. A
+block is *early* if it is dated too far ahead of the local clock.
 
 The votes of a (height, round) are counted separately for each parent that has candidates, with that parent's *register*
-(its voters and their weights). Later votes make a certificate heavier (BAL-27). With two *phases* (`core.confirms`),
-even rounds only choose a candidate, and odd rounds confirm and elect it. `core.needed` is the quorum, and `core.liars`
-the fraction of the weight that may be Byzantine. BAL-n are rules of spec/ballot.md.
+(its voters and their weights). Later votes make a certificate heavier (BAL-27). With two *phases* (`core.two_phase`),
+even rounds only choose a candidate, and odd rounds confirm and elect it. `core.fault_bound` is the fraction of the
+weight that may be Byzantine. BAL-n are rules of spec/ballot.md.
 """
 
 from collections.abc import Callable
@@ -19,20 +19,20 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Accuse, Fetch, Publish
 from raclette.primitives.errors import FalseBody, InvalidBlock, InvalidCertificate, InvalidHeader, NotYet, UnknownParent
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.ballot.admission import Admission, Ground, Standing
+from raclette.protocols.ballot.admission import Admission, Budget, RankedCandidate
 from raclette.protocols.ballot.certificate import Certificate, check_certificate, make_certificate
 from raclette.protocols.ballot.core import Core
 from raclette.protocols.ballot.election import Votes, tally
 from raclette.protocols.ballot.evidence import encode_evidence
 from raclette.protocols.ballot.messages import Vote
-from raclette.protocols.ballot.phases import agreed, is_confirmation
+from raclette.protocols.ballot.phases import agreed_candidate, is_confirmation
 from raclette.protocols.ballot.rules import CandidateRules, claimed_ms
 from raclette.protocols.ballot.tree import WINDOW, BallotTree
-from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT, ROUNDS_KEPT, ROUNDS_MAX, Book
+from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT, ROUNDS_KEPT, ROUNDS_MAX, VoteStore
 from raclette.protocols.ballot.weights import Register
 
 # How long a vote waits for its candidate, which is asked for meanwhile.
-UNKNOWN_NS = 10 * SECOND
+VOTE_WAIT_NS = 10 * SECOND
 # Hashes remembered of invalid blocks, and of blocks that conflict with the final one, so that a second copy is not
 # executed or requested again.
 INVALID_MAX = 1_024
@@ -40,7 +40,7 @@ INVALID_MAX = 1_024
 UNPLACED_MAX = 16
 
 
-class _Waiting(NamedTuple):
+class _WaitingVote(NamedTuple):
     """A vote whose candidate is unknown, with the peer that delivered it and its arrival time (ns)."""
 
     vote: Vote
@@ -49,47 +49,47 @@ class _Waiting(NamedTuple):
 
 
 class Polls:
-    """Candidates and votes of the last heights. Calls `elected` for each new or heavier certificate."""
+    """Candidates and votes of the last heights. Calls `on_elected` for each new or heavier certificate."""
 
     def __init__(
-        self, core: Core, rules: CandidateRules, tree: BallotTree, elected: Callable[[Header, Certificate], None]
+        self, core: Core, rules: CandidateRules, tree: BallotTree, on_elected: Callable[[Header, Certificate], None]
     ) -> None:
         self._core = core
         self._tree = tree
         self._rules = rules
-        self._elected = elected
+        self._on_elected = on_elected
         # Budgets that limit how many unelected candidates peers can make this node execute and store.
         self._admission = Admission(core, tree)
-        # The recorded votes: the first of each voter at each (height, round). Waiting votes are not in it. The argument
-        # is the number of rounds kept per voter and height: the highest few with two phases, else all.
-        self.book = Book(ROUNDS_KEPT if core.confirms else ROUNDS_MAX + 1)
+        # The recorded votes: the first of each voter at each (height, round). Waiting votes are not in it.
+        self.vote_store = VoteStore(rounds_kept=ROUNDS_KEPT if core.two_phase else ROUNDS_MAX + 1)
         # Called with a candidate's header and an even round in which voters agreed on it (BAL-48).
         self.on_agreed: Callable[[Header, int], None] = lambda header, round_number: None
         # By parent hash: its candidates in order of arrival, each as (rank, hash), and their height.
-        self._candidates: dict[bytes, list[Standing]] = {}
+        self._candidates: dict[bytes, list[RankedCandidate]] = {}
         self._child_heights: dict[bytes, int] = {}
         # (voter, phase) -> its latest vote for a candidate that we do not know.
-        self._waiting: dict[tuple[bytes, int], _Waiting] = {}
+        self._waiting: dict[tuple[bytes, int], _WaitingVote] = {}
         # Certificates whose block has not arrived, by its hash. Their quorum is not checked yet.
         self._waiting_certificates: dict[bytes, Certificate] = {}
         self._invalid: dict[bytes, None] = {}
         # Blocks on branches that left ours below the final block.
         self._conflicting: dict[bytes, None] = {}
         # (height, round, voter) of an equivocation -> whether the second vote was relayed.
-        self._convicted: dict[tuple[int, int, bytes], bool] = {}
+        self._equivocations: dict[tuple[int, int, bytes], bool] = {}
 
     # --- candidates -----------------------------------------------------------------------------------------------
 
-    def candidates(self, parent: bytes) -> list[Standing]:
+    def candidates(self, parent: bytes) -> list[RankedCandidate]:
         """Return the candidates on `parent` that the chain still has: it forgets the oldest side blocks."""
         lookup = self._core.chain.header
         return [entry for entry in self._candidates.get(parent, ()) if lookup(entry.block_hash) is not None]
 
-    def take(self, peer: bytes | None, block: Block, *, kept: bool = False) -> bool:
+    def add_block(self, peer: bytes | None, block: Block, *, from_store: bool = False) -> bool:
         """Validate a block, count the votes that waited for it, and return whether it is accepted as a candidate.
 
-        `kept` means that the block is from the local store. It is then exempt from the admission limits, and never
-        early, even if the clock was set back since (BAL-8).
+        The checks run in this order: its height and parent, the admission budget, the header, and the block's
+        execution. A block from the local store needs no budget and is never early, even if the clock has been set back
+        (BAL-8).
         """
         core, header = self._core, block.header
         if header.number <= core.final:  # the height of the last final block
@@ -106,14 +106,12 @@ class Polls:
                 core.emit(Fetch(peer, header.hash))
             return False
         voters = self._voters_of(header)
-        # The *ground* is the budget that admits the block: none needed (`FREE`), the one for side branches, or the
-        # allowance of its voters. It is None if no budget admits it.
-        ground = Ground.FREE if kept else self._ground(header, parent, voters)
-        if ground is None:
+        budget = Budget.FREE if from_store else self._choose_budget(header, parent, voters)
+        if budget is None:
             core.refuse(peer, "too-many-candidates", blame=False)
             return False
         try:
-            self._rules.check(header, parent, self._validation_time(header, parent, kept=kept))
+            self._rules.check(header, parent, self._validation_time(header, parent, from_store=from_store))
             if len(block.transactions) > core.parameters.transactions_max:  # BAL-9
                 raise FalseBody("transactions-count", f"{len(block.transactions)} transactions")
             core.chain.check(block)  # executes the block, and keeps it if it is valid
@@ -130,9 +128,9 @@ class Polls:
             core.refuse(peer, fault.reason)
             return False
         # Only a valid block uses up its budget.
-        self._admission.charge(ground, header.number, voters)
+        self._admission.charge(budget, header.number, voters)
         self._add_candidate(header)
-        self._release(header)
+        self._process_waiting(header)
         return True
 
     def _voters_of(self, header: Header) -> list[bytes]:
@@ -140,18 +138,18 @@ class Polls:
         votes = (waiting.vote for waiting in self._waiting.values())
         return [vote.voter for vote in votes if vote.block_hash == header.hash and vote.height == header.number]
 
-    def _ground(self, header: Header, parent: Header, voters: list[bytes]) -> Ground | None:
+    def _choose_budget(self, header: Header, parent: Header, voters: list[bytes]) -> Budget | None:
         """Return the budget that admits a block, or None. A known or elected block needs no budget (BAL-40)."""
         if self._core.chain.header(header.hash) is not None or self._is_elected(header, parent):
-            return Ground.FREE
-        return self._admission.ground(parent, self._rank(header), self._candidates.get(parent.hash, ()), voters)
+            return Budget.FREE
+        return self._admission.choose_budget(parent, self._rank(header), self._candidates.get(parent.hash, ()), voters)
 
-    def require(self, block_hash: bytes) -> None:
+    def request_candidate(self, block_hash: bytes) -> None:
         """Fetch an unknown candidate that this node would vote for, and exempt it from the budgets (BAL-58)."""
         waiting = next((entry for entry in self._waiting.values() if entry.vote.block_hash == block_hash), None)
         if waiting is not None and block_hash not in self._admission.required:
             self._admission.required.append(block_hash)
-            self._fetch(waiting.peer, waiting.vote)
+            self._fetch_candidate(waiting.peer, waiting.vote)
 
     def _is_elected(self, header: Header, parent: Header) -> bool:
         """Return whether a waiting certificate elects this block."""
@@ -160,15 +158,15 @@ class Polls:
         if certificate is None or register is None:
             return False
         try:
-            check_certificate(certificate, header, register, self._core.needed, confirms=self._core.confirms)
+            check_certificate(certificate, header, register, self._core.quorum, two_phase=self._core.two_phase)
         except InvalidCertificate:
             return False
         return True
 
-    def _validation_time(self, header: Header, parent: Header, *, kept: bool) -> int:
+    def _validation_time(self, header: Header, parent: Header, *, from_store: bool) -> int:
         """Return the time (ns) to check a candidate against; stored and elected ones are never early (BAL-8)."""
         clock = self._core.clock
-        is_exempt = kept or self._is_elected(header, parent)
+        is_exempt = from_store or self._is_elected(header, parent)
         return max(clock, claimed_ms(header) * MILLISECOND) if is_exempt else clock
 
     def _conflicts_with_final(self, header: Header) -> bool:
@@ -190,7 +188,7 @@ class Polls:
         if all(entry.block_hash != header.hash for entry in siblings):
             siblings.append(self._rank(header))
 
-    def _rank(self, header: Header) -> Standing:
+    def _rank(self, header: Header) -> RankedCandidate:
         """Return a candidate's rank and hash; voters prefer the smallest.
 
         In voting version 2 (`by_stake`) the highest difficulty is best (BAL-53). In version 1 the earliest creation
@@ -198,22 +196,27 @@ class Polls:
         """
         core = self._core
         if core.by_stake:
-            return Standing(-header.difficulty, header.hash)
-        return Standing(max(claimed_ms(header), core.now_ms - core.parameters.claim_bound_ms), header.hash)
+            return RankedCandidate(-header.difficulty, header.hash)
+        return RankedCandidate(max(claimed_ms(header), core.now_ms - core.parameters.claim_bound_ms), header.hash)
 
-    def _release(self, header: Header) -> None:
+    def _process_waiting(self, header: Header) -> None:
         """Process the certificate and votes that waited for this block."""
         certificate = self._waiting_certificates.pop(header.hash, None)
         if certificate is not None:
-            self.show(None, header, certificate)
+            self.add_certificate(None, header, certificate)
         for waiting in [entry for entry in self._waiting.values() if entry.vote.block_hash == header.hash]:
-            self._waiting.pop(self._slot(waiting.vote), None)
-            self.hear(waiting.peer, waiting.vote)
+            self._waiting.pop(self._waiting_key(waiting.vote), None)
+            self.add_vote(waiting.peer, waiting.vote)
 
     # --- votes ----------------------------------------------------------------------------------------------------
 
-    def hear(self, peer: bytes | None, vote: Vote) -> None:
-        """Record and count a vote. At a final height it can only prove an equivocation."""
+    def add_vote(self, peer: bytes | None, vote: Vote) -> None:
+        """Record and count a vote.
+
+        The voter must be registered, and a vote that contradicts an earlier one is reported. A vote for an unknown
+        candidate waits for it; one for a known candidate is stored and relayed. At a final height, a vote is only
+        stored, so that it can prove an equivocation.
+        """
         core = self._core
         head = core.chain.head
         # Late votes count for `HEIGHTS_KEPT` heights, since a heavier certificate may still move the head.
@@ -225,30 +228,30 @@ class Polls:
         # name any old block, and make this node rebuild its state.
         parent = head if header is None or wrong_height else self._parent_of(vote, header)
         register = core.register(parent) if parent is not None else None
-        if register is None or not self._may_vote(peer, vote, register, known=header is not None):
+        if register is None or not self._may_vote(peer, vote, register, candidate_known=header is not None):
             return
         if wrong_height:
             core.refuse(vote.voter, "vote-height")
             return
-        recorded = self.book.get(vote.height, vote.round, vote.voter)
+        recorded = self.vote_store.get(vote.height, vote.round, vote.voter)
         earlier = recorded or self._waiting_vote_at(vote)
         contradicts = earlier is not None and earlier.block_hash != vote.block_hash
         if earlier is not None and contradicts:
-            self._convict(earlier, vote, is_known=recorded is not None and header is not None)
+            self._report_equivocation(earlier, vote, may_relay=recorded is not None and header is not None)
         if recorded is not None:
             return
         if vote.height <= core.final:
-            self.book.add(vote)
+            self.vote_store.add(vote)
         elif header is None:
             if not contradicts:
-                self._hold(peer, vote)
-        elif self.book.add(vote):
-            core.emit(Publish(vote))  # BAL-21: relay it, unless the book dropped it for its low round.
-            self._count(vote.height, vote.round)
+                self._buffer_vote(peer, vote)
+        elif self.vote_store.add(vote):
+            core.emit(Publish(vote))  # BAL-21: relay it, unless the store dropped it for its low round.
+            self._count_round(vote.height, vote.round)
 
     def _is_blank(self, vote: Vote, header: Header) -> bool:
         """Return whether the vote is blank: it confirms no candidate, and names their parent instead (BAL-49)."""
-        return self._core.confirms and is_confirmation(vote.round) and header.number + 1 == vote.height
+        return self._core.two_phase and is_confirmation(vote.round) and header.number + 1 == vote.height
 
     def _parent_of(self, vote: Vote, header: Header) -> Header | None:
         """Return the block whose register decides about a vote that names `header`."""
@@ -257,40 +260,40 @@ class Polls:
     def rounds(self, height: int) -> list[int]:
         """Return the rounds of a height in which votes are held, ascending."""
         waiting = {entry.vote.round for entry in self._waiting.values() if entry.vote.height == height}
-        return sorted(waiting.union(self.book.rounds(height)))
+        return sorted(waiting.union(self.vote_store.rounds(height)))
 
-    def held(self, height: int, round_number: int) -> Votes:
+    def round_votes(self, height: int, round_number: int) -> Votes:
         """Return all votes of a round, including those whose candidate is missing or early (BAL-32)."""
         waiting = {
             entry.vote.voter: entry.vote
             for entry in self._waiting.values()
             if (entry.vote.height, entry.vote.round) == (height, round_number)
         }
-        return {**waiting, **self.book.votes(height, round_number)}
+        return {**waiting, **self.vote_store.votes(height, round_number)}
 
-    def _may_vote(self, peer: bytes | None, vote: Vote, register: Register, *, known: bool) -> bool:
-        """Return whether the voter is in `register` (BAL-18). Blames the peer only if the candidate is `known`."""
+    def _may_vote(self, peer: bytes | None, vote: Vote, register: Register, *, candidate_known: bool) -> bool:
+        """Return whether the voter is in `register` (BAL-18). If not, blame the peer only for a known candidate."""
         if vote.voter in register.weights:
             return True
         # `unweighted` nodes are enrolled as validators, but have too little stake for a vote.
         reason = "unweighted-ballot" if vote.voter in register.unweighted else "stranger-ballot"
-        self._core.refuse(peer, reason, blame=known)
+        self._core.refuse(peer, reason, blame=candidate_known)
         return False
 
-    def _convict(self, first: Vote, second: Vote, *, is_known: bool) -> None:
+    def _report_equivocation(self, first: Vote, second: Vote, *, may_relay: bool) -> None:
         """Report an equivocation, and relay the second vote once (BAL-19).
 
-        `is_known` says that the voter is known to be registered at the parent of the second vote's candidate. Without
+        `may_relay` says that the voter is known to be registered at the parent of the second vote's candidate. Without
         that the vote is not relayed, since peers might accuse this node.
         """
         key = (second.height, second.round, second.voter)
         self._core.refused["second-vote"] = self._core.refused.get("second-vote", 0) + 1
-        was_relayed = self._convicted.get(key)
+        was_relayed = self._equivocations.get(key)
         if was_relayed is None:
             self._core.emit(Accuse(second.voter, "equivocation-vote", encode_evidence(first, second)))
-        if is_known and not was_relayed:
+        if may_relay and not was_relayed:
             self._core.emit(Publish(second))
-        self._convicted[key] = is_known or bool(was_relayed)
+        self._equivocations[key] = may_relay or bool(was_relayed)
 
     def _may_relay(self, vote: Vote) -> bool:
         """Return whether the vote's candidate is known and its voter is registered at that parent (BAL-18)."""
@@ -300,64 +303,66 @@ class Polls:
         register = self._core.register(parent) if parent is not None else None
         return register is not None and vote.voter in register.weights
 
-    def is_convicted(self, vote: Vote) -> bool:
+    def is_equivocation(self, vote: Vote) -> bool:
         """Return whether the voter is known to have voted twice at this (height, round)."""
-        return (vote.height, vote.round, vote.voter) in self._convicted
+        return (vote.height, vote.round, vote.voter) in self._equivocations
 
-    def _slot(self, vote: Vote) -> tuple[bytes, int]:
+    def _waiting_key(self, vote: Vote) -> tuple[bytes, int]:
         """Return a vote's key in `_waiting`. Each phase has its own, since their votes may arrive in any order."""
-        return vote.voter, vote.round % 2 if self._core.confirms else 0
+        return vote.voter, vote.round % 2 if self._core.two_phase else 0
 
     def _waiting_vote_at(self, vote: Vote) -> Vote | None:
         """Return the voter's waiting vote at the same (height, round), if any."""
-        held = self._waiting.get(self._slot(vote))
-        is_same_round = held is not None and (held.vote.height, held.vote.round) == (vote.height, vote.round)
-        return held.vote if held is not None and is_same_round else None
+        waiting = self._waiting.get(self._waiting_key(vote))
+        is_same_round = waiting is not None and (waiting.vote.height, waiting.vote.round) == (vote.height, vote.round)
+        return waiting.vote if waiting is not None and is_same_round else None
 
-    def _hold(self, peer: bytes | None, vote: Vote) -> None:
-        """Set a vote aside and fetch its candidate; one per voter and phase (BAL-20)."""
-        self._waiting[self._slot(vote)] = _Waiting(vote, peer, self._core.now)
-        self._fetch(peer, vote)
-        self._count(vote.height, vote.round)
+    def _buffer_vote(self, peer: bytes | None, vote: Vote) -> None:
+        """Buffer a vote and fetch its candidate. It replaces the voter's waiting vote of that phase (BAL-20)."""
+        self._waiting[self._waiting_key(vote)] = _WaitingVote(vote, peer, self._core.now)
+        self._fetch_candidate(peer, vote)
+        self._count_round(vote.height, vote.round)
 
-    def _fetch(self, peer: bytes | None, vote: Vote) -> None:
+    def _fetch_candidate(self, peer: bytes | None, vote: Vote) -> None:
         if vote.block_hash not in self._invalid:
             self._core.emit(Fetch(peer if peer is not None else vote.voter, vote.block_hash))
 
-    def _count(self, height: int, round_number: int) -> None:
+    def _count_round(self, height: int, round_number: int) -> None:
         """Tally a round on every parent; votes on other branches and for unknown candidates count as turnout."""
-        chain, votes = self._core.chain, self.held(height, round_number)
-        named = [chain.header(block_hash) for block_hash in dict.fromkeys(vote.block_hash for vote in votes.values())]
-        candidates = [header for header in named if header is not None and header.number == height]
-        chooses = self._core.confirms and not is_confirmation(round_number)
+        chain, votes = self._core.chain, self.round_votes(height, round_number)
+        voted_headers = [
+            chain.header(block_hash) for block_hash in dict.fromkeys(vote.block_hash for vote in votes.values())
+        ]
+        candidates = [header for header in voted_headers if header is not None and header.number == height]
+        is_choice_round = self._core.two_phase and not is_confirmation(round_number)
         for parent in dict.fromkeys(header.parent_hash for header in candidates):
-            if chooses:
+            if is_choice_round:
                 self._count_choices(parent, round_number, votes)
             else:
-                self._count_on(parent, round_number, votes)
+                self._elect_child_of(parent, round_number, votes)
 
     def _count_choices(self, parent_hash: bytes, round_number: int, votes: Votes) -> None:
-        """Call `on_agreed` if more than (1 + `core.liars`) / 2 of the weight chose one child of the parent (BAL-48)."""
+        """Call `on_agreed` if more than (1 + fault bound) / 2 of the weight chose one child of the parent (BAL-48)."""
         core = self._core
         parent = core.chain.header(parent_hash)
         register = core.register(parent) if parent is not None else None
-        chosen = agreed(votes, register, core.liars) if register is not None else None
+        chosen = agreed_candidate(votes, register, core.fault_bound) if register is not None else None
         header = core.chain.header(chosen) if chosen is not None else None
         if header is not None and header.parent_hash == parent_hash:
             self.on_agreed(header, round_number)
 
-    def _count_on(self, parent_hash: bytes, round_number: int, votes: Votes) -> None:
+    def _elect_child_of(self, parent_hash: bytes, round_number: int, votes: Votes) -> None:
         """Report the candidate that `votes` elect on this parent, if any, with a certificate."""
         core = self._core
         parent = core.chain.header(parent_hash)
         register = core.register(parent) if parent is not None else None
         if register is None:
             return
-        while (outcome := tally(votes, register, core.needed)) is not None:
+        while (outcome := tally(votes, register, core.quorum)) is not None:
             elected = core.chain.header(outcome.block_hash)
             if elected is not None and elected.parent_hash == parent_hash:
-                entitled = [vote for voter, vote in votes.items() if voter in register.weights]
-                self._elected(elected, make_certificate(outcome.weight, round_number, entitled))
+                registered_votes = [vote for voter, vote in votes.items() if voter in register.weights]
+                self._on_elected(elected, make_certificate(outcome.weight, round_number, registered_votes))
                 return
             # BAL-23: the winner is unknown or has another parent. It must not prevent the election of a child of this
             # parent, so count again without its votes.
@@ -365,7 +370,7 @@ class Polls:
 
     # --- certificates ---------------------------------------------------------------------------------------------
 
-    def show(self, peer: bytes | None, header: Header, certificate: Certificate) -> None:
+    def add_certificate(self, peer: bytes | None, header: Header, certificate: Certificate) -> None:
         """Check and record a known block's certificate, whose signatures are verified."""
         core = self._core
         if self._is_obsolete(header, certificate):
@@ -375,15 +380,15 @@ class Polls:
         if register is None:
             return
         try:
-            check_certificate(certificate, header, register, core.needed, confirms=core.confirms)
+            check_certificate(certificate, header, register, core.quorum, two_phase=core.two_phase)
         except InvalidCertificate as fault:
             core.refuse(peer, fault.reason)
             return
         for vote in certificate.votes:
-            first = self.book.get(vote.height, vote.round, vote.voter)
+            first = self.vote_store.get(vote.height, vote.round, vote.voter)
             if first is not None and first.block_hash != vote.block_hash:
-                self._convict(first, vote, is_known=self._may_relay(vote))
-        self._elected(header, certificate)
+                self._report_equivocation(first, vote, may_relay=self._may_relay(vote))
+        self._on_elected(header, certificate)
 
     def _is_obsolete(self, header: Header, certificate: Certificate) -> bool:
         """Return whether to ignore an old block's certificate without reading the state of its voters (BAL-57)."""
@@ -393,13 +398,13 @@ class Polls:
             return True
         return depth >= HEIGHTS_KEPT and not self._tree.is_heavier(header, certificate.weight)
 
-    def place_later(self, peer: bytes, block_hash: bytes, certificate: Certificate) -> None:
+    def fetch_certified_block(self, peer: bytes, block_hash: bytes, certificate: Certificate) -> None:
         """Keep a certificate and fetch its missing block."""
         if block_hash not in self._invalid:
-            self.expect(block_hash, certificate)
+            self.buffer_certificate(block_hash, certificate)
             self._core.emit(Fetch(peer, block_hash))
 
-    def expect(self, block_hash: bytes, certificate: Certificate) -> None:
+    def buffer_certificate(self, block_hash: bytes, certificate: Certificate) -> None:
         """Keep a certificate until its block arrives."""
         self._waiting_certificates[block_hash] = certificate
         if len(self._waiting_certificates) > UNPLACED_MAX:
@@ -411,27 +416,27 @@ class Polls:
         """Drop obsolete votes and candidates."""
         core = self._core
         below = head.number - HEIGHTS_KEPT + 1
-        self.book.forget(below)
+        self.vote_store.forget(below)
         for parent in [parent for parent, number in self._child_heights.items() if number < max(below, core.final)]:
             del self._child_heights[parent], self._candidates[parent]
         self._admission.forget(below)
-        for slot in [slot for slot, entry in self._waiting.items() if entry.since + UNKNOWN_NS <= core.now]:
-            del self._waiting[slot]
+        for key in [key for key, entry in self._waiting.items() if entry.since + VOTE_WAIT_NS <= core.now]:
+            del self._waiting[key]
             core.refuse(None, "unknown-candidate")  # BAL-20
-        self.prune_convictions()
+        self.prune_equivocations()
 
-    def prune_convictions(self) -> None:
+    def prune_equivocations(self) -> None:
         """Forget equivocations whose first vote is no longer held, so that a voter cannot fill memory with them."""
         waiting = {(entry.vote.height, entry.vote.round, entry.vote.voter) for entry in self._waiting.values()}
-        for key in [key for key in self._convicted if key not in waiting and self.book.get(*key) is None]:
-            del self._convicted[key]
+        for key in [key for key in self._equivocations if key not in waiting and self.vote_store.get(*key) is None]:
+            del self._equivocations[key]
 
     def sizes(self) -> dict[str, int]:
         """Return the numbers of held votes, candidates and certificates for status output."""
         return {
-            "votes": len(self.book),
+            "votes": len(self.vote_store),
             "candidates": sum(map(len, self._candidates.values())),
             "votes_waiting": len(self._waiting),
-            "equivocations": len(self._convicted),
+            "equivocations": len(self._equivocations),
             "certificates_waiting": len(self._waiting_certificates),
         }

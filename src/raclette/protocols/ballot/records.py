@@ -31,7 +31,7 @@ OwnVotes = dict[int, dict[int, bytes]]
 
 @dataclass
 class Restored:
-    """Our votes, and the candidates that they are for (of the last heights), lowest first."""
+    """This node's stored votes, and the recent candidates that it voted for, sorted by height."""
 
     votes: OwnVotes = field(default_factory=dict)
     blocks: list[Block] = field(default_factory=list)
@@ -47,24 +47,26 @@ def vote_key(height: int) -> bytes:
     return VOTE + bytes((height % RING,))
 
 
-def encode_votes(height: int, said: Mapping[int, bytes]) -> bytes:
-    """Encode this node's votes at a height, without signatures. `said` maps each round to the hash voted for.
+def encode_votes(height: int, hash_by_round: Mapping[int, bytes]) -> bytes:
+    """Encode this node's votes at a height, without signatures. `hash_by_round` maps each round to the hash voted for.
 
     Earlier rounds stay in the record, since they justify the later ones.
     """
-    rounds: list[rlp.Encodable] = [[int_to_bytes(number), block_hash] for number, block_hash in sorted(said.items())]
+    rounds: list[rlp.Encodable] = [
+        [int_to_bytes(number), block_hash] for number, block_hash in sorted(hash_by_round.items())
+    ]
     return rlp.encode([int_to_bytes(height), rounds])
 
 
 def restore(records: Mapping[bytes, bytes]) -> Restored:
     """Decode all stored records after a restart. Raises StoreDamaged naming the record."""
     restored = Restored()
-    read_records(records, partial(_read, restored))
+    read_records(records, partial(_read_record, restored))
     restored.blocks.sort(key=lambda block: (block.number, block.hash))
     return restored
 
 
-def _read(restored: Restored, key: bytes, value: bytes) -> None:
+def _read_record(restored: Restored, key: bytes, value: bytes) -> None:
     if key.startswith(VOTE):
         height_item, rounds = rlp.decode_list(value, 2)
         by_round = restored.votes.setdefault(bytes_to_int(height_item, size_max=8), {})

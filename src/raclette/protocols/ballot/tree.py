@@ -37,13 +37,15 @@ class Entry(Linked):
 class BallotTree:
     """Blocks above some root, and the head that the fork choice prefers."""
 
-    def __init__(self, head: Header, weigh: Callable[[Header], int], lookup: Lookup, lowest: Callable[[], int]) -> None:
-        """Start at `head`. `weigh` returns a stored certificate's weight or 0; `lowest` the final block's number."""
-        self._stored_weight = weigh
+    def __init__(
+        self, head: Header, stored_weight: Callable[[Header], int], lookup: Lookup, final_height: Callable[[], int]
+    ) -> None:
+        """Start at `head`. `stored_weight` returns the weight of a block's certificate on disk, or 0."""
+        self._stored_weight = stored_weight
         self._lookup = lookup
-        self._final_height = lowest
+        self._final_height = final_height
         self._root = self._head = Entry(head, None)
-        self._root.weight = weigh(head)
+        self._root.weight = stored_weight(head)
         self._root.total = 0
         self._entries = {head.hash: self._root}
         self._head_at_last_prune = self._head
@@ -116,9 +118,9 @@ class BallotTree:
             current.total = parent_total + current.weight if parent_total is not None and current.weight else None
             changed += current.children
         for current in changed:
-            self._consider(current)
+            self._make_head_if_better(current)
 
-    def _consider(self, entry: Entry) -> None:
+    def _make_head_if_better(self, entry: Entry) -> None:
         """Make `entry` the head if it ranks higher (BAL-29)."""
         if entry.total is not None and _rank(entry) > _rank(self._head):
             self._head = entry
@@ -154,7 +156,7 @@ class BallotTree:
             entry.total = parent.total + entry.weight
         parent.children.append(entry)
         self._entries[entry.hash] = entry
-        self._consider(entry)
+        self._make_head_if_better(entry)
         return entry
 
     def _lower_root(self) -> bool:
@@ -175,13 +177,13 @@ class BallotTree:
 
     def _prune(self) -> None:
         """Forget what forks below the final block, or far below the head."""
-        lowest = self._final_height()
+        new_root_height = self._final_height()
         if self._head.number - self._root.number > 2 * WINDOW:
-            lowest = max(lowest, self._head.number - WINDOW)
-        if lowest <= self._root.number:
+            new_root_height = max(new_root_height, self._head.number - WINDOW)
+        if new_root_height <= self._root.number:
             return
         root = self._head
-        while root.number > lowest and root.parent is not None:
+        while root.number > new_root_height and root.parent is not None:
             root = root.parent
         forgotten = [self._root]
         for entry in forgotten:

@@ -17,14 +17,14 @@ ROUNDS_KEPT = 4
 ROUNDS_BEHIND = 2
 
 
-class Book:
+class VoteStore:
     """Votes by height, round and voter."""
 
     def __init__(self, rounds_kept: int = ROUNDS_MAX + 1) -> None:
         self._rounds_kept = rounds_kept
         self._heights: dict[int, dict[int, dict[bytes, Vote]]] = {}
         # (height, voter) -> rounds in which it has voted.
-        self._voted: dict[tuple[int, bytes], list[int]] = {}
+        self._rounds_by_voter: dict[tuple[int, bytes], list[int]] = {}
 
     def votes(self, height: int, round_number: int) -> Votes:
         """Return the votes of a round by voter, in the order in which they came."""
@@ -42,7 +42,7 @@ class Book:
         """
         rounds = self._heights.setdefault(vote.height, {})
         rounds.setdefault(vote.round, {})[vote.voter] = vote
-        voted = self._voted.setdefault((vote.height, vote.voter), [])
+        voted = self._rounds_by_voter.setdefault((vote.height, vote.voter), [])
         voted.append(vote.round)
         if len(voted) > self._rounds_kept:
             lowest = min(voted)
@@ -60,8 +60,8 @@ class Book:
         """Remove the votes for lower heights, which can change nothing any more."""
         for height in [height for height in self._heights if height < below]:
             del self._heights[height]
-        for key in [key for key in self._voted if key[0] < below]:
-            del self._voted[key]
+        for key in [key for key in self._rounds_by_voter if key[0] < below]:
+            del self._rounds_by_voter[key]
 
     def __len__(self) -> int:
         return sum(len(votes) for rounds in self._heights.values() for votes in rounds.values())

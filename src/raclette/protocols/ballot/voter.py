@@ -5,10 +5,10 @@ head the voter collects candidates for a *window* (timer `WINDOW`), and then vot
 elected, the timer `ROUND` makes it retransmit votes and try further rounds. It votes once per (height, round), and
 persists the vote before sending it. `Polls` holds and counts all candidates and votes.
 
-Further rounds exist only if the quorum (`core.needed`) is at least 1/2 (`core.is_decisive`, BAL-24). A round is *open*
-once the votes held justify voting in it. In voting version 2 these rounds have two phases (`core.confirms`): even
+Further rounds exist only if the quorum is at least 1/2 (`core.is_decisive`, BAL-24). A round is *open*
+once the votes held justify voting in it. In voting version 2 these rounds have two phases: even
 rounds choose a candidate, and odd ones confirm it. A *blank* vote confirms none, and names the head instead.
-`core.liars` is the fraction of the weight that may be Byzantine. BAL-n are rules of spec/ballot.md.
+`core.fault_bound` is the fraction of the weight that may be Byzantine. BAL-n are rules of spec/ballot.md.
 """
 
 from collections import Counter
@@ -18,20 +18,20 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Broadcast, CancelTimer, Persist, Publish, Send, SetTimer
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.ballot import records
-from raclette.protocols.ballot.admission import Standing
+from raclette.protocols.ballot.admission import RankedCandidate
 from raclette.protocols.ballot.codec import BALLOTS_MAX
 from raclette.protocols.ballot.core import Core
-from raclette.protocols.ballot.election import Votes, is_split, still_possible, support
+from raclette.protocols.ballot.election import Votes, is_split, possibly_elected, support
 from raclette.protocols.ballot.fractions import Fraction
 from raclette.protocols.ballot.messages import Ballots, Vote
 from raclette.protocols.ballot.phases import (
     FOLLOWER_TIMERS,
     LEADER_TIMERS,
-    agreed,
+    agreed_candidate,
     is_confirmation,
-    joined,
     leader_of,
-    locked,
+    locked_candidate,
+    vote_to_copy,
 )
 from raclette.protocols.ballot.polls import Polls
 from raclette.protocols.ballot.records import Restored
@@ -41,9 +41,10 @@ from raclette.protocols.parameters import repeat_interval
 
 WINDOW = "ballot/window"
 ROUND = "ballot/round"
-# BAL-31: up to this many votes are retransmitted to all voters at once; more go to `REPEATED_TO` voters at a time.
+# BAL-31: up to this many votes are retransmitted to all voters at once; more go to `RECIPIENTS_PER_TURN` voters at a
+# time.
 REPEATED_MAX = 256
-REPEATED_TO = 8
+RECIPIENTS_PER_TURN = 8
 
 
 class Voter:
@@ -53,7 +54,7 @@ class Voter:
         self._core = core
         self._polls = polls
         # This node's votes: height -> round -> hash voted for.
-        self._own = restored.votes
+        self._own_votes = restored.votes
         # Candidates that we voted for, by the key of their record.
         self._bodies = {records.body_key(block): block for block in restored.blocks}
         self._head: Header = core.chain.head
@@ -61,12 +62,12 @@ class Voter:
         # Whether this head's window has ended, and whether the short window after a late first candidate runs.
         self._window_ended = self._in_short_window = False
         # Whether a window on this head has ended with a candidate. It is also set on a node that has no vote.
-        self.has_voted = False
+        self.voting_started = False
         # The highest round that this node has reached at the height above its head.
         self.round = 0
         # How often the round timeout has been doubled.
         self._doublings = 0
-        # Index, modulo their number, of the next voter to which `_repeat_in_turn` sends.
+        # Index, modulo their number, of the next voter to which `_retransmit_in_turn` sends.
         self._next_recipient = 0
         # Round with a leader -> number of round timeouts at which it was open (BAL-59).
         self._leader_timeouts: Counter[int] = Counter()
@@ -78,19 +79,24 @@ class Voter:
         """Open the candidate window for a new head (BAL-13)."""
         core = self._core
         self._head = head
-        self._window_ended = self._in_short_window = self.has_voted = False
+        self._window_ended = self._in_short_window = self.voting_started = False
         self._leader_timeouts.clear()
         # BAL-55: with two phases, a new head undoes only one doubling, since the network may still be slow.
-        self._doublings = max(0, self._doublings - 1) if core.confirms else 0
-        self.round = max(self._own.get(head.number + 1, {}), default=0)
-        window = max(core.parameters.window_ms, self._delay_ms() if self._doublings else 0)
-        self._vote_at_ns = core.now + window * MILLISECOND
+        self._doublings = max(0, self._doublings - 1) if core.two_phase else 0
+        self.round = max(self._own_votes.get(head.number + 1, {}), default=0)
+        window_ms = max(core.parameters.window_ms, self._round_timeout_ms() if self._doublings else 0)
+        self._vote_at_ns = core.now + window_ms * MILLISECOND
         core.emit(CancelTimer(ROUND), SetTimer(WINDOW, self._vote_at_ns - core.now))
 
     def on_candidate(self, header: Header) -> None:
         """If the window ended without a candidate, wait briefly after the first one for its competitors (BAL-13)."""
         core = self._core
-        if self.has_voted or self._in_short_window or header.parent_hash != self._head.hash or not self._window_ended:
+        if (
+            self.voting_started
+            or self._in_short_window
+            or header.parent_hash != self._head.hash
+            or not self._window_ended
+        ):
             return
         self._in_short_window = True
         core.emit(SetTimer(WINDOW, core.parameters.claim_bound_ms * MILLISECOND))
@@ -106,14 +112,14 @@ class Voter:
             return
         self._window_ended, self._in_short_window = True, False
         candidates = self._polls.candidates(self._head.hash)
-        if self.has_voted or not candidates:
+        if self.voting_started or not candidates:
             return
-        self.has_voted = True
+        self.voting_started = True
         if self.round == 0:
             self._cast(0, self._choose(candidates))
-        self._await_election()
+        self._start_round_timer()
 
-    def _choose(self, candidates: list[Standing]) -> bytes:
+    def _choose(self, candidates: list[RankedCandidate]) -> bytes:
         """Return the best candidate (BAL-15). Version 1 with a quorum below 1/2 prefers one with an own transaction."""
         core = self._core
         register = core.register(self._head)
@@ -132,20 +138,20 @@ class Voter:
         register = core.register(self._head)
         if not core.active or register is None or core.node_id not in register.weights:
             return
-        if not records.may_vote(self._own, height, round_number):
+        if not records.may_vote(self._own_votes, height, round_number):
             return
         is_blank = block_hash == self._head.hash  # BAL-49
         block = None if is_blank else core.chain.block(block_hash)
         if block is None and not is_blank:
             return
-        records.remember(self._own, height, round_number, block_hash)
+        records.remember(self._own_votes, height, round_number, block_hash)
         if block is not None:
-            self._keep_body(block)
-        core.emit(Persist(records.vote_key(height), records.encode_votes(height, self._own[height])))
-        # `hear` counts the signed vote and publishes it. None stands for the peer, since no peer delivered it.
-        self._polls.hear(None, self._core.own_vote(height, round_number, block_hash))
+            self._persist_candidate(block)
+        core.emit(Persist(records.vote_key(height), records.encode_votes(height, self._own_votes[height])))
+        # `add_vote` counts the signed vote and publishes it. No peer delivered it, hence None.
+        self._polls.add_vote(None, self._core.own_vote(height, round_number, block_hash))
 
-    def _keep_body(self, block: Block) -> None:
+    def _persist_candidate(self, block: Block) -> None:
         """Keep a candidate that we vote for, and forget those whose votes no longer count."""
         core, key = self._core, records.body_key(block)
         if key not in self._bodies:
@@ -155,59 +161,62 @@ class Voter:
             body_key for body_key, body in self._bodies.items() if body.number <= block.number - HEIGHTS_KEPT
         ]:
             del self._bodies[old_key]
-            core.emit(Persist(old_key, None))
+            core.emit(Persist(old_key, None))  # None deletes the record.
 
     def on_start(self) -> None:
         """Resend own votes after a restart, unchanged (BAL-38)."""
         height = self._head.number + 1
-        for round_number, block_hash in list(self._own.get(height, {}).items()):
+        for round_number, block_hash in list(self._own_votes.get(height, {}).items()):
             if self._core.active:
                 vote = self._core.own_vote(height, round_number, block_hash)
-                self._polls.hear(None, vote)
+                self._polls.add_vote(None, vote)
                 self._core.emit(Publish(vote))
 
     # --- no candidate is elected ----------------------------------------------------------------------------------
 
-    def _delay_ms(self) -> int:
+    def _round_timeout_ms(self) -> int:
         parameters = self._core.parameters
         return min(parameters.round_ms << self._doublings, parameters.round_cap_ms)
 
-    def _await_election(self) -> None:
-        self._core.emit(SetTimer(ROUND, repeat_interval(self._delay_ms())))
+    def _start_round_timer(self) -> None:
+        self._core.emit(SetTimer(ROUND, repeat_interval(self._round_timeout_ms())))
 
     def on_round(self) -> None:
         """Retransmit the held votes, and vote in the next round if it is open (BAL-31)."""
         core = self._core
-        if self._delay_ms() < core.parameters.round_cap_ms:
+        if self._round_timeout_ms() < core.parameters.round_cap_ms:
             self._doublings += 1
-        self._repeat()
+        self._retransmit()
         register = core.register(self._head)
-        if register is not None and core.confirms:
-            self._next_phase(register)
+        if register is not None and core.two_phase:
+            self._vote_in_open_round(register)
         elif register is not None and core.is_decisive:
-            self._next_round(register)
-        self._await_election()
+            self._vote_after_split(register)
+        self._start_round_timer()
 
-    def _repeat(self) -> None:
+    def _retransmit(self) -> None:
         """Retransmit the votes of the latest rounds, and recover lost candidates (BAL-31, BAL-44)."""
         core, height = self._core, self._head.number + 1
         for block in [body for body in self._bodies.values() if body.header.parent_hash == self._head.hash]:
             if core.chain.header(block.hash) is None:  # BAL-44: the chain has forgotten what we voted for
-                self._polls.take(None, block, kept=True)  # imports it again, exempt from the limits on candidates
-        if not self._own.get(height):
-            self._repeat_candidate()
+                self._polls.add_block(None, block, from_store=True)  # exempt from the limits on candidates
+        if not self._own_votes.get(height):
+            self._retransmit_candidate()
         # Resend only our round and those that justify it, since a Byzantine voter can vote in any number of later ones.
-        # `polls.book` has the votes for known candidates; `polls.held` adds those whose candidate is missing.
-        first = self.round - (ROUNDS_BEHIND if core.confirms else 1)
+        # `polls.vote_store` has the votes for known candidates; `polls.round_votes` adds those whose candidate is
+        # missing.
+        first_round = self.round - (ROUNDS_BEHIND if core.two_phase else 1)
         votes = [
-            vote for number in range(first, self.round + 1) for vote in self._polls.book.votes(height, number).values()
+            vote
+            for number in range(first_round, self.round + 1)
+            for vote in self._polls.vote_store.votes(height, number).values()
         ]
         if len(votes) > REPEATED_MAX:
-            self._repeat_in_turn(votes)
+            self._retransmit_in_turn(votes)
         elif votes:
             core.emit(Broadcast(Ballots(tuple(votes))))
 
-    def _repeat_candidate(self) -> None:
+    def _retransmit_candidate(self) -> None:
         """Resend the best candidate when there is no own vote to resend (BAL-44).
 
         A peer that missed the candidate learns of it, and one that knows the height's result answers with that.
@@ -215,10 +224,10 @@ class Voter:
         core, candidates = self._core, self._polls.candidates(self._head.hash)
         block = core.chain.block(min(candidates).block_hash) if candidates else None
         if block is not None:
-            message = core.announcement(block, core.chain.certificate(self._head.hash))
+            message = core.candidate_message(block, core.chain.certificate(self._head.hash))
             core.emit(Publish(message), Broadcast(message))  # by gossip, and directly to the voters
 
-    def _repeat_in_turn(self, votes: list[Vote]) -> None:
+    def _retransmit_in_turn(self, votes: list[Vote]) -> None:
         """Resend own votes to all voters, and all votes to a rotating few (BAL-31)."""
         core = self._core
         own = tuple(vote for vote in votes if vote.voter == core.node_id)
@@ -226,12 +235,14 @@ class Voter:
             core.emit(Broadcast(Ballots(own)))
         register = core.register(self._head)
         others = sorted(voter for voter in register.weights if voter != core.node_id) if register is not None else []
-        for voter in [others[(self._next_recipient + i) % len(others)] for i in range(min(REPEATED_TO, len(others)))]:
+        for voter in [
+            others[(self._next_recipient + i) % len(others)] for i in range(min(RECIPIENTS_PER_TURN, len(others)))
+        ]:
             for start in range(0, len(votes), BALLOTS_MAX):
                 core.emit(Send(voter, Ballots(tuple(votes[start : start + BALLOTS_MAX]))))
-        self._next_recipient += REPEATED_TO
+        self._next_recipient += RECIPIENTS_PER_TURN
 
-    def _next_round(self, register: Register) -> None:
+    def _vote_after_split(self, register: Register) -> None:
         """Vote in the next round after a split, in voting version 1 (BAL-32 to BAL-35).
 
         A round is split if more than the quorum voted but no candidate won. The voter continues from the latest split
@@ -240,12 +251,12 @@ class Voter:
         core, polls, height = self._core, self._polls, self._head.number + 1
         split_rounds = [
             number
-            for number in polls.book.rounds(height)
-            if number >= self.round and is_split(polls.held(height, number), register, core.needed)
+            for number in polls.vote_store.rounds(height)
+            if number >= self.round and is_split(polls.round_votes(height, number), register, core.quorum)
         ]
         for split_round in reversed(split_rounds):
-            votes = polls.held(height, split_round)
-            possible = still_possible(votes, register, core.needed, core.liars)
+            votes = polls.round_votes(height, split_round)
+            possible = possibly_elected(votes, register, core.quorum, core.fault_bound)
             if len(possible) <= 1:
                 break
         else:  # BAL-35: more votes must come first
@@ -263,46 +274,46 @@ class Voter:
         """
         polls = self._polls
         known_hashes = {entry.block_hash for entry in polls.candidates(self._head.hash)}
-        honest = {voter: vote for voter, vote in votes.items() if not polls.is_convicted(vote)}
+        honest = {voter: vote for voter, vote in votes.items() if not polls.is_equivocation(vote)}
         weights = support(honest, register)
         ranked = sorted(eligible, key=lambda block_hash: (-weights.get(block_hash, 0), block_hash))
         if ranked:
-            polls.require(ranked[0])
+            polls.request_candidate(ranked[0])
         return next((block_hash for block_hash in ranked if block_hash in known_hashes), None)
 
     # --- two phases -----------------------------------------------------------------------------------------------
 
     def _on_agreed(self, header: Header, round_number: int) -> None:
-        """Confirm at once a candidate that more than (1 + `core.liars`) / 2 of the weight chose in a round (BAL-48)."""
+        """Confirm at once a candidate that more than (1 + fault bound) / 2 of the weight chose in a round (BAL-48)."""
         if header.parent_hash == self._head.hash and round_number >= self.round - 1:
             self.round = max(self.round, round_number + 1)
             self._cast(round_number + 1, header.hash)
 
-    def _next_phase(self, register: Register) -> None:
-        """Vote in the highest open round; if that is done, in the skipped rounds just below it (BAL-51)."""
+    def _vote_in_open_round(self, register: Register) -> None:
+        """Vote in the highest open round. If this node has voted there, try the rounds that it skipped (BAL-51)."""
         polls, height = self._polls, self._head.number + 1
         rounds = polls.rounds(height)
         for number in sorted({*rounds, *(last + 1 for last in rounds)}, reverse=True):
             if number < self.round:
                 break
-            if self._vote_in(register, number):
+            if self._try_vote(register, number):
                 return
-        self._fill_in(register)
+        self._vote_in_skipped_rounds(register)
 
-    def _fill_in(self, register: Register) -> None:
+    def _vote_in_skipped_rounds(self, register: Register) -> None:
         """Vote in the skipped rounds below the highest one: other voters may need their turnout (BAL-51)."""
         for number in range(max(0, self.round - ROUNDS_BEHIND), self.round):
-            self._vote_in(register, number)
+            self._try_vote(register, number)
 
-    def _vote_in(self, register: Register, number: int) -> bool:
+    def _try_vote(self, register: Register, number: int) -> bool:
         """Vote in a round if it is open and has no own vote yet, and return whether the choice was made."""
-        if not records.may_vote(self._own, self._head.number + 1, number):
+        if not records.may_vote(self._own_votes, self._head.number + 1, number):
             return False
         choice = self._phase_choice(register, number)
         if choice is None:
             return False
         if self._core.chain.header(choice) is None:
-            self._polls.require(choice)  # fetches the candidate, so that a later timeout can vote for it
+            self._polls.request_candidate(choice)  # fetches the candidate, so that a later timeout can vote for it
             return False
         self.round = max(self.round, number)
         self._cast(number, choice)
@@ -311,33 +322,32 @@ class Voter:
     def _phase_choice(self, register: Register, number: int) -> bytes | None:
         """Return the vote for a round; None if it is not open, or not yet due (BAL-48 to BAL-50, BAL-56, BAL-59)."""
         core, polls, height, head = self._core, self._polls, self._head.number + 1, self._head.hash
-        previous = polls.held(height, number - 1)
-        has_turnout = register.has_turnout(previous, core.needed)  # More than the quorum voted in that round.
+        previous_votes = polls.round_votes(height, number - 1)
+        has_turnout = register.has_turnout(previous_votes, core.quorum)  # More than the quorum voted in that round.
         if is_confirmation(number):
             # Confirm the candidate that the previous round agreed on, or vote blank if it had a turnout but no
-            # agreement. Without that round's votes, copy a vote that an honest voter must have cast in this one
-            # (`joined`).
-            choice = agreed(previous, register, core.liars) or (head if has_turnout else None)
-            return choice or joined(polls.held(height, number), register, core.needed, core.liars)
+            # agreement. Without that round's votes, copy a vote that an honest voter must have cast in this one.
+            choice = agreed_candidate(previous_votes, register, core.fault_bound) or (head if has_turnout else None)
+            return choice or vote_to_copy(polls.round_votes(height, number), register, core.quorum, core.fault_bound)
+        # An even round, other than round 0, is open only once a quorum has voted in the round before.
         if number and not has_turnout:
             return None
         # Every eighth round has a leader, whose choice the others follow to end a split vote.
         if (leader := leader_of(register, head, number)) is not None:
             self._leader_timeouts[number] += 1
-            vote = polls.held(height, number).get(leader)
-            # Follow the leader if its candidate is known, unless more than twice the Byzantine weight confirmed
-            # another. `locked` returns the candidate that more than the given fraction confirmed, ignoring blank votes.
+            vote = polls.round_votes(height, number).get(leader)
+            # Follow the leader if its candidate is known (`_most_supported` otherwise requests it), unless more than
+            # twice the Byzantine weight confirmed another candidate.
             if vote is not None and self._most_supported({leader: vote}, register, [vote.block_hash]):
-                return (
-                    locked(previous, register, Fraction(2 * core.liars.part, core.liars.whole), head) or vote.block_hash
-                )
+                twice_fault_bound = Fraction(2 * core.fault_bound.part, core.fault_bound.whole)
+                return locked_candidate(previous_votes, register, twice_fault_bound, blank=head) or vote.block_hash
             # The leader waits a few timeouts for the previous round's votes. The others wait longer, for its vote.
             if self._leader_timeouts[number] < (LEADER_TIMERS if leader == core.node_id else FOLLOWER_TIMERS):
                 return None
         # Prefer a candidate that an honest voter confirmed, then the heaviest of the last even round, then the best
         # ranked.
-        last_choices = polls.held(height, number - 2)
-        choice = locked(previous, register, core.liars, head)
+        last_choices = polls.round_votes(height, number - 2)
+        choice = locked_candidate(previous_votes, register, core.fault_bound, blank=head)
         choice = choice or self._most_supported(last_choices, register, sorted(support(last_choices, register)))
         candidates = polls.candidates(head)
         return choice or (min(candidates).block_hash if candidates else None)

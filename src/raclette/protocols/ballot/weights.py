@@ -40,11 +40,11 @@ class Register:
         """Number of registered voters."""
         return len(self.weights)
 
-    def has_turnout(self, voters: Iterable[bytes], needed: Fraction) -> bool:
-        """Return whether `voters` exceed the quorum `needed`, by their number (BAL-22) or by stake (BAL-46)."""
+    def has_turnout(self, voters: Iterable[bytes], quorum: Fraction) -> bool:
+        """Return whether `voters` exceed the quorum, by their number (BAL-22) or by stake (BAL-46)."""
         if self.by_stake:
-            return needed.is_exceeded(sum(self.weights.get(voter, 0) for voter in voters), self.total)
-        return needed.is_exceeded(sum(1 for voter in voters if voter in self.weights), self.size)
+            return quorum.is_exceeded(sum(self.weights.get(voter, 0) for voter in voters), self.total)
+        return quorum.is_exceeded(sum(1 for voter in voters if voter in self.weights), self.size)
 
 
 def register_of(members: Iterable[Member], *, by_stake: bool = False) -> Register:
@@ -77,9 +77,9 @@ def _by_stake(roll: list[Member]) -> Register:
     )
 
 
-def band_weight(place: int, count: int) -> int:
-    """Return the weight in tenths of the voter at `place` (0: poorest) of `count`; upper bands round down (BAL-3)."""
-    from_top = count - place
+def band_weight(rank: int, count: int) -> int:
+    """Return the weight in tenths of the voter at `rank` (0: poorest) of `count`; upper bands round down (BAL-3)."""
+    from_top = count - rank
     if from_top <= count * TOP_PERMILLE // 1000:
         return TOP_WEIGHT
     return MIDDLE_WEIGHT if from_top <= count * UPPER_PERMILLE // 1000 else LOW_WEIGHT

@@ -26,11 +26,11 @@ from raclette.protocols.ballot.lab.invariants import Agreement, Certificates, Ho
 from raclette.protocols.ballot.lab.plans import planned, stakes_of
 from raclette.protocols.ballot.lab.received import ReceivedVotes
 from raclette.protocols.ballot.lab.reference import (
+    byzantine_share,
     faults_of,
-    liar_weight,
     pseudonym,
     quorum_of,
-    shares_of_roll,
+    stake_weights,
     weighs_by_stake,
 )
 from raclette.protocols.ballot.messages import Candidate, Vote
@@ -46,7 +46,7 @@ VOTERS_FOR_A_LIAR = 6
 # A healed world has the time of this many voting windows, plus this many longest round timeouts, to settle.
 WINDOWS_TO_SETTLE, ROUNDS_TO_SETTLE = 40, 24
 # Quorums, each with the values of `faults` that are drawn for it.
-QUORUMS: Mapping[str, Sequence[str]] = {
+FAULTS_BY_QUORUM: Mapping[str, Sequence[str]] = {
     "1/3": ("0/1",),
     "1/2": ("0/1",),
     # Repeated values are drawn more often. With the last value of each row, only agreement is promised, not progress.
@@ -54,10 +54,10 @@ QUORUMS: Mapping[str, Sequence[str]] = {
     "3/4": ("1/6", "1/6", "1/6", "1/2"),
     "4/5": ("1/5", "1/5", "1/5", "3/5"),
 }
-# Numbers of *names*: accounts on the roll that have next to no money and never vote. `promised` draws from `NAMES`;
-# `NAMES_ALWAYS` is the default in voting version 2.
-NAMES = (0, 0, 1, 3)
-NAMES_ALWAYS = 20
+# An *idle account* is on the roll, has almost no stake, and never votes. The drawn parameter "names" gives their
+# number. The default applies only in voting version 2.
+IDLE_ACCOUNT_COUNTS = (0, 0, 1, 3)
+IDLE_ACCOUNTS_DEFAULT = 20
 # Unusual values of parameters with which a small world still makes progress.
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     "quorum": ("1/3", "3/5", "2/3", "5/7"),
@@ -82,6 +82,7 @@ class Ballot(Adapter):
     """The hunt's adapter for `ballot`."""
 
     protocol = "ballot"
+    # The kinds of messages that the network may lose selectively, and those of them that belong to a round.
     kinds = ("candidate", "vote", "ballots", "elected", "question", "sync")
     phases = ("candidate", "vote")
     adversary = BallotAdversary
@@ -97,17 +98,17 @@ class Ballot(Adapter):
     expected = ("final", "reorganisations", "repeated-votes", "questions", "evidence")
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
-        quorum = random.choice(tuple(QUORUMS))
-        window = random.choice((100, 300, 1_000))
-        version, faults = random.choice((1, 2)), random.choice(QUORUMS[quorum])
+        quorum = random.choice(tuple(FAULTS_BY_QUORUM))
+        window_ms = random.choice((100, 300, 1_000))
+        version, faults = random.choice((1, 2)), random.choice(FAULTS_BY_QUORUM[quorum])
         return {
             "quorum": quorum,
-            "faults": faults if version == 1 else QUORUMS[quorum][0],
+            "faults": faults if version == 1 else FAULTS_BY_QUORUM[quorum][0],
             "voting_version": version,
             "initial_difficulty": INITIAL_DIFFICULTY,
             "block_interval_s": 1,
             "candidates": random.choice((4, 10, 40)),
-            "window_ms": window,
+            "window_ms": window_ms,
             "claim_bound_ms": random.choice((20, 200)),
             "time_refresh_ms": random.choice((20, 200)),
             "round_ms": 200,
@@ -115,6 +116,7 @@ class Ballot(Adapter):
         }
 
     def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
+        """Draw parameters for a run of full nodes; if `plain`, only the quorum varies."""
         drawn: dict[str, Any] = {"quorum": random.choice(("1/3", "2/3")), "block_interval_s": 1, "window_ms": 500}
         drawn |= {"claim_bound_ms": 200, "time_refresh_ms": 200, "round_ms": 500, "round_cap_ms": 4_000}
         if not plain:
@@ -127,25 +129,30 @@ class Ballot(Adapter):
         return replace(config, balances=tuple(balances)) if config.liars else config
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
+        """Replace some of the random schedules by hand-made ones."""
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
         """Build the roll for these node ids, and return `drawn` without the keys that only describe the roll."""
-        pairs = list(zip(ids, stakes_of(len(ids)), strict=True))
+        node_stakes = list(zip(ids, stakes_of(len(ids)), strict=True))
         by_stake = drawn.get("voting_version") == 2
-        if by_stake:  # about equal, so that one liar is within the bound
-            pairs = [(node, 10**9 + stake) for node, stake in pairs]
-        # The names get made-up ids of 32 bytes, and a stake of 1.
-        count = int(drawn.get("names", NAMES_ALWAYS if by_stake else 0))
-        names = [(bytes((0xC0, number)) * 16, 1) for number in range(count)]
-        # Split the last member's stake evenly between its node and `split` pseudonyms, for which it can sign too.
-        if split := int(drawn.get("pseudonyms", 0)):
-            node, stake = pairs.pop()
-            names += [(name, stake // (split + 1)) for name in (node, *map(pseudonym, range(split)))]
-        self._roll = tuple(sorted(Member(node, node[:20], stake) for node, stake in (*pairs, *names)))
+        if by_stake:  # Make the stakes about equal, so that no replica has an outsized share.
+            node_stakes = [(node, 10**9 + stake) for node, stake in node_stakes]
+        # Idle accounts get made-up ids of 32 bytes, and a stake of 1.
+        idle_count = int(drawn.get("names", IDLE_ACCOUNTS_DEFAULT if by_stake else 0))
+        extra_stakes = [(bytes((0xC0, number)) * 16, 1) for number in range(idle_count)]
+        # Split the last member's stake evenly between its node and `pseudonym_count` pseudonyms, for which it can sign
+        # too.
+        if pseudonym_count := int(drawn.get("pseudonyms", 0)):
+            node, stake = node_stakes.pop()
+            extra_stakes += [
+                (name, stake // (pseudonym_count + 1)) for name in (node, *map(pseudonym, range(pseudonym_count)))
+            ]
+        self._roll = tuple(sorted(Member(node, node[:20], stake) for node, stake in (*node_stakes, *extra_stakes)))
         return {name: value for name, value in drawn.items() if name not in ("names", "pseudonyms")}
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
+        """Return the unit of time by which the hunt scales its faults."""
         return int(drawn["window_ms"]) + int(drawn["round_ms"])
 
     def power(self, parameters: Mapping[str, Any], nodes: int) -> Sequence[int]:
@@ -177,7 +184,7 @@ class Ballot(Adapter):
         return message.header.number if isinstance(message, Candidate) else None
 
     def greeting(self, replica: Replica) -> Message | None:
-        """Offer the head as sync would; Byzantine replicas offer nothing."""
+        """Return the replica's head as a message that stands in for block sync; None for a Byzantine replica."""
         block = replica.chain.block(replica.chain.head.hash)
         if block is None or not block.number or not replica.honest:
             return None
@@ -187,16 +194,16 @@ class Ballot(Adapter):
 
     def promises_progress(self, world: EngineWorld) -> bool:
         """Return whether liveness is guaranteed (spec/ballot.md, "Liveness in version 1")."""
-        quorum, faults, lying = quorum_of(world), faults_of(world), liar_weight(world)
+        quorum, faults, byzantine = quorum_of(world), faults_of(world), byzantine_share(world)
         if 2 * quorum < 1:
-            return lying < 1 - quorum
+            return byzantine < 1 - quorum
         if weighs_by_stake(world):  # see "No round stalls" in the specification
-            weights = shares_of_roll(self._roll)
+            weights = stake_weights(self._roll)
             honest = sum(weights[node] for number, node in enumerate(world.ids) if number not in world.liars)
-            return lying <= faults and honest > quorum * sum(weights.values())
+            return byzantine <= faults and honest > quorum * sum(weights.values())
         if len(world.ids) - len(world.liars) <= quorum * len(world.ids):  # BAL-22 counts voters; liars may be silent
             return False
-        return 3 * faults <= 2 * quorum - 1 and lying <= faults and lying < 1 - quorum
+        return 3 * faults <= 2 * quorum - 1 and byzantine <= faults and byzantine < 1 - quorum
 
     def unsettled(self, world: EngineWorld) -> str:
         """Return why the world has not settled; empty if it has, or if the check is skipped (`excuse`)."""
@@ -217,38 +224,38 @@ class Ballot(Adapter):
         ids = [bytes((0xA0, number)) * 16 for number in range(conditions.nodes)]
         quorum, offline = Fraction(drawn["quorum"]), list[int]()
         self.parameters(drawn, ids)  # sets `_roll`, with stand-ins for the node ids
-        weights = shares_of_roll(self._roll)
+        weights = stake_weights(self._roll)
         for place in conditions.offline:
             online = [weights[node] for number, node in enumerate(ids) if number not in (*offline, place)]
             if sum(online) > quorum * sum(weights.values()):
                 offline.append(place)
-        drawn |= {"faults": QUORUMS[drawn["quorum"]][0], "names": random.choice(NAMES)}
+        drawn |= {"faults": FAULTS_BY_QUORUM[drawn["quorum"]][0], "names": random.choice(IDLE_ACCOUNT_COUNTS)}
         return replace(conditions, offline=tuple(offline), parameters=drawn)
 
     def tolerates(self, schedule: EngineSchedule) -> bool:
         """Return whether progress is promised although the schedule's faulty members and slow links stay so."""
         drawn = schedule.parameters
         # The longest message delay in ms, among the link faults that have no end.
-        hop = max(
+        delay_ms = max(
             (step.high for step in schedule.steps if isinstance(step, LinkFaults) and not step.lasting), default=0
         )
-        if drawn.get("voting_version") != 2 or hop >= drawn["round_cap_ms"]:
+        if drawn.get("voting_version") != 2 or delay_ms >= drawn["round_cap_ms"]:
             return False
         ids = [bytes((0xA0, number)) * 16 for number in range(schedule.nodes)]
         self.parameters(drawn, ids)  # sets `_roll`, with stand-ins for the node ids
-        weights, quorum = shares_of_roll(self._roll), Fraction(drawn["quorum"])
+        weights, quorum = stake_weights(self._roll), Fraction(drawn["quorum"])
         shares = [weights[node] / sum(weights.values()) for node in ids]
         honest = sum(share for number, share in enumerate(shares) if number not in schedule.faulty)
         # Twins are two replicas with one key, which therefore equivocate.
-        lying = sum(shares[number] for number in {*schedule.liars, *schedule.twins})
-        return honest > quorum and (2 * quorum < 1 or lying <= Fraction(drawn["faults"]))
+        byzantine = sum(shares[number] for number in {*schedule.liars, *schedule.twins})
+        return honest > quorum and (2 * quorum < 1 or byzantine <= Fraction(drawn["faults"]))
 
     def patience_ms(self, world: EngineWorld) -> int:
         """Return the time within which a healed world must settle."""
         parameters = world.parameters
-        pace: int = parameters["window_ms"] + parameters["claim_bound_ms"] + 1_000
-        rounds: int = ROUNDS_TO_SETTLE * parameters["round_cap_ms"]
-        return WINDOWS_TO_SETTLE * pace + rounds
+        height_ms: int = parameters["window_ms"] + parameters["claim_bound_ms"] + 1_000
+        rounds_ms: int = ROUNDS_TO_SETTLE * parameters["round_cap_ms"]
+        return WINDOWS_TO_SETTLE * height_ms + rounds_ms
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
         statuses = [replica.engine.status() for replica in world.replicas]

@@ -41,7 +41,7 @@ LIES: Mapping[str, Sequence[str]] = {
 }
 # Weights that a false certificate claims for one vote. In voting version 1 the first exceeds the total weight, and the
 # second is that of an ordinary voter.
-HEAVY, LIGHT = 1_000_000, 10
+INFLATED_WEIGHT, ORDINARY_WEIGHT = 1_000_000, 10
 
 
 class BallotAdversary(Adversary[Core]):
@@ -72,7 +72,7 @@ class BallotAdversary(Adversary[Core]):
         return isinstance(message, Ballots) or self.is_own(message)
 
     def position_of(self, message: Any) -> Position:
-        """Give repeated votes the position of the first among them."""
+        """Return where the message belongs in the protocol. Retransmitted votes take the first vote's position."""
         return super().position_of(message.votes[0] if isinstance(message, Ballots) else message)
 
     def is_own(self, message: Message) -> bool:
@@ -94,7 +94,7 @@ class BallotAdversary(Adversary[Core]):
         """Forge a certificate that claims `weight` but holds only this node's vote, of round 0."""
         return encode_certificate(make_certificate(weight, 0, [self.core.own_vote(height, 0, block_hash)]))
 
-    def _elected(self, weight: int, height: int, block_hash: bytes) -> Message:
+    def _false_result(self, weight: int, height: int, block_hash: bytes) -> Message:
         return self.core.codec.make_elected(
             height, block_hash, self._single_vote_certificate(weight, height, block_hash)
         )
@@ -110,11 +110,11 @@ class BallotAdversary(Adversary[Core]):
             case "heavy-certificate", Candidate(header=header, block=block):
                 if not message.certificate or block is None:
                     return [message]
-                forged = self._single_vote_certificate(HEAVY, header.number - 1, header.parent_hash)
+                forged = self._single_vote_certificate(INFLATED_WEIGHT, header.number - 1, header.parent_hash)
                 return [self.core.codec.make_candidate(header, forged).with_block(block)]
             case _, Elected():
-                weight = LIGHT if name == "thin-certificate" else HEAVY
-                return [self._elected(weight, message.number, message.block_hash)]
+                weight = ORDINARY_WEIGHT if name == "thin-certificate" else INFLATED_WEIGHT
+                return [self._false_result(weight, message.number, message.block_hash)]
             case _, Ballots():
                 own = tuple(filter(self.is_own, message.votes))
                 return [message] * 2 if name == "repeat" else [Ballots(own)] if own else []
@@ -138,8 +138,8 @@ class BallotAdversary(Adversary[Core]):
         """Falsify a candidate's header; "false-claim" shifts the time at which it claims to have been mined."""
         if name != "false-claim":
             return super().false_header(name, header)
-        claimed = max(1, claimed_ms(header) + self.random.choice((-60_000, -500, 500)))
-        return replace(header, extra_data=extra_data(self.replica.node_id, claimed), timestamp=claimed // 1_000)
+        false_ms = max(1, claimed_ms(header) + self.random.choice((-60_000, -500, 500)))
+        return replace(header, extra_data=extra_data(self.replica.node_id, false_ms), timestamp=false_ms // 1_000)
 
     def mutate(self, message: Any) -> Message | None:
         return super().mutate(message) if self.is_own(message) else None
@@ -170,7 +170,7 @@ class BallotAdversary(Adversary[Core]):
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
         """Answer a candidate by declaring it elected ("crown"), and a vote by the same or a different vote."""
         if name == "crown" and isinstance(message, Candidate):
-            return [self._elected(HEAVY, message.header.number, message.header.hash)]
+            return [self._false_result(INFLATED_WEIGHT, message.header.number, message.header.hash)]
         if not isinstance(message, Vote) or self.is_own(message):
             return []
         if name == "echo-vote":
@@ -183,14 +183,14 @@ class BallotAdversary(Adversary[Core]):
         if name in ("certificate-in-others-names", "repeated-signer"):
             own, others = core.node_id, self.replica.engine.validators()
             signers = (own, own) if name == "repeated-signer" else others or (own, sha256(own))
-            votes = [_renamed(core.own_vote(head.number, 0, head.hash), signer) for signer in signers]
-            certificate = encode_certificate(make_certificate(LIGHT * len(votes), 0, votes))
+            votes = [_with_voter(core.own_vote(head.number, 0, head.hash), signer) for signer in signers]
+            certificate = encode_certificate(make_certificate(ORDINARY_WEIGHT * len(votes), 0, votes))
             return Elected(head.number, head.hash, certificate, proof=())
         # A vote in round 0 of the next height. Unchanged, it is the forgery "vote-before-its-time".
         vote = core.own_vote(head.number + 1, 0, random.choice((*self.hashes(), random.bytes(32))))
         match name:
             case "vote-in-anothers-name":
-                return _renamed(vote, sha256(vote.voter))
+                return _with_voter(vote, sha256(vote.voter))
             case "vote-of-a-far-round":
                 return self.changed(vote, round=random.choice((1, 2, FAR)))
             case "vote-for-an-unknown-candidate":
@@ -206,7 +206,7 @@ class BallotAdversary(Adversary[Core]):
         return self.core.own_vote(height, random.choice((0, 1, random.below(FAR))), random.bytes(32))
 
 
-def _renamed(vote: Vote, voter: bytes) -> Vote:
+def _with_voter(vote: Vote, voter: bytes) -> Vote:
     """Return the vote with the same signature in the name of `voter`."""
     return replace(vote, claim=vote.claim._replace(author=voter))
 

@@ -21,7 +21,7 @@ from raclette.primitives.signing import Signer
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.ballot.certificate import encode_certificate, make_certificate
 from raclette.protocols.ballot.codec import Codec
-from raclette.protocols.ballot.lab.reference import confirms, pseudonyms_of
+from raclette.protocols.ballot.lab.reference import has_two_phases, pseudonyms_of
 from raclette.protocols.ballot.messages import Candidate, Vote
 from raclette.protocols.ballot.parameters import Parameters
 from raclette.protocols.ballot.rules import MS_PER_S, claimed_ms, extra_data
@@ -32,10 +32,10 @@ from raclette.sim.harness.replica import Replica
 
 TIMED_VOTES, STOCKPILE = "timed-votes", "stockpile"
 # Times in ns at which a timed vote may arrive, relative to the firing of a voter's round timer.
-OFFSETS = (-5 * MILLISECOND, -1, 1, 1)
+TIMER_OFFSETS_NS = (-5 * MILLISECOND, -1, 1, 1)
 # A *stock* is a batch of candidates on one parent. These are its possible sizes, the possible depths of the parent
 # below the head, and the number of stocks that a liar makes.
-STOCK_SIZES, STOCK_DEPTHS, STOCKS = (4, 12, 24), (0, 1, 2, 5, 9, 12), 5
+STOCK_SIZES, STOCK_DEPTHS, STOCK_COUNT = (4, 12, 24), (0, 1, 2, 5, 9, 12), 5
 
 
 def signed_vote(codec: Codec, signer: Signer, height: int, round_number: int, block_hash: bytes) -> Vote:
@@ -73,8 +73,10 @@ def old_block_messages(
         yield candidate
     yield signed_vote(codec, signer, head.number + 1, 0, old.hash)
     yield codec.make_elected(old.number, old.hash, chain.certificate(old.hash))
-    alone = make_certificate(weight=1, round_number=0, votes=[signed_vote(codec, signer, height, 0, rival)])
-    yield codec.make_elected(height, rival, encode_certificate(alone))
+    one_vote_certificate = make_certificate(
+        weight=1, round_number=0, votes=[signed_vote(codec, signer, height, 0, rival)]
+    )
+    yield codec.make_elected(height, rival, encode_certificate(one_vote_certificate))
     yield candidate
 
 
@@ -84,79 +86,86 @@ class _Attack(ABC):
     def __init__(self, replica: Replica, random: Random, period_ms: int) -> None:
         self._replica, self._random, self._world = replica, random, replica.world
         self._codec = Codec(replica.chain.chain_id)
-        names = (replica.node_id, *pseudonyms_of(replica.chain.roll))
-        self._signers = [self._world.signatures.signer(name) for name in names]
-        self._period = period_ms * MILLISECOND
+        voter_ids = (replica.node_id, *pseudonyms_of(replica.chain.roll))
+        self._signers = [self._world.signatures.signer(voter_id) for voter_id in voter_ids]
+        self._period_ns = period_ms * MILLISECOND
         self._world.at(0, self._tick)
 
     def _tick(self) -> None:
         if self._replica.up and self._world.voters:  # `voters` are the honest voters that are up
             self.act()
-        self._world.at(self._period, self._tick)
+        self._world.at(self._period_ns, self._tick)
 
     @abstractmethod
     def act(self) -> None:
         """Send what is due."""
 
-    def _send(self, delay: int, receivers: Sequence[Replica], messages: Sequence[Message]) -> None:
-        """Deliver the messages in order, `delay` ns from now."""
+    def _send(self, delay_ns: int, receivers: Sequence[Replica], messages: Sequence[Message]) -> None:
+        """Deliver the messages in order, `delay_ns` from now."""
         for receiver in receivers:
             for message in messages:
-                self._world.at(delay, self._world.arrival(self._replica, receiver, message))
+                self._world.at(delay_ns, self._world.arrival(self._replica, receiver, message))
 
 
 class TimedVotes(_Attack):
-    """Plan that opens rounds without electing, with votes timed against round timers; then it votes in far rounds.
+    """Plan that tries to make honest voters open round after round without electing a candidate.
 
-    It never votes twice in a round, and withholds all messages of its own engine.
+    Its votes arrive just before or after a voter's round timer fires. It never votes twice in a round, and withholds
+    all messages of its own engine.
     """
 
     def __init__(self, replica: Replica, random: Random) -> None:
         super().__init__(replica, random, period_ms=replica.world.parameters["round_ms"] // 4 + 1)
-        # Once honest voters are past `_last_round`, the liar votes in `_far` much higher rounds. Nodes keep only a
-        # voter's four highest rounds (BAL-52), so that can remove the votes on which earlier rounds were opened.
-        self._last_round, self._far = random.between(1, 9), random.between(0, 6)
+        # Once honest voters are past `_last_round`, the liar votes in `_far_round_count` much higher rounds. Nodes keep
+        # only a voter's four highest rounds (BAL-52), so that can remove the votes on which earlier rounds were opened.
+        self._last_round, self._far_round_count = random.between(1, 9), random.between(0, 6)
         self._voted: set[tuple[int, int]] = set()  # (height, round)
 
     def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
         return dict.fromkeys(receivers, ())
 
     def act(self) -> None:
+        """Find the honest voters' highest round and favourite candidate in their last messages, and vote there."""
         voters = self._world.voters
         head = max((voter.chain.head for voter in voters), key=lambda header: header.number)
         height = head.number + 1
         recent = [(voter, sent) for voter in voters for sent in voter.sent[-64:] if isinstance(sent, Vote)]
         votes = [vote for voter, vote in recent if vote.voter == voter.node_id and vote.height == height]
         # A vote for the head, which is the candidates' parent, is a blank vote.
-        chosen = Counter(vote.block_hash for vote in votes if vote.block_hash != head.hash)
-        if not chosen:
+        vote_counts = Counter(vote.block_hash for vote in votes if vote.block_hash != head.hash)
+        if not vote_counts:
             return
-        top_round, favourite = max(vote.round for vote in votes), chosen.most_common(1)[0][0]
+        top_round, favourite = max(vote.round for vote in votes), vote_counts.most_common(1)[0][0]
         if top_round > self._last_round:
-            for far in range(self._far):
-                self._vote(0, height, self._last_round + 20 + far, favourite)
+            for offset in range(self._far_round_count):
+                far_round = self._last_round + 20 + offset
+                self._vote(delay_ns=0, height=height, round_number=far_round, block_hash=favourite)
             return
-        due = [voter.timers[ROUND] for voter in voters if ROUND in voter.timers]
-        delay = self._random.choice(due) + self._random.choice(OFFSETS) - self._world.now if due else 0
-        if top_round % 2 and confirms(self._world):
+        timer_deadlines = [voter.timers[ROUND] for voter in voters if ROUND in voter.timers]
+        delay_ns = (
+            self._random.choice(timer_deadlines) + self._random.choice(TIMER_OFFSETS_NS) - self._world.now
+            if timer_deadlines
+            else 0
+        )
+        if top_round % 2 and has_two_phases(self._world):
             # This round confirms a choice (BAL-47). A blank vote adds to its turnout without helping to elect.
-            self._vote(0, height, top_round + 1, favourite)
-            self._vote(max(0, delay), height, top_round, head.hash)
+            self._vote(delay_ns=0, height=height, round_number=top_round + 1, block_hash=favourite)
+            self._vote(max(0, delay_ns), height, top_round, head.hash)
         else:
-            self._vote(max(0, delay), height, top_round, favourite)
+            self._vote(max(0, delay_ns), height, top_round, favourite)
 
-    def _vote(self, delay: int, height: int, round_number: int, block_hash: bytes) -> None:
+    def _vote(self, delay_ns: int, height: int, round_number: int, block_hash: bytes) -> None:
         if (height, round_number) not in self._voted:
             self._voted.add((height, round_number))
             votes = [signed_vote(self._codec, signer, height, round_number, block_hash) for signer in self._signers]
-            self._send(delay, self._world.voters, votes)
+            self._send(delay_ns, self._world.voters, votes)
 
 
 class Stockpile(_Attack):
     """Plan that mines stocks of cheap candidates on the head or below it, and replays them with or without votes.
 
     It tests the limits on stored candidates (BAL-57, BAL-58). The liar's identities take turns to sign. To avoid
-    equivocation, a vote names a new far height, or with two phases (`confirms`) a new round of its candidate's height.
+    equivocation, a vote names a new far height, or with two phases a new round of its candidate's height.
     """
 
     def __init__(self, replica: Replica, random: Random) -> None:
@@ -169,20 +178,20 @@ class Stockpile(_Attack):
 
     def act(self) -> None:
         chain, random, world = self._replica.chain, self._random, self._world
-        if len(self._stocks) < STOCKS:
+        if len(self._stocks) < STOCK_COUNT:
             parent = below(chain, chain.head, random.choice(STOCK_DEPTHS))
             # Each stock has its own range of 256 serial numbers.
             difficulty, first = Parameters.model_validate(world.parameters).difficulty, 256 * len(self._stocks)
             serials = range(first, first + random.choice(STOCK_SIZES))
             self._stocks.append([cheap_candidate(chain, parent, difficulty, world.seal, serial) for serial in serials])
-        votes, messages = random.choice(("none", "own height", "far height")), list[Message]()
+        vote_mode, messages = random.choice(("none", "own height", "far height")), list[Message]()
         for candidate in random.choice(self._stocks[-2:]):
             self._serial += 1
             signer, header = self._signers[self._serial % len(self._signers)], candidate.header
-            if votes == "own height":
-                round_number = 2 * self._serial if confirms(world) else 0
+            if vote_mode == "own height":
+                round_number = 2 * self._serial if has_two_phases(world) else 0
                 messages.append(signed_vote(self._codec, signer, header.number, round_number, header.hash))
-            elif votes == "far height":
+            elif vote_mode == "far height":
                 messages.append(signed_vote(self._codec, signer, FAR + self._serial, 0, header.hash))
             messages.append(candidate)
         self._send(0, random.sample(world.voters, min(2, len(world.voters))), messages)

@@ -1,8 +1,8 @@
 """Boundary-value tests of `ballot`: voters and weights, elections, candidate times and timeouts.
 
 In `ballot`, miners propose *candidate* blocks, each with a *claimed* time, and stakeholders elect one. The hunt
-(randomised testing) calls `ask` with a `Case`: the parameters and stakes of one chain. Each `_ask_*` function drives a
-single engine and compares it with the rules BAL-n of spec/ballot.md, by `expect(description, actual, expected)`.
+(randomised testing) calls `ask` with a `Case`: the parameters and stakes of one chain. Each `_check_*` function drives
+a single engine and compares it with the rules BAL-n of spec/ballot.md, by `expect(description, actual, expected)`.
 
 Elections are checked after each single vote, and at two heights, because the voters come from the parent block's *roll*
 (validator registry), which a block may change.
@@ -37,7 +37,7 @@ from raclette.primitives.hashing import sha256
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.ballot.certificate import encode_certificate, make_certificate
-from raclette.protocols.ballot.lab.reference import shares_of_roll, weights_of_roll
+from raclette.protocols.ballot.lab.reference import rank_weights, stake_weights
 from raclette.protocols.ballot.messages import Vote
 from raclette.protocols.ballot.rules import extra_data
 from raclette.sim.harness.replica import feed
@@ -46,57 +46,58 @@ _STREAM = 123  # selects this module's sequence of random numbers
 PEER = b"\x0c" * 32
 HEIGHTS, CANDIDATES = 2, 3
 TRANSACTIONS_MAX = 12  # only limits of transactions below this are tested
-# For `_ask_later_choice`: the number of equal voters, and pairs of (quorum, tolerated Byzantine share).
+# For `_check_later_choice`: the number of equal voters, and pairs of (quorum, tolerated Byzantine share).
 VOTERS, QUORUMS = 10, (("2/3", "1/10"), ("4/5", "1/5"))
-# BAL-59: rounds that are multiples of `LED` have a leader, which votes when its round timer fires for the third time. A
-# voter that lacks the leader's vote chooses for itself at the sixth time.
-LED, LEADER_TIMER, FOLLOWER_TIMER = 8, 3, 6
+# BAL-59: rounds that are multiples of `LEADER_PERIOD` have a leader, which votes when its round timer fires for the
+# third time. A voter that lacks the leader's vote chooses for itself at the sixth time.
+LEADER_PERIOD, LEADER_TIMER, FOLLOWER_TIMER = 8, 3, 6
 
 
-class Poll:
+class EngineDriver:
     """One engine under test, by default an observer, and the candidates delivered to it."""
 
     def __init__(self, case: Case, number: int | None = None) -> None:
-        self.case, self.given = case, case.read  # `given` holds the parsed genesis parameters
+        self.case, self.parameters = case, case.read  # `case.read` holds the parsed genesis parameters
         self.engine, self.chain = case.engine(case.nodes if number is None else number)
         self.builder = LightChain(CHAIN_ID, GENESIS)  # a second chain, on which the test builds its blocks
-        self.now = GENESIS.timestamp * 1_000  # ms
-        self.by_stake = self.given.voting_version == 2
+        self.now_ms = GENESIS.timestamp * 1_000
+        self.by_stake = self.parameters.voting_version == 2
         # The first round whose votes elect. With two phases, round 0 only chooses and round 1 confirms (BAL-47).
-        self.round = 1 if self.by_stake and 2 * Fraction(self.given.quorum) >= 1 else 0
+        self.electing_round = 1 if self.by_stake and 2 * Fraction(self.parameters.quorum) >= 1 else 0
         self._candidates: dict[bytes, Any] = {}
-        self.handle(Started(self.now * MILLISECOND))
+        self.handle(Started(self.now_ms * MILLISECOND))
 
     def handle(self, event: Event) -> list[Any]:
         """Pass an event to the engine, apply its effects to the chain, and return them."""
         return list(feed(self.engine, self.chain, event))
 
-    def show(self, message: Any) -> list[Any]:
+    def deliver(self, message: Any) -> list[Any]:
         """Deliver a peer's message, and the candidates that the engine asks for then."""
-        effects = self.handle(Received(self.now * MILLISECOND, PEER, message))
+        effects = self.handle(Received(self.now_ms * MILLISECOND, PEER, message))
         for wanted in [effect.block_hash for effect in effects if isinstance(effect, Fetch)]:
             if wanted in self._candidates:
-                effects += self.handle(Received(self.now * MILLISECOND, PEER, self._candidates[wanted]))
+                effects += self.handle(Received(self.now_ms * MILLISECOND, PEER, self._candidates[wanted]))
         return effects
 
     def weights(self, roll: Sequence[Member]) -> dict[bytes, Fraction]:
         """Return each voter's weight by the rules of this chain."""
-        return shares_of_roll(roll) if self.by_stake else weights_of_roll(roll)
+        return stake_weights(roll) if self.by_stake else rank_weights(roll)
 
-    def candidate(self, parent: Header, place: int, transactions: int = 0, ago: int = 0) -> Block:
-        """Build, seal and deliver a block on `parent` that claims to be `ago` ms old.
+    def deliver_candidate(self, parent: Header, miner: int, transactions: int = 0, age_ms: int = 0) -> Block:
+        """Build, seal and deliver a block on `parent` that claims to be `age_ms` old.
 
-        `place` is the miner's number, which makes siblings differ.
+        `miner` is the miner's number, which makes siblings differ.
         """
-        self.now = max(self.now, parent.timestamp * 1_000 + 2_000) + place
-        claimed = max(self.now - ago, parent.timestamp * 1_000 + 1_001)
+        # The parent's timestamp is rounded down to seconds. These margins put both times after its claimed time.
+        self.now_ms = max(self.now_ms, parent.timestamp * 1_000 + 2_000) + miner
+        claimed = max(self.now_ms - age_ms, parent.timestamp * 1_000 + 1_001)
         for number in range(transactions):
             self.builder.submit(b"border %d" % number)
         draft = Draft(
             timestamp=claimed // 1_000,
             beneficiary=bytes(20),
-            difficulty=max(1, self.given.initial_difficulty // self.given.candidates),
-            extra_data=extra_data(bytes((place,)) * 32, claimed),
+            difficulty=max(1, self.parameters.initial_difficulty // self.parameters.candidates),
+            extra_data=extra_data(bytes((miner,)) * 32, claimed),
             transactions_max=transactions,
         )
         unsealed = self.builder.build(parent, draft)
@@ -104,12 +105,12 @@ class Poll:
         self.builder.check(block)
         # The empty bytes stand for the parent's certificate, which is left out.
         self._candidates[block.hash] = self.engine.core.codec.make_candidate(block.header, b"").with_block(block)
-        self.show(self._candidates[block.hash])
+        self.deliver(self._candidates[block.hash])
         return block
 
     def vote(self, voter: bytes, block: Header) -> Vote:
         """Sign a vote of the electing round."""
-        return self.vote_in(block.number, self.round, voter, block.hash)
+        return self.vote_in(block.number, self.electing_round, voter, block.hash)
 
     def vote_in(self, height: int, round_number: int, voter: bytes, block_hash: bytes) -> Vote:
         """Sign a vote of any round."""
@@ -118,10 +119,10 @@ class Poll:
         signed: Vote = self.engine.core.codec.make_vote(height, round_number, block_hash, voter, signature)
         return signed
 
-    def fire(self, timer: str, after_ms: int) -> list[Vote]:
+    def fire_timer(self, timer: str, after_ms: int) -> list[Vote]:
         """Fire a timer, and return the votes that the engine publishes."""
-        self.now += after_ms
-        effects = self.handle(TimerFired(self.now * MILLISECOND, timer))
+        self.now_ms += after_ms
+        effects = self.handle(TimerFired(self.now_ms * MILLISECOND, timer))
         return [one.message for one in effects if isinstance(one, Publish) and isinstance(one.message, Vote)]
 
 
@@ -132,89 +133,94 @@ def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
 
 def ask(case: Case) -> None:
     """Test all rules on one case. Raises Violation."""
-    random, poll = Random(case.seed, _STREAM), Poll(case)
-    _ask_numbers(poll)
-    _ask_headers(poll, random)
-    if poll.given.transactions_max < TRANSACTIONS_MAX:
-        _ask_size(Poll(case))
-    _ask_patience(Poll(case))
-    _ask_choice(case, random)
-    _ask_later_choice(case, random)
+    random, driver = Random(case.seed, _STREAM), EngineDriver(case)
+    _check_voters_and_rewards(driver)
+    _check_headers(driver, random)
+    if driver.parameters.transactions_max < TRANSACTIONS_MAX:
+        _check_transaction_limit(EngineDriver(case))
+    _check_round_timeouts(EngineDriver(case))
+    _check_first_choice(case, random)
+    _check_later_choice(case, random)
     parent = GENESIS
     for height in range(1, HEIGHTS + 1):
-        block = _ask_election(poll, parent, case.roll(height - 1), random)
+        block = _check_election(driver, parent, case.roll(height - 1), random)
         if block is None:
             return
         parent = block
 
 
-def _ask_numbers(poll: Poll) -> None:
+def _check_voters_and_rewards(driver: EngineDriver) -> None:
     """Check the list of voters, the block rewards, and that sync compares branches by length (BAL-39)."""
-    voters = sorted(node_id for node_id, weight in poll.weights(poll.case.roll()).items() if weight)
-    expect("validators", list(poll.engine.validators()), voters)
-    rewards = [poll.engine.reward(number) for number in (0, 1, 1 << 40)]
-    expect("rewards", rewards, [0, poll.given.reward, poll.given.reward])
-    expect("what a block weighs for sync", poll.engine.weight(GENESIS), 1)
+    voters = sorted(node_id for node_id, weight in driver.weights(driver.case.roll()).items() if weight)
+    expect("validators", list(driver.engine.validators()), voters)
+    rewards = [driver.engine.reward(number) for number in (0, 1, 1 << 40)]
+    expect("rewards", rewards, [0, driver.parameters.reward, driver.parameters.reward])
+    expect("what a block weighs for sync", driver.engine.weight(GENESIS), 1)
 
 
-def _ask_headers(poll: Poll, random: Random) -> None:
+def _check_headers(driver: EngineDriver, random: Random) -> None:
     """Check header validation (BAL-4 to BAL-8)."""
-    parameters, limit = poll.given, poll.given.future_limit_ms
+    parameters, limit = driver.parameters, driver.parameters.future_limit_ms
     parent_ms = GENESIS.timestamp * 1_000
-    now = parent_ms + random.choice((0, 1, 5_000)) - random.choice((0, limit, limit + 2))
+    now_ms = parent_ms + random.choice((0, 1, 5_000)) - random.choice((0, limit, limit + 2))
     difficulty = max(1, parameters.initial_difficulty // parameters.candidates)
 
-    def answer(claimed: int, difficulty: int, seconds: int = 0) -> str:
+    def verdict_on(claimed: int, difficulty: int, seconds: int = 0) -> str:
         """Return TAKEN, EARLY or REFUSED for a header whose timestamp is `seconds` off its claimed time."""
         extra = extra_data(bytes(32), claimed)
         header = Header(GENESIS.hash, 1, claimed // 1_000 + seconds, difficulty=difficulty, extra_data=extra)
-        return verdict(poll.engine, SEAL.seal(header), GENESIS, lambda block_hash: None, now * MILLISECOND)
+        return verdict(driver.engine, SEAL.seal(header), GENESIS, lambda block_hash: None, now_ms * MILLISECOND)
 
-    for claimed in {parent_ms - 1, parent_ms, parent_ms + 1, parent_ms + 2, now + limit, now + limit + 1}:
+    for claimed in {parent_ms - 1, parent_ms, parent_ms + 1, parent_ms + 2, now_ms + limit, now_ms + limit + 1}:
         wanted = (
-            REFUSED if claimed <= parent_ms else TAKEN if claimed == parent_ms + 1 or claimed <= now + limit else EARLY
+            REFUSED
+            if claimed <= parent_ms
+            else TAKEN
+            if claimed == parent_ms + 1 or claimed <= now_ms + limit
+            else EARLY
         )
-        description = f"a candidate {claimed - parent_ms} ms after its parent, {claimed - now} ms from now"
-        expect(description, answer(claimed, difficulty), wanted)
-    expect("a candidate that is easier", answer(parent_ms + 1, difficulty - 1), REFUSED)
-    doubled = TAKEN if poll.by_stake else REFUSED  # BAL-53
-    expect("a candidate that is twice as hard", answer(parent_ms + 1, 2 * difficulty), doubled)
-    expect("a candidate that is three times as hard", answer(parent_ms + 1, 3 * difficulty), REFUSED)
-    expect("a candidate whose two times differ", answer(parent_ms + 1, difficulty, seconds=1), REFUSED)
+        description = f"a candidate {claimed - parent_ms} ms after its parent, {claimed - now_ms} ms from now"
+        expect(description, verdict_on(claimed, difficulty), wanted)
+    expect("a candidate that is easier", verdict_on(parent_ms + 1, difficulty - 1), REFUSED)
+    doubled = TAKEN if driver.by_stake else REFUSED  # BAL-53
+    expect("a candidate that is twice as hard", verdict_on(parent_ms + 1, 2 * difficulty), doubled)
+    expect("a candidate that is three times as hard", verdict_on(parent_ms + 1, 3 * difficulty), REFUSED)
+    expect("a candidate whose two times differ", verdict_on(parent_ms + 1, difficulty, seconds=1), REFUSED)
 
 
-def _ask_size(poll: Poll) -> None:
+def _check_transaction_limit(driver: EngineDriver) -> None:
     """Check the transaction limit (BAL-9)."""
-    limit = poll.given.transactions_max
+    limit = driver.parameters.transactions_max
     for miner, (count, is_accepted) in enumerate(((limit, True), (limit + 1, False)), 1):
-        block = poll.candidate(GENESIS, miner, count)
-        expect(f"a candidate of {count} transactions", poll.chain.header(block.hash) is not None, is_accepted)
+        block = driver.deliver_candidate(GENESIS, miner, count)
+        expect(f"a candidate of {count} transactions", driver.chain.header(block.hash) is not None, is_accepted)
 
 
-def _ask_patience(poll: Poll) -> None:
+def _check_round_timeouts(driver: EngineDriver) -> None:
     """Check that round timeouts double up to their cap and reset at the next head (BAL-13, BAL-31)."""
-    parameters, parent = poll.given, GENESIS
+    parameters, parent = driver.parameters, GENESIS
     wanted = [min(parameters.round_cap_ms, parameters.round_ms * 2**number) for number in range(6)]
     for height in (0, 1):
-        block, voters = poll.candidate(parent, 1).header, poll.weights(poll.case.roll(height))
-        poll.now += parameters.window_ms
-        name, waits = "ballot/window", list[int]()
+        block, voters = driver.deliver_candidate(parent, miner=1).header, driver.weights(driver.case.roll(height))
+        driver.now_ms += parameters.window_ms
+        name, timeouts_ms = "ballot/window", list[int]()
         for _ in wanted:
-            effects = poll.handle(TimerFired(poll.now * MILLISECOND, name))
+            effects = driver.handle(TimerFired(driver.now_ms * MILLISECOND, name))
             name = "ballot/round"
             timers = [effect for effect in effects if isinstance(effect, SetTimer) and effect.name == name]
-            waits += [timer.delay // MILLISECOND for timer in timers]
-            poll.now += waits[-1] if waits else 0
-        # No timer is shorter than 20 ms (spec/repetition.md).
-        expect(f"how long each round at height {height + 1} lasts", waits, [max(20, ms) for ms in wanted])  # REP-9
+            timeouts_ms += [timer.delay // MILLISECOND for timer in timers]
+            driver.now_ms += timeouts_ms[-1] if timeouts_ms else 0
+        # No timer is shorter than 20 ms (REP-9 in spec/repetition.md).
+        expect(f"how long each round at height {height + 1} lasts", timeouts_ms, [max(20, ms) for ms in wanted])
         for voter in voters:
-            poll.show(poll.vote(voter, block))
-        if poll.chain.head.hash != block.hash or poll.round:  # BAL-55: with two phases the timeout is not reset
+            driver.deliver(driver.vote(voter, block))
+        # BAL-55: with two phases, the next head does not reset the timeout.
+        if driver.chain.head.hash != block.hash or driver.electing_round:
             return
         parent = block
 
 
-def _ask_choice(case: Case, random: Random) -> None:
+def _check_first_choice(case: Case, random: Random) -> None:
     """Check that the vote goes to the earliest candidate (BAL-14, BAL-15), or the lowest hash (BAL-53).
 
     A claimed time counts at most `claim_bound_ms` before the candidate's arrival.
@@ -223,43 +229,55 @@ def _ask_choice(case: Case, random: Random) -> None:
     voters = [number for number, stake in enumerate(case.stakes) if 10**12 * stake >= sum(case.stakes) > 0]
     if not voters:
         return
-    poll, ranks = Poll(case, random.choice(voters)), list[tuple[int, bytes]]()
-    bound = poll.given.claim_bound_ms
+    driver, ranks = EngineDriver(case, random.choice(voters)), list[tuple[int, bytes]]()
+    bound = driver.parameters.claim_bound_ms
     for miner in range(1, CANDIDATES + 1):
-        block = poll.candidate(GENESIS, miner, ago=random.choice((0, bound - 1, bound, bound + 1, 2 * bound)))
-        claimed = int.from_bytes(block.header.extra_data[8:], "big")
-        ranks.append((0 if poll.by_stake else max(claimed, poll.now - bound), block.hash))
-    chosen = [vote.block_hash for vote in poll.fire("ballot/window", poll.given.window_ms) if vote.round == 0]
+        block = driver.deliver_candidate(
+            GENESIS, miner, age_ms=random.choice((0, bound - 1, bound, bound + 1, 2 * bound))
+        )
+        claimed = int.from_bytes(block.header.extra_data[8:], "big")  # It follows the miner's tag of 8 bytes.
+        ranks.append((0 if driver.by_stake else max(claimed, driver.now_ms - bound), block.hash))
+    chosen = [
+        vote.block_hash for vote in driver.fire_timer("ballot/window", driver.parameters.window_ms) if vote.round == 0
+    ]
     expect(f"who is voted for, with a bound of {bound} ms", chosen, [min(ranks)[1]])
 
 
-def _ask_later_choice(case: Case, random: Random) -> None:
+def _check_later_choice(case: Case, random: Random) -> None:
     """Check which candidate a voter chooses after a round without an election, and when (BAL-50, BAL-59)."""
     quorum, faults = random.choice(QUORUMS)
     parameters = {"voting_version": 2, "quorum": quorum, "faults": faults}
     case = replace(case, nodes=VOTERS, parameters=parameters, stakes=(1,) * VOTERS, moved=())
-    number = random.choice((LED // 2, LED, 2 * LED))  # the round under test, without or with a leader
-    total = int(sum(shares_of_roll(case.roll()).values()))
+    # The round under test, without or with a leader.
+    number = random.choice((LEADER_PERIOD // 2, LEADER_PERIOD, 2 * LEADER_PERIOD))
+    # Draw the leader by BAL-59: the voter at a pseudo-random point of the total weight.
+    total = int(sum(stake_weights(case.roll()).values()))
     point = int.from_bytes(sha256(GENESIS.hash + number.to_bytes(8))) % total
-    leader = None if number % LED else case.ids[point * VOTERS // total]
-    me = leader if leader and random.chance(1, 4) else random.choice(case.ids)
-    poll, others = Poll(case, case.ids.index(me)), [voter for voter in case.ids if voter != me]
+    leader = None if number % LEADER_PERIOD else case.ids[point * VOTERS // total]
+    tested_voter = leader if leader and random.chance(1, 4) else random.choice(case.ids)
+    driver, others = (
+        EngineDriver(case, case.ids.index(tested_voter)),
+        [voter for voter in case.ids if voter != tested_voter],
+    )
     popular, confirmed, leaders_choice = blocks = [
-        poll.candidate(GENESIS, index).hash for index in range(1, CANDIDATES + 1)
+        driver.deliver_candidate(GENESIS, index).hash for index in range(1, CANDIDATES + 1)
     ]
-    poll.fire("ballot/window", poll.given.window_ms)
+    driver.fire_timer("ballot/window", driver.parameters.window_ms)
     confirmations, faulty_voters = random.below(VOTERS // 2), Fraction(faults) * VOTERS
     # Two rounds earlier, most weight goes to `popular`. In the round before, a minority confirms `confirmed`, and the
     # others vote blank, which is a vote for the parent.
     for index, voter in enumerate(others):
-        poll.show(poll.vote_in(1, number - 2, voter, (popular, confirmed, popular, leaders_choice)[index % 4]))
-        poll.show(poll.vote_in(1, number - 1, voter, confirmed if index < confirmations else GENESIS.hash))
-    due_timer = 1 if leader is None else LEADER_TIMER if leader == me else FOLLOWER_TIMER
+        driver.deliver(driver.vote_in(1, number - 2, voter, (popular, confirmed, popular, leaders_choice)[index % 4]))
+        driver.deliver(driver.vote_in(1, number - 1, voter, confirmed if index < confirmations else GENESIS.hash))
+    # The engine must vote for `choice` when its round timer has fired `due_timer` times.
+    due_timer = 1 if leader is None else LEADER_TIMER if leader == tested_voter else FOLLOWER_TIMER
     choice = confirmed if confirmations > faulty_voters else popular
-    if leader is not None and leader != me and random.chance(2, 3):
-        poll.show(poll.vote_in(1, number, leader, leaders_choice))
+    if leader is not None and leader != tested_voter and random.chance(2, 3):
+        driver.deliver(driver.vote_in(1, number, leader, leaders_choice))
         due_timer, choice = 1, confirmed if confirmations > 2 * faulty_voters else leaders_choice
-    timers = ((timer, poll.fire("ballot/round", poll.given.round_ms)) for timer in range(1, due_timer + 1))
+    timers = (
+        (timer, driver.fire_timer("ballot/round", driver.parameters.round_ms)) for timer in range(1, due_timer + 1)
+    )
     cast = [(timer, blocks.index(vote.block_hash)) for timer, votes in timers for vote in votes if vote.round == number]
     what = f"timer and candidate of the choice in round {number}, after {confirmations} confirmations of candidate 1"
     expect(what, cast, [(due_timer, blocks.index(choice))])
@@ -280,12 +298,12 @@ def elected_by(
     return best if 2 * quorum < 1 or support[best] > quorum * sum(weights.values()) else None
 
 
-def _ask_election(poll: Poll, parent: Header, roll: Sequence[Member], random: Random) -> Header | None:
+def _check_election(driver: EngineDriver, parent: Header, roll: Sequence[Member], random: Random) -> Header | None:
     """Deliver votes one by one, some from non-voters, checking the head; return the elected header."""
-    weights, quorum = poll.weights(roll), Fraction(poll.given.quorum)
+    weights, quorum = driver.weights(roll), Fraction(driver.parameters.quorum)
     weights = {voter: weight for voter, weight in weights.items() if weight}
-    unit = 1 if poll.by_stake else 10  # certificates of voting version 1 count tenths
-    blocks = [poll.candidate(parent, place).header for place in range(1, CANDIDATES + 1)]
+    unit = 1 if driver.by_stake else 10  # certificates of voting version 1 count tenths
+    blocks = [driver.deliver_candidate(parent, miner).header for miner in range(1, CANDIDATES + 1)]
     favourite = random.choice(blocks)
     votes: dict[bytes, bytes] = {}  # voter -> block hash
     certified_weight: dict[bytes, Fraction] = {}
@@ -294,25 +312,25 @@ def _ask_election(poll: Poll, parent: Header, roll: Sequence[Member], random: Ra
     signers = [*(member.node_id for member in roll), b"\x0d" * 32]  # the last one is not on the roll
     for voter in random.sample(signers, len(signers)):
         block = favourite if random.chance(3, 4) else random.choice(blocks)
-        poll.show(poll.vote(voter, block))
+        driver.deliver(driver.vote(voter, block))
         if voter in weights:
             votes[voter] = block.hash
-            cast.append(poll.vote(voter, block))
-        elected = elected_by(votes, weights, quorum, by_stake=poll.by_stake)
+            cast.append(driver.vote(voter, block))
+        elected = elected_by(votes, weights, quorum, by_stake=driver.by_stake)
         # From a quorum of 2/3 on, the first election is final (BAL-30). Below, a heavier certificate moves the head.
         if elected is not None and (3 * quorum < 2 or head is parent):
             certified_weight[elected] = sum((weights[one] for one in votes if votes[one] == elected), Fraction(0))
             best = min(certified_weight, key=lambda block_hash: (-certified_weight[block_hash], block_hash))
             if head is parent:
-                _ask_proof(poll, parent, blocks, cast, elected, int(unit * certified_weight[elected]))
+                _check_certificate(driver, parent, blocks, cast, elected, int(unit * certified_weight[elected]))
             head = next(one for one in blocks if one.hash == best)
         description = f"the head after {len(votes)} of {len(weights)} votes with a quorum of {quorum}"
-        expect(description, poll.chain.head.hash.hex()[:8], head.hash.hex()[:8])
+        expect(description, driver.chain.head.hash.hex()[:8], head.hash.hex()[:8])
     return None if head is parent else head
 
 
-def _ask_proof(
-    poll: Poll, parent: Header, blocks: Sequence[Header], cast: Sequence[Vote], elected: bytes, weight: int
+def _check_certificate(
+    driver: EngineDriver, parent: Header, blocks: Sequence[Header], cast: Sequence[Vote], elected: bytes, weight: int
 ) -> None:
     """Check that a newcomer accepts the electing votes, but not one less or a wrong weight (BAL-26)."""
     if parent is not GENESIS:
@@ -323,13 +341,13 @@ def _ask_proof(
         ("all", cast, weight + 1, False),
     )
     for what, votes, claimed_weight, is_accepted in offers:
-        newcomer = Poll(poll.case)
+        newcomer = EngineDriver(driver.case)
         for miner in range(1, CANDIDATES + 1):
-            newcomer.candidate(parent, miner)
+            newcomer.deliver_candidate(parent, miner)
         try:
-            data = encode_certificate(make_certificate(claimed_weight, poll.round, votes))
-            newcomer.show(newcomer.engine.core.codec.make_elected(1, elected, data))
+            data = encode_certificate(make_certificate(claimed_weight, driver.electing_round, votes))
+            newcomer.deliver(newcomer.engine.core.codec.make_elected(1, elected, data))
         except PeerFault:
-            pass  # not even a certificate
+            pass  # The codec already refuses it, for example because it has no votes.
         detail = f"a certificate with {what} of {len(cast)} votes that says {claimed_weight}"
         expect(detail, newcomer.chain.head.hash == elected, is_accepted)

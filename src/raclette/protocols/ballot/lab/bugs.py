@@ -1,10 +1,10 @@
 """Planted bugs of `ballot`: miscounted or repeated votes, unverified certificates, fork choice, rounds, floods.
 
 A *mutant* is the real code with one bug, which shows whether the simulator's checkers notice such a bug. Each
-`Swap(owner, name, value)` monkey-patches one function, and one of the checkers in `invariants` must then fire. `source`
-says where the bug or its rule is described. BAL-n are rules of spec/ballot.md.
+`Swap(owner, attribute, value)` monkey-patches one function, and one of the checkers in `invariants` must then fire.
+`source` says where the bug or its rule is described. BAL-n are rules of spec/ballot.md.
 
-The replacements keep the engine's signatures: `register` has the voters' weights, `needed` is the quorum, and `liars`
+The replacements keep the engine's signatures: `register` has the voters' weights, and `fault_bound`
 is the tolerated Byzantine share. A *candidate* is a block that stands for election.
 """
 
@@ -23,21 +23,21 @@ from raclette.protocols.ballot.tree import BallotTree, Entry
 from raclette.protocols.ballot.weights import Register
 
 # The checkers that may notice almost any of these bugs. `SAFETY` names those of agreement and its preconditions.
-_CAUGHT = (*SAFETY, "fork-choice", "liveness")
+_GENERAL_CHECKERS = (*SAFETY, "fork-choice", "liveness")
 
 
-def _by_heads(votes: Votes, register: Register, needed: Fraction) -> Outcome | None:
+def _tally_ignoring_weights(votes: Votes, register: Register, quorum: Fraction) -> Outcome | None:
     """Count one vote per voter, ignoring weights (breaks BAL-23 and BAL-24)."""
     counts: dict[bytes, int] = {}
-    for name, vote in votes.items():
-        if name in register.weights:
+    for voter_id, vote in votes.items():
+        if voter_id in register.weights:
             counts[vote.block_hash] = counts.get(vote.block_hash, 0) + 1
-    if not needed.is_exceeded(sum(counts.values()), register.size):
+    if not quorum.is_exceeded(sum(counts.values()), register.size):
         return None
     elected = min(counts, key=lambda block_hash: (-counts[block_hash], block_hash))
-    if needed.is_at_least(1, 2) and not needed.is_exceeded(counts[elected], register.size):
+    if quorum.is_at_least(1, 2) and not quorum.is_exceeded(counts[elected], register.size):
         return None
-    weight = sum(register.weights[name] for name, vote in votes.items() if vote.block_hash == elected)
+    weight = sum(register.weights[voter_id] for voter_id, vote in votes.items() if vote.block_hash == elected)
     return Outcome(elected, weight)
 
 
@@ -46,51 +46,52 @@ def _at_least(self: Fraction, amount: int, total: int) -> bool:
     return amount * self.whole >= self.part * total
 
 
-def _always(own: Mapping[int, Any], height: int, round_number: int) -> bool:
+def _always_may_vote(own: Mapping[int, Any], height: int, round_number: int) -> bool:
     """Permit a vote although the voter has voted in this round (breaks BAL-16)."""
     return True
 
 
-def _believed(
-    shown: Certificate, header: Header, register: Register, needed: Fraction, *, confirms: bool = False
+def _accept_any_certificate(
+    received: Certificate, header: Header, register: Register, quorum: Fraction, *, two_phase: bool = False
 ) -> None:
     """Accept a certificate and its claimed weight without a check (breaks BAL-26)."""
 
 
-def _none_possible(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> list[bytes]:
+def _none_possible(votes: Votes, register: Register, quorum: Fraction, fault_bound: Fraction) -> list[bytes]:
     """Assume that no candidate can have been elected at another node (breaks BAL-33)."""
     return []
 
 
-def _heads_present(self: Register, voters: Iterable[bytes], needed: Fraction) -> bool:
+def _turnout_by_voter_count(self: Register, voters: Iterable[bytes], quorum: Fraction) -> bool:
     """Measure turnout by the number of voters (breaks BAL-46)."""
-    return needed.is_exceeded(sum(1 for voter in voters if voter in self.weights), self.size)
+    return quorum.is_exceeded(sum(1 for voter in voters if voter in self.weights), self.size)
 
 
-def _none_locked(votes: Votes, register: Register, liars: Fraction, blank: bytes) -> bytes | None:
+def _none_locked(votes: Votes, register: Register, fault_bound: Fraction, blank: bytes) -> bytes | None:
     """Let no confirmations of the previous round bind the voter (breaks BAL-50)."""
     return None
 
 
-def _longest(entry: Entry) -> tuple[int, bytes]:
+def _rank_by_height(entry: Entry) -> tuple[int, bytes]:
     """Rank a branch by height, with ties to the lower hash (breaks BAL-29)."""
     return entry.number, bytes(255 - byte for byte in entry.hash)
 
 
-def _none_joined(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> bytes | None:
+def _copy_no_vote(votes: Votes, register: Register, quorum: Fraction, fault_bound: Fraction) -> bytes | None:
     """Never join a round by copying other voters' votes in it (breaks BAL-56)."""
     return None
 
 
-def _no_fill_in(self: voter.Voter, register: Register) -> None:
+def _ignore_skipped_rounds(self: voter.Voter, register: Register) -> None:
     """Leave skipped rounds without a vote (breaks BAL-51)."""
 
 
 def _no_leader(register: Register, parent: bytes, round_number: int) -> bytes | None:
+    """Give no round a leader (breaks BAL-59)."""
     return None
 
 
-def _any_joined(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> bytes | None:
+def _copy_any_vote(votes: Votes, register: Register, quorum: Fraction, fault_bound: Fraction) -> bytes | None:
     """Copy a vote of the round however little weight it has (breaks BAL-56)."""
     return min(support(votes, register), default=None)
 
@@ -110,17 +111,18 @@ def _voters_at_any_height(self: polls.Polls, header: Header) -> list[bytes]:
     return [buffered.vote.voter for buffered in self._waiting.values() if buffered.vote.block_hash == header.hash]
 
 
-def _for_free(self: Admission, height: int, voters: Sequence[bytes]) -> dict[bytes, int]:
+def _charge_nothing(self: Admission, height: int, voters: Sequence[bytes]) -> dict[bytes, int]:
     """Charge the voters none of their weight for admitting a candidate (breaks BAL-58)."""
     return dict.fromkeys(voters, 0)
 
 
-_certify = BallotTree.certify  # the original, saved before it is patched
+_original_certify = BallotTree.certify  # saved before it is patched
 
 
 def _first_certificate_only(self: BallotTree, header: Header, weight: int) -> None:
+    """Ignore a heavier certificate of a block that already has one (breaks BAL-27)."""
     if not self.weight(header.hash):
-        _certify(self, header, weight)
+        _original_certify(self, header, weight)
 
 
 MUTANTS: tuple[Mutant, ...] = (
@@ -129,23 +131,23 @@ MUTANTS: tuple[Mutant, ...] = (
         "ballot",
         "voters are counted instead of their weight",
         source="catalogue P4: weighted votes counted by heads",
-        invariants=_CAUGHT,
-        swaps=(Swap(polls, "tally", _by_heads), Swap(certificate, "tally", _by_heads)),
+        invariants=_GENERAL_CHECKERS,
+        swaps=(Swap(polls, "tally", _tally_ignoring_weights), Swap(certificate, "tally", _tally_ignoring_weights)),
     ),
     mutant(
         "P4c",
         "ballot",
         "turnout counts voters instead of weight, so accounts without stake can halt the chain",
         source="catalogue P4: weighted votes counted by heads",
-        invariants=_CAUGHT,
-        swaps=(Swap(Register, "has_turnout", _heads_present),),
+        invariants=_GENERAL_CHECKERS,
+        swaps=(Swap(Register, "has_turnout", _turnout_by_voter_count),),
     ),
     mutant(
         "P4b",
         "ballot",
         "the quorum check uses >= instead of >",
         source="catalogue P4: >= two thirds instead of >",
-        invariants=("rules", *_CAUGHT),
+        invariants=("rules", *_GENERAL_CHECKERS),
         swaps=(Swap(Fraction, "is_exceeded", _at_least),),
     ),
     mutant(
@@ -153,40 +155,40 @@ MUTANTS: tuple[Mutant, ...] = (
         "ballot",
         "a voter votes twice at one height and round",
         source="catalogue H6: vote rule >= instead of > (HotShot, issue 3971)",
-        invariants=("equivocation", *_CAUGHT),
-        swaps=(Swap(records, "may_vote", _always),),
+        invariants=("equivocation", *_GENERAL_CHECKERS),
+        swaps=(Swap(records, "may_vote", _always_may_vote),),
     ),
     mutant(
         "H5",
         "ballot",
         "certificates are not verified: signers, quorum and weight are taken from the sender",
         source="catalogue H5 and S3: certificate not verified, weight from the sender",
-        invariants=(*_CAUGHT, "rules"),
-        swaps=(Swap(polls, "check_certificate", _believed),),
+        invariants=(*_GENERAL_CHECKERS, "rules"),
+        swaps=(Swap(polls, "check_certificate", _accept_any_certificate),),
     ),
     mutant(
         "I1",
         "ballot",
         "a voter in a new round ignores which candidate may have been elected in the previous one",
         source="catalogue I1: IBFT without carrying the lock (Saltini, arXiv 1901.07160)",
-        invariants=("rounds", *_CAUGHT),
-        swaps=(Swap(voter, "still_possible", _none_possible),),
+        invariants=("rounds", *_GENERAL_CHECKERS),
+        swaps=(Swap(voter, "possibly_elected", _none_possible),),
     ),
     mutant(
         "I1b",
         "ballot",
         "a voter in a new round ignores the candidate confirmed in the previous one",
         source="catalogue I1: IBFT without carrying the lock (Saltini, arXiv 1901.07160)",
-        invariants=("rules", "rounds", *_CAUGHT),
-        swaps=(Swap(voter, "locked", _none_locked),),
+        invariants=("rules", "rounds", *_GENERAL_CHECKERS),
+        swaps=(Swap(voter, "locked_candidate", _none_locked),),
     ),
     mutant(
         "N1",
         "ballot",
         "fork choice compares the length of certified branches instead of their weight",
         source="catalogue N1: fork choice by height",
-        invariants=("fork-choice", *_CAUGHT, "rules"),
-        swaps=(Swap(tree, "_rank", _longest),),
+        invariants=("fork-choice", *_GENERAL_CHECKERS, "rules"),
+        swaps=(Swap(tree, "_rank", _rank_by_height),),
     ),
     mutant(
         "R20",
@@ -194,7 +196,10 @@ MUTANTS: tuple[Mutant, ...] = (
         "a voter joins a round only on the votes of the round before, which a liar or a restart can remove",
         source="raclette docs ballot, BAL-51 and BAL-56",
         invariants=("liveness",),
-        swaps=(Swap(voter, "joined", _none_joined), Swap(voter.Voter, "_fill_in", _no_fill_in)),
+        swaps=(
+            Swap(voter, "vote_to_copy", _copy_no_vote),
+            Swap(voter.Voter, "_vote_in_skipped_rounds", _ignore_skipped_rounds),
+        ),
     ),
     mutant(
         "R20b",
@@ -210,7 +215,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a candidate on an old block is executed, which reads the chain down to that block",
         source="raclette docs ballot, BAL-57",
         invariants=("work-of-event", "memory"),
-        swaps=(Swap(Admission, "is_near", _any_depth), Swap(Admission, "_is_decided", _decided_in_tree)),
+        swaps=(Swap(Admission, "is_near_head", _any_depth), Swap(Admission, "_is_decided", _decided_in_tree)),
     ),
     mutant(
         "R22",
@@ -218,7 +223,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "any vote admits its candidate, whatever its height and weight, and however often",
         source="raclette docs ballot, BAL-58",
         invariants=("memory",),
-        swaps=(Swap(polls.Polls, "_voters_of", _voters_at_any_height), Swap(Admission, "shares", _for_free)),
+        swaps=(Swap(polls.Polls, "_voters_of", _voters_at_any_height), Swap(Admission, "split_cost", _charge_nothing)),
     ),
     mutant(
         "R40",
@@ -233,7 +238,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "ballot",
         "a voter copies a confirmation that only a liar has cast",
         source="raclette docs ballot, BAL-56",
-        invariants=("rounds", *_CAUGHT),
-        swaps=(Swap(voter, "joined", _any_joined),),
+        invariants=("rounds", *_GENERAL_CHECKERS),
+        swaps=(Swap(voter, "vote_to_copy", _copy_any_vote),),
     ),
 )

@@ -36,14 +36,14 @@ class BallotForensics:
     def __init__(self, genesis: Genesis) -> None:
         """Raise ConfigError for invalid parameters."""
         parameters = parse_parameters(Parameters, genesis.protocol_parameters)
-        quorum = Fraction(*parameters.needed)
+        quorum = Fraction(*parameters.quorum_fraction)
         # Computed independently of the engine under test.
         self.faults = Fraction(parameters.faults) if parameters.faults else max(Fraction(0), 2 * quorum - 1) / 3
         self._by_stake = parameters.voting_version == 2
         self._chain_id = genesis.chain_id
         # (height, round, voter) -> the candidates it voted for there.
         self._votes: dict[tuple[int, int, bytes], set[bytes]] = {}
-        self._read: set[tuple[int, bytes]] = set()  # (height, certificate) of those already decoded
+        self._seen_certificates: set[tuple[int, bytes]] = set()  # (height, encoded certificate)
 
     def hear(self, content: Any) -> None:
         """Record the votes in a message."""
@@ -51,19 +51,19 @@ class BallotForensics:
             return
         message = content.message
         if isinstance(message, Vote):
-            self._note(message)
+            self._record_vote(message)
         elif isinstance(message, Ballots):
             for vote in message.votes:
-                self._note(vote)
+                self._record_vote(vote)
         elif isinstance(message, Candidate):
             # A candidate carries its parent's certificate.
-            self._certificate(message.header.number - 1, message.certificate)
+            self._record_certificate(message.header.number - 1, message.certificate)
         elif isinstance(message, Elected):
-            self._certificate(message.number, message.certificate)
+            self._record_certificate(message.number, message.certificate)
 
     def certified(self, header: Header, certificate: bytes) -> None:
         """Record the votes in a certificate."""
-        self._certificate(header.number, certificate)
+        self._record_certificate(header.number, certificate)
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
         """Check the form of `evidence`, and return the one set of signatures that convicts its author if valid."""
@@ -83,22 +83,26 @@ class BallotForensics:
         equivocators = {
             voter for (height, _, voter), hashes in self._votes.items() if height == fork.height and len(hashes) > 1
         }
-        proved = sum(register.weights.get(voter, 0) for voter in sorted(equivocators))
-        return "" if proved > self.faults * register.total else f"against more than {self.faults} of the weight"
+        equivocating_weight = sum(register.weights.get(voter, 0) for voter in sorted(equivocators))
+        return (
+            ""
+            if equivocating_weight > self.faults * register.total
+            else f"against more than {self.faults} of the weight"
+        )
 
-    def _certificate(self, height: int, certificate: bytes) -> None:
+    def _record_certificate(self, height: int, certificate: bytes) -> None:
         key = (height, certificate)
-        if not certificate or key in self._read:
+        if not certificate or key in self._seen_certificates:
             return
-        self._read.add(key)
+        self._seen_certificates.add(key)
         try:
             votes = decode_certificate(self._chain_id, height, certificate).votes
         except InvalidCertificate:
             return  # another checker reports invalid certificates
         for vote in votes:
-            self._note(vote)
+            self._record_vote(vote)
 
-    def _note(self, vote: Vote) -> None:
+    def _record_vote(self, vote: Vote) -> None:
         self._votes.setdefault((vote.height, vote.round, vote.voter), set()).add(vote.block_hash)
 
 

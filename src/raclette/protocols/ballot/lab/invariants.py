@@ -4,7 +4,7 @@ Weights come from `reference`, and what a replica knows from the messages that i
 state of the engine under test. `fork_choice` has one more check.
 
 A *candidate* is a mined block that stands for election. `faults` is the tolerated share of Byzantine voters (*liars*).
-With two phases (`confirms`), even rounds *choose* a candidate, and odd rounds *confirm* it or are voted blank. A
+With two phases, even rounds *choose* a candidate, and odd rounds *confirm* it or are voted blank. A
 replica's `place` is its index in the simulation, and its `number` that of its key. BAL-n are rules of spec/ballot.md.
 """
 
@@ -21,14 +21,14 @@ from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.ballot.certificate import decode_certificate
 from raclette.protocols.ballot.lab.received import ReceivedVotes, RoundVotes, own_votes, votes_in
 from raclette.protocols.ballot.lab.reference import (
-    LED,
-    RECENT,
-    confirms,
+    LEADER_PERIOD,
+    RECENT_HEIGHTS,
+    byzantine_share,
     faults_of,
-    liar_weight,
+    has_two_phases,
     quorum_of,
+    voter_weights,
     weighs_by_stake,
-    weights_above,
 )
 from raclette.protocols.ballot.messages import Candidate, Vote
 from raclette.sim.harness import invariants
@@ -36,16 +36,16 @@ from raclette.sim.harness.quorum_rules import require_weight, signers_of
 from raclette.sim.harness.seats import weigh
 from raclette.sim.harness.world import Checker, Replica, Violation
 
-# BAL-58: votes can make a node store extra candidates. Each costs its voters 1 / `PAID_FOR` of the total weight, and a
-# voter can pay its weight once at each height.
-PAID_FOR = 64
+# BAL-58: votes can make a node store extra candidates. Each costs its voters 1 / `VOTED_CANDIDATES_PER_HEIGHT` of the
+# total weight, and a voter can pay its weight once at each height.
+VOTED_CANDIDATES_PER_HEIGHT = 64
 
 
 class Agreement(invariants.Agreement):
     """Agreement, checked only while the Byzantine weight is at most `faults`."""
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        if liar_weight(replica.world) <= faults_of(replica.world):
+        if byzantine_share(replica.world) <= faults_of(replica.world):
             super().finalized(replica, block, certificate)
         else:
             # `excuse` records that a check was skipped, and why.
@@ -60,59 +60,59 @@ class Certificates(invariants.Certificates):
 
     def __init__(self) -> None:
         super().__init__()
-        self._elected: set[tuple[bytes, bytes]] = set()  # (block hash, certificate) of those already checked
+        self._checked_elections: set[tuple[bytes, bytes]] = set()  # (block hash, certificate) of those already checked
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
         for effect in effects:
-            if isinstance(effect, Certify) and (effect.block_hash, effect.certificate) not in self._elected:
+            if isinstance(effect, Certify) and (effect.block_hash, effect.certificate) not in self._checked_elections:
                 header = replica.chain.header(effect.block_hash)
                 if header is None:
                     raise Violation("certificates", f"{replica.name} certifies a block that it lacks", replica.number)
-                self._count(replica, header, effect.certificate, signers=None)
-                self._elected.add((effect.block_hash, effect.certificate))
+                self._recount(replica, header, effect.certificate, signers=None)
+                self._checked_elections.add((effect.block_hash, effect.certificate))
 
     def weigh(self, replica: Replica, header: Header, certificate: bytes, signers: Set[bytes]) -> bool:
         """Check a final block's certificate, whose signatures the base class has verified."""
-        return self._count(replica, header, certificate, signers)
+        return self._recount(replica, header, certificate, signers)
 
-    def _count(self, replica: Replica, header: Header, data: bytes, signers: Set[bytes] | None) -> bool:
+    def _recount(self, replica: Replica, header: Header, data: bytes, signers: Set[bytes] | None) -> bool:
         """Recount a certificate's votes; return False if their weights are pruned.
 
         `signers` are the verified voters of a final block, and None for a block that is only elected.
         """
         is_final = signers is not None
-        world, what = replica.world, f"{'final ' * is_final}block {header.number}"
+        world, label = replica.world, f"{'final ' * is_final}block {header.number}"
         try:
             certificate = decode_certificate(replica.chain.chain_id, header.number, data)
         except InvalidCertificate as fault:
-            raise Violation("certificates", f"{what}: {fault}", replica.number) from fault
-        if confirms(world) and certificate.round % 2 == 0:
-            raise Violation("certificates", f"{what} is elected in a round that only chooses", replica.number)
+            raise Violation("certificates", f"{label}: {fault}", replica.number) from fault
+        if has_two_phases(world) and certificate.round % 2 == 0:
+            raise Violation("certificates", f"{label} is elected in a round that only chooses", replica.number)
         if signers is None:
-            signers = signers_of(replica, [vote.claim for vote in certificate.votes], what)
+            signers = signers_of(replica, [vote.claim for vote in certificate.votes], label)
         if sorted(vote.voter for vote in certificate.votes) != sorted(signers):
-            detail = f"{what} has {len(certificate.votes)} votes and {len(signers)} distinct verified signers"
+            detail = f"{label} has {len(certificate.votes)} votes and {len(signers)} distinct verified signers"
             raise Violation("certificates", detail, replica.number)
-        weights, quorum, by_stake = weights_above(replica, header.parent_hash), quorum_of(world), weighs_by_stake(world)
+        weights, quorum, by_stake = voter_weights(replica, header.parent_hash), quorum_of(world), weighs_by_stake(world)
         if weights is None:
             return False
         support: Counter[bytes] = Counter()
         for vote in certificate.votes:
             if vote.voter not in weights:
-                raise Violation("certificates", f"{what} has a signer without weight", replica.number)
+                raise Violation("certificates", f"{label} has a signer without weight", replica.number)
             support[vote.block_hash] += weights[vote.voter]
         block_weight, total = support[header.hash], sum(weights.values())
         if is_final or 2 * quorum >= 1:
             needed = int((max(quorum, Fraction(2, 3)) if is_final else quorum) * total) + 1
             require_weight(
-                replica, what, block_weight, total, needed, "shares of the stake" if by_stake else "tenths of weight"
+                replica, label, block_weight, total, needed, "shares of the stake" if by_stake else "tenths of weight"
             )
         turnout, electorate = (support.total(), total) if by_stake else (len(certificate.votes), len(weights))
         if turnout <= quorum * electorate or block_weight < max(support.values()) or certificate.weight != block_weight:
             summary = f"{len(certificate.votes)} votes, {block_weight} of {total} for it, says {certificate.weight}"
-            raise Violation("certificates", f"{what} is elected by {summary}", replica.number)
+            raise Violation("certificates", f"{label} is elected by {summary}", replica.number)
         return True
 
 
@@ -121,79 +121,80 @@ class Honesty(Checker):
 
     def __init__(self) -> None:
         # (replica's number, height, round) -> the hash in the first vote that it sent there.
-        self.said_hash: dict[tuple[int, int, int], bytes] = {}
+        self.first_hashes: dict[tuple[int, int, int], bytes] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
+        """Check a message that the replica has sent."""
         if not isinstance(message, Vote) or message.voter != replica.node_id:
             return
-        first = self.said_hash.setdefault((replica.number, message.height, message.round), message.block_hash)
+        first = self.first_hashes.setdefault((replica.number, message.height, message.round), message.block_hash)
         if first != message.block_hash:
             detail = f"{replica.name} voted twice at height {message.height}, round {message.round}"
             raise Violation("equivocation", detail, replica.number)
 
 
-class _Shares:
-    """Shares of the total weight among the votes of one round. A voter counts for each vote that it has shown."""
+class _RoundShares:
+    """Shares of the total weight among the votes of one round. An equivocator counts for each of its choices."""
 
     def __init__(self, votes: RoundVotes, weights: Mapping[bytes, int]) -> None:
         self._votes, self._weights = votes, weights
-        self.turnout = self._of(set[bytes]().union(*votes.values()))
+        self.turnout = self._share_of(set[bytes]().union(*votes.values()))
 
-    def _of(self, voters: Set[bytes]) -> Fraction:
+    def _share_of(self, voters: Set[bytes]) -> Fraction:
         return Fraction(weigh(self._weights, voters), sum(self._weights.values()))
 
     def support(self, block_hash: bytes) -> Fraction:
         """Return the share that voted for this hash."""
-        return self._of(self._votes.get(block_hash, set()))
+        return self._share_of(self._votes.get(block_hash, set()))
 
     def least_opposition(self, *skipped: bytes) -> Fraction:
-        """Return the least share that voted against any one hash but the `skipped`; 1 if there is no other."""
+        """Return the share that voted against the least opposed hash, ignoring `skipped`; 1 if no hash remains."""
         against = (
             set[bytes]().union(*(voters for other, voters in self._votes.items() if other != block_hash))
             for block_hash in self._votes
             if block_hash not in skipped
         )
-        return min(map(self._of, against), default=Fraction(1))
+        return min(map(self._share_of, against), default=Fraction(1))
 
 
 class Rounds(Checker):
     """Invariant: the votes that a replica has received justify its vote (BAL-33 to BAL-35, BAL-48 to BAL-50, BAL-56).
 
-    A replica may have dropped votes, so these are the conditions that hold for any superset of those that it kept.
-    Votes that are repeated after a restart are not checked again.
+    A replica may have dropped some of the votes that it received. So the checker tests only conditions that stay true
+    when more votes are added. Votes that are repeated after a restart are not checked again.
     """
 
     def __init__(self, received: ReceivedVotes) -> None:
         self._received = received
-        self._judged: set[tuple[int, int, int]] = set()
+        self._checked_votes: set[tuple[int, int, int]] = set()
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         for vote in own_votes(replica, effects) if replica.honest else ():
             key = (replica.number, vote.height, vote.round)
-            if vote.round and key not in self._judged:
-                self._judged.add(key)
+            if vote.round and key not in self._checked_votes:
+                self._checked_votes.add(key)
                 # Skip old votes: those restored at a start, and own ones that a peer has sent back.
                 if (
                     not isinstance(event, Started)
                     and vote not in votes_in(event)
-                    and (fault := self._fault(replica, vote))
+                    and (fault := self._why_unjustified(replica, vote))
                 ):
                     where = f"{vote.block_hash.hex()[:8]} in round {vote.round} at height {vote.height}"
                     raise Violation("rounds", f"{replica.name} votes for {where}, but {fault}", replica.number)
 
-    def _fault(self, replica: Replica, vote: Vote) -> str:
-        """Return what the vote lacks; empty if it is justified."""
-        named = replica.chain.header(vote.block_hash) or replica.chain.head
+    def _why_unjustified(self, replica: Replica, vote: Vote) -> str:
+        """Return why the received votes do not justify this vote; "" if they do."""
+        voted_header = replica.chain.header(vote.block_hash) or replica.chain.head
         # A blank vote names the candidates' parent.
-        parent = named.parent_hash if named.number == vote.height else named.hash
-        weights, choice = weights_above(replica, parent), vote.block_hash
+        parent = voted_header.parent_hash if voted_header.number == vote.height else voted_header.hash
+        weights, choice = voter_weights(replica, parent), vote.block_hash
         if weights is None:
             return ""
         quorum, faults = quorum_of(replica.world), faults_of(replica.world)
-        previous = _Shares(self._received.of(replica, vote.height, vote.round - 1), weights)
+        previous = _RoundShares(self._received.in_round(replica, vote.height, vote.round - 1), weights)
         # `is_free` says whether a quorum of the previous round's votes can have left the voter free to vote so.
-        if confirms(replica.world) and vote.round % 2:
-            current = _Shares(self._received.of(replica, vote.height, vote.round), weights)
+        if has_two_phases(replica.world) and vote.round % 2:
+            current = _RoundShares(self._received.in_round(replica, vote.height, vote.round), weights)
             own_share = Fraction(weights.get(vote.voter, 0), sum(weights.values()))
             # BAL-56: it may copy a vote of this round that has too much weight to come from liars alone.
             if current.turnout - own_share > 2 * quorum - 1 and current.support(choice) - own_share > faults:
@@ -202,10 +203,13 @@ class Rounds(Checker):
                 return "" if 2 * previous.support(choice) > 1 + faults else "too few chose it, and too few confirmed it"
             # BAL-49: a blank vote needs a quorum in which no candidate has that many choices.
             is_free = 2 * previous.least_opposition() > 2 * quorum - 1 - faults
-        elif confirms(replica.world):
-            # BAL-50: confirmations of more than `binding` force the choice. Every `LED`-th round has a leader.
-            binding = faults if vote.round % LED else 2 * faults  # BAL-59
-            is_free = previous.support(choice) > faults or previous.least_opposition(choice, parent) > quorum - binding
+        elif has_two_phases(replica.world):
+            # BAL-50: confirmations of more than `lock_threshold` force the choice. Every `LEADER_PERIOD`-th round has a
+            # leader.
+            lock_threshold = faults if vote.round % LEADER_PERIOD else 2 * faults  # BAL-59
+            is_free = (
+                previous.support(choice) > faults or previous.least_opposition(choice, parent) > quorum - lock_threshold
+            )
         else:
             # BAL-33: each other candidate has so many votes against it that no node can have elected it.
             is_free = previous.least_opposition(choice) >= 1 - quorum + faults
@@ -225,7 +229,7 @@ class StoredCandidates(Checker):
         self._received = received
         self._stored: set[tuple[int, bytes]] = set()  # (place, block hash)
         # place -> height -> blocks that only votes can have admitted since the replica's start.
-        self._voted: dict[int, dict[int, list[bytes]]] = {}
+        self._admitted_by_votes: dict[int, dict[int, list[bytes]]] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         match event:
@@ -239,22 +243,22 @@ class StoredCandidates(Checker):
             case Sealed(header=header):  # the replica mined this block itself
                 self._stored.add((replica.place, header.hash))
             case Started():
-                self._voted.pop(replica.place, None)
+                self._admitted_by_votes.pop(replica.place, None)
 
     def _check(self, replica: Replica, header: Header) -> None:
         depth, canonical = replica.chain.head.number - header.number, replica.chain.canonical(header.number)
-        if depth >= RECENT:
+        if depth >= RECENT_HEIGHTS:
             detail = f"{replica.name} stores a candidate without a certificate {depth} blocks below its head"
             raise Violation("memory", detail, replica.number)
-        weights = weights_above(replica, replica.chain.head.hash)
+        weights = voter_weights(replica, replica.chain.head.hash)
         if canonical is None or canonical.parent_hash != header.parent_hash or weights is None:
             return
-        blocks = self._voted.setdefault(replica.place, {}).setdefault(header.number, [])
+        blocks = self._admitted_by_votes.setdefault(replica.place, {}).setdefault(header.number, [])
         blocks.append(header.hash)
-        rounds = self._received.at(replica, header.number).values()
+        rounds = self._received.at_height(replica, header.number).values()
         voters = {voter for votes in rounds for block_hash in blocks for voter in votes.get(block_hash, ())}
         # Allow one extra block, since stakes may have changed after the first of these blocks was admitted.
-        limit = PAID_FOR * weigh(weights, voters) // sum(weights.values()) + 1
+        limit = VOTED_CANDIDATES_PER_HEIGHT * weigh(weights, voters) // sum(weights.values()) + 1
         if len(blocks) > limit:
             detail = f"{replica.name} stores {len(blocks)} candidates beside block {header.number}"
             raise Violation("memory", f"{detail}; their votes pay for at most {limit}", replica.number)

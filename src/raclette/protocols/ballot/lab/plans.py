@@ -20,15 +20,15 @@ from raclette.primitives.randomness import Random
 from raclette.protocols.ballot.lab.attacks import STOCKPILE, TIMED_VOTES
 
 # One in this many schedules is replaced by the one with two branches.
-_PLANS_PART = 16
-# The `HEAVY` richest of ten voters weigh 2.5 times as much as the others (BAL-3). With one more voter they are four,
-# just above the quorum of a third. `STAKE_STEP` is the stride that shuffles the stakes.
-NODES, HEAVY, STAKE_STEP = 10, 3, 7
-# How long the sides are apart: several blocks of each.
-APART_MS = (6_000, 9_000, 12_000)
+_TWO_BRANCHES_ONE_IN = 16
+# The `HEAVY_VOTERS` richest of ten voters weigh 2.5 times as much as the others (BAL-3). With one more voter they are
+# four, just above the quorum of a third. `STAKE_STEP` is the stride that shuffles the stakes.
+NODES, HEAVY_VOTERS, STAKE_STEP = 10, 3, 7
+# Choices for the partition's duration. Each side elects several blocks in that time.
+PARTITION_MS = (6_000, 9_000, 12_000)
 _VERSION_OF_BANDS = 1  # the voting version with the weights of BAL-3
 # Of the other schedules, one in so many has returning voters, and one in so many a stockpile.
-_RETURNS_PART, _STOCKPILES_PART = 8, 16
+_RETURNING_VOTERS_ONE_IN, _STOCKPILE_ONE_IN = 8, 16
 # Quorum -> tolerated Byzantine share. Where that is not zero, it covers one liar among `NODES` equal voters.
 FAULTS = {"1/3": "0/1", "2/3": "1/9", "3/4": "1/6"}
 # Choices for the number of extra identities over which the liar splits its stake.
@@ -38,11 +38,11 @@ WINDOW_MS, ROUND_MS = 100, 200
 
 def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
     """Return a planned schedule for some draws, otherwise `schedule`."""
-    if random.chance(1, _PLANS_PART):
-        return _two_branches(schedule, random.choice(APART_MS))
-    if random.chance(1, _RETURNS_PART):
+    if random.chance(1, _TWO_BRANCHES_ONE_IN):
+        return _two_branches(schedule, random.choice(PARTITION_MS))
+    if random.chance(1, _RETURNING_VOTERS_ONE_IN):
         return _returning_voters(schedule, random)
-    if random.chance(1, _STOCKPILES_PART):
+    if random.chance(1, _STOCKPILE_ONE_IN):
         return _with_liar(schedule, random, STOCKPILE, random.choice(("1/3", "1/3", "2/3")), duration=20 * WINDOW_MS)
     return schedule
 
@@ -52,18 +52,20 @@ def stakes_of(nodes: int) -> list[int]:
     return [100 * (1 + place * STAKE_STEP % nodes) for place in range(nodes)]
 
 
-def _two_branches(schedule: EngineSchedule, apart_ms: int) -> EngineSchedule:
+def _two_branches(schedule: EngineSchedule, partition_ms: int) -> EngineSchedule:
     stakes = stakes_of(NODES)
     richest = sorted(range(NODES), key=lambda place: -stakes[place])
-    heavy = {*richest[:HEAVY], richest[-1]}
-    groups = tuple(int(place in heavy) for place in range(NODES))
+    heavy_side = {*richest[:HEAVY_VOTERS], richest[-1]}
+    groups = tuple(int(place in heavy_side) for place in range(NODES))
     parameters = {**schedule.parameters, "quorum": "1/3", "faults": "0/1", "voting_version": _VERSION_OF_BANDS}
     parameters |= {"window_ms": 100, "claim_bound_ms": 20}
-    steps: list[Step] = [Cut(at=0, lasting=apart_ms, groups=groups)]  # the partition
+    steps: list[Step] = [Cut(at=0, lasting=partition_ms, groups=groups)]  # the partition
     # One transaction each second, sent to all replicas.
-    steps += [Submit(1_000 * number, number, tuple(range(NODES))) for number in range(apart_ms // 1_000)]
+    steps += [
+        Submit(at=1_000 * number, number=number, to=tuple(range(NODES))) for number in range(partition_ms // 1_000)
+    ]
     all_honest = replace(schedule, nodes=NODES, liars=(), twins=(), observers=0)
-    return replace(all_honest, parameters=parameters, duration=apart_ms + 1_000, steps=tuple(steps))
+    return replace(all_honest, parameters=parameters, duration=partition_ms + 1_000, steps=tuple(steps))
 
 
 def _with_liar(schedule: EngineSchedule, random: Random, plan: str, quorum: str, duration: int) -> EngineSchedule:
@@ -79,27 +81,27 @@ def _with_liar(schedule: EngineSchedule, random: Random, plan: str, quorum: str,
     # The adapter reads the last two keys. "names" counts registered accounts that never vote.
     parameters |= {"time_refresh_ms": 200, "names": 0, "pseudonyms": random.choice(PSEUDONYMS)}
     steps = (Plan(at=0, lasting=0, place=NODES - 1, plan=plan), Submit(at=0, number=0, to=tuple(range(NODES))))
-    plain = EngineSchedule(
+    base = EngineSchedule(
         schedule.protocol, schedule.seed, NODES, duration, parameters, liars=(NODES - 1,), steps=steps
     )
     # After `duration`, when progress is judged, the liar either stops or continues its attack.
-    return replace(plain, silent_end=True) if random.chance(1, 2) else replace(plain, keeps_lying=True)
+    return replace(base, silent_end=True) if random.chance(1, 2) else replace(base, keeps_lying=True)
 
 
 def _returning_voters(schedule: EngineSchedule, random: Random) -> EngineSchedule:
     """Stop voters until the others need the liar's votes. When they return, others may restart, or leave for good."""
     quorum, begin = random.choice(("2/3", "3/4")), random.below(3 * WINDOW_MS)
     end = begin + random.between(4, 16) * ROUND_MS
-    needed = int(Fraction(quorum) * NODES) + 1
+    quorum_size = int(Fraction(quorum) * NODES) + 1
     honest = random.sample(range(NODES - 1), NODES - 1)
-    present, absent = honest[: needed - 1], honest[needed - 1 :]
+    present, absent = honest[: quorum_size - 1], honest[quorum_size - 1 :]
     crashes = [Crash(at=begin, lasting=0, place=place) for place in absent]
     if random.chance(1, 2):
         crashes += [Crash(at=end - 1, lasting=0, place=place) for place in present]
     # These stay down after `end`. The remaining honest voters are still a quorum.
-    leaving = present[: random.between(0, len(honest) - needed)]
-    plain = _with_liar(schedule, random, TIMED_VOTES, quorum, end)
-    return replace(plain, steps=(*plain.steps, *crashes), absent_end=tuple(sorted(leaving)))
+    leaving = present[: random.between(0, len(honest) - quorum_size)]
+    base = _with_liar(schedule, random, TIMED_VOTES, quorum, end)
+    return replace(base, steps=(*base.steps, *crashes), absent_end=tuple(sorted(leaving)))
 
 
 __all__ = ["planned", "stakes_of"]

@@ -13,6 +13,6 @@ def remembers(engine: Ballot, message: Message) -> bool:
     # Only votes bind, and only above `core.final`, the height of the last final block.
     if not isinstance(message, Vote) or message.height <= engine.core.final:
         return True
-    # `_own` has the votes restored from disk: height -> round -> block hash.
-    has_voted = engine.voter._own.get(message.height, {}).get(message.round) == message.block_hash
+    # `_own_votes` has the votes restored from disk: height -> round -> block hash.
+    has_voted = engine.voter._own_votes.get(message.height, {}).get(message.round) == message.block_hash
     return has_voted and engine.core.chain.block(message.block_hash) is not None

@@ -11,7 +11,7 @@ from raclette.sim.harness.world import Checker, Replica
 # The voters of each hash in one round.
 RoundVotes: TypeAlias = Mapping[bytes, Set[bytes]]
 # Checks may rely on the votes of this many heights below the head. Votes are evicted at twice this depth.
-DEPTH = 128
+RECORDED_HEIGHTS = 128
 
 
 def votes_in(event: Event) -> Sequence[Vote]:
@@ -47,14 +47,14 @@ class ReceivedVotes(Checker):
         heights = self._votes.setdefault(replica.place, {})
         for vote in (*votes_in(event), *own_votes(replica, effects)):
             if vote.height not in heights:
-                heights.pop(replica.chain.head.number - 2 * DEPTH, None)
+                heights.pop(replica.chain.head.number - 2 * RECORDED_HEIGHTS, None)
             votes = heights.setdefault(vote.height, {}).setdefault(vote.round, {})
             votes.setdefault(vote.block_hash, set()).add(vote.voter)
 
-    def at(self, replica: Replica, height: int) -> Mapping[int, RoundVotes]:
+    def at_height(self, replica: Replica, height: int) -> Mapping[int, RoundVotes]:
         """Return the votes of a height by round."""
         return self._votes.get(replica.place, {}).get(height, {})
 
-    def of(self, replica: Replica, height: int, round_number: int) -> RoundVotes:
+    def in_round(self, replica: Replica, height: int, round_number: int) -> RoundVotes:
         """Return the votes of one round."""
-        return self.at(replica, height).get(round_number, {})
+        return self.at_height(replica, height).get(round_number, {})

@@ -14,12 +14,12 @@ from raclette.sim.harness.seats import weigh
 from raclette.sim.harness.world import EngineWorld, Replica
 
 # BAL-27, BAL-57: votes and candidate blocks are accepted down to this many heights below the head.
-RECENT = 8
+RECENT_HEIGHTS = 8
 # BAL-59: the multiples of this number are the rounds with a leader.
-LED = 8
+LEADER_PERIOD = 8
 
 
-def weights_of_roll(roll: Iterable[Member]) -> dict[bytes, Fraction]:
+def rank_weights(roll: Iterable[Member]) -> dict[bytes, Fraction]:
     """Return each voter's weight in voting version 1, which depends only on its rank by stake (BAL-3)."""
     rich_first = sorted(((m.stake, m.account, m.node_id) for m in roll if m.stake > 0), reverse=True)
     # The richest 4.6 % of the voters form the top band, and the others among the richest 31.8 % the middle band.
@@ -30,7 +30,7 @@ def weights_of_roll(roll: Iterable[Member]) -> dict[bytes, Fraction]:
     }
 
 
-def shares_of_roll(roll: Iterable[Member]) -> dict[bytes, Fraction]:
+def stake_weights(roll: Iterable[Member]) -> dict[bytes, Fraction]:
     """Return each voter's trillionths of the registered stake, rounded down (BAL-45)."""
     stakes = {member.node_id: member.stake for member in roll if member.stake > 0}
     total_stake = sum(stakes.values())
@@ -42,29 +42,29 @@ def weighs_by_stake(world: EngineWorld) -> bool:
     return bool(world.parameters.get("voting_version", 1) == 2)
 
 
-def confirms(world: EngineWorld) -> bool:
+def has_two_phases(world: EngineWorld) -> bool:
     """Return whether voting has two phases: even rounds choose a candidate, and odd ones confirm it (BAL-47)."""
     return weighs_by_stake(world) and 2 * quorum_of(world) >= 1
 
 
 @lru_cache(maxsize=16)
-def _whole_weights(roll: tuple[Member, ...], by_stake: bool) -> Mapping[bytes, int]:
-    weights, scale = (shares_of_roll(roll), 1) if by_stake else (weights_of_roll(roll), 10)
+def _integer_weights(roll: tuple[Member, ...], by_stake: bool) -> Mapping[bytes, int]:
+    weights, scale = (stake_weights(roll), 1) if by_stake else (rank_weights(roll), 10)
     return {node_id: int(weight * scale) for node_id, weight in weights.items()}
 
 
-def weights_above(replica: Replica, parent: bytes) -> Mapping[bytes, int] | None:
+def voter_weights(replica: Replica, parent: bytes) -> Mapping[bytes, int] | None:
     """Return the weights of those who vote on the children of `parent`; None if that block's state is pruned.
 
     The weights are integers: trillionths of the stake in voting version 2, and tenths of a band's weight in version 1.
     """
     roll = invariants.members_after(replica.chain, parent)
-    return None if roll is None else _whole_weights(roll, weighs_by_stake(replica.world))
+    return None if roll is None else _integer_weights(roll, weighs_by_stake(replica.world))
 
 
-def liar_weight(world: EngineWorld) -> Fraction:
+def byzantine_share(world: EngineWorld) -> Fraction:
     """Return the Byzantine share of the weight in an engine world, whose roll never changes."""
-    weights = _whole_weights(world[0].chain.roll, weighs_by_stake(world))  # `world[0]` is the first replica
+    weights = _integer_weights(world[0].chain.roll, weighs_by_stake(world))  # `world[0]` is the first replica
     liars = (*(world.ids[number] for number in world.liars), *pseudonyms_of(world[0].chain.roll))
     return Fraction(weigh(weights, liars), sum(weights.values()))
 

@@ -4,9 +4,10 @@ Below q = 1/2, both sides of a partition elect chains, and one is reverted. From
 2) tolerates Byzantine voters (*liars*) with (2q - 1) / 3 of the stake. Version 1 tolerates 2q - 1 of the weight if its
 parameter `faults` is raised to that, but a split vote can then stall it. BAL-n are rules of spec/ballot.md.
 
-`spenders` simulates full nodes with a partition every minute and liars that vote and pay twice, and returns one `Found`
-for each run. Each chain is then audited by re-execution from genesis. A `Row` of the result is one measurement with its
-verdict: `bound` and `compare` take its name, parameters, value and 95 % interval, and `grounds` explains the verdict.
+`spenders` simulates full nodes with a partition every minute and liars that vote and pay twice, and returns one
+`RunResult` for each run. Each chain is then audited by re-execution from genesis. A `Row` of the result is one
+measurement with its verdict: `bound` and `compare` take its name, parameters, value and 95 % interval, and `grounds`
+explains the verdict.
 """
 
 from collections.abc import Sequence
@@ -18,7 +19,7 @@ from raclette.lab.experiments.statistics import bound, compare, ends, point_seed
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.lab.report.statistics import pooled_share
 from raclette.primitives.errors import ConfigError
-from raclette.protocols.ballot.lab.experiments.spenders import Found, Spenders, config_of
+from raclette.protocols.ballot.lab.experiments.spenders import RunResult, Spenders, config_of
 from raclette.protocols.ballot.weights import band_weight
 
 SAFETY = Paper("raclette docs ballot", "Safety by quorum")
@@ -37,10 +38,10 @@ def run(settings: Settings, progress: Progress) -> Result:
         raise ConfigError(f"liars: {liars} of {nodes} nodes; accepted are at most a third")
     quorums = [Fraction(quorum).limit_denominator(DENOMINATOR_MAX) for quorum in settings.numbers("quorum")]
     rows: list[Row] = []
-    below_half: list[Found] = []
+    below_half: list[RunResult] = []
     stalled = 0
     for index, quorum in enumerate(quorums):
-        results: list[Found] = []
+        results: list[RunResult] = []
         for number in range(settings.whole("runs")):
             done = (index + number / settings.whole("runs")) / len(quorums)
             progress(done, f"quorum {quorum}, run {number + 1}")
@@ -50,15 +51,19 @@ def run(settings: Settings, progress: Progress) -> Result:
         if quorum < HALF:
             below_half += results
     if below_half:
-        rows.append(_low_forks(settings, below_half))
-    notes = (_conditions(settings), f"Runs that did not go on to the end: {stalled}.")
+        rows.append(_low_quorum_row(settings, below_half))
+    notes = (_describe_conditions(settings), f"Runs that did not go on to the end: {stalled}.")
     return Result(tuple(rows), (_figure(settings, rows),), notes)
 
 
-def _conditions(settings: Settings) -> str:
+def _describe_conditions(settings: Settings) -> str:
     """Name the runs' voting version, and the bound of each version."""
-    is_new = settings.whole("voting_version") == 2
-    runs = "2, as a new network does" if is_new else "1 with `faults` raised to the liars' weight, unlike a new network"
+    is_version_2 = settings.whole("voting_version") == 2
+    runs = (
+        "2, as a new network does"
+        if is_version_2
+        else "1 with `faults` raised to the liars' weight, unlike a new network"
+    )
     return (
         f"These runs have voting version {runs}. With these liars, theory rules out forks from a quorum of "
         f"{safe_quorum(settings, 2)} in version 2, which is (1 + 3f) / 2; in version 1 with a raised `faults` from "
@@ -66,7 +71,7 @@ def _conditions(settings: Settings) -> str:
     )
 
 
-def _run_once(settings: Settings, quorum: Fraction, number: int) -> Found:
+def _run_once(settings: Settings, quorum: Fraction, number: int) -> RunResult:
     nodes, liars = settings.whole("nodes"), settings.whole("liars")
     # Version 1 assumes the liars' real share, up to the most that it accepts with this quorum.
     faults = min(liar_share(nodes, liars, 1), max(Fraction(0), 2 * quorum - 1))
@@ -79,11 +84,11 @@ def _run_once(settings: Settings, quorum: Fraction, number: int) -> Found:
         blocks=settings.whole("blocks"),
         seed=point_seed(settings.seed, float(quorum), number),
     )
-    return Spenders(config, settings.wholes("confirmations")).found()
+    return Spenders(config, settings.wholes("confirmations")).measure()
 
 
 def liar_share(nodes: int, liars: int, version: int) -> Fraction:
-    """Return the liars' share of the weight. Stakes are as 1 : 2 : 3 and so on, and liars have the middle ones.
+    """Return the liars' share of the weight. Stakes are proportional to 1, 2, 3...; liars have the middle ones.
 
     Voting version 1 gives a voter one of three weights (bands) by its rank; version 2 weighs by stake.
     """
@@ -98,15 +103,15 @@ def safe_quorum(settings: Settings, version: int) -> Fraction:
     return (1 + (share if version == 1 else 3 * share)) / 2
 
 
-def _rows_of_quorum(settings: Settings, quorum: Fraction, results: Sequence[Found]) -> list[Row]:
+def _rows_of_quorum(settings: Settings, quorum: Fraction, results: Sequence[RunResult]) -> list[Row]:
     """Return the rows of one quorum: reverted (stale) blocks, double spends, and safety violations."""
     at = {"quorum": float(quorum)}
     stale, adopted = [result.stale for result in results], [result.stale + result.blocks for result in results]
     attempted = [result.attempted for result in results]
-    rows = [_rate(settings, FORKS, at, stale, adopted, quorum)]
+    rows = [_rate_row(settings, FORKS, at, stale, adopted, quorum)]
     for confirmations in settings.wholes("confirmations"):
         hits = [result.succeeded[confirmations] for result in results]
-        rows.append(_rate(settings, spends(confirmations), at, hits, attempted, quorum))
+        rows.append(_rate_row(settings, double_spend_label(confirmations), at, hits, attempted, quorum))
     violations = sum(len(result.broken) for result in results)
     details = "; ".join(detail for result in results for detail in result.broken[:1])
     rows.append(
@@ -126,7 +131,7 @@ def _rows_of_quorum(settings: Settings, quorum: Fraction, results: Sequence[Foun
     return rows
 
 
-def _low_forks(settings: Settings, results: Sequence[Found]) -> Row:
+def _low_quorum_row(settings: Settings, results: Sequence[RunResult]) -> Row:
     """Return the row that requires a reverted block in these runs, whose quorums are below one half."""
     stale = sum(result.stale for result in results)
     return bound(
@@ -143,20 +148,20 @@ def _low_forks(settings: Settings, results: Sequence[Found]) -> Row:
     )
 
 
-def spends(confirmations: int) -> str:
+def double_spend_label(confirmations: int) -> str:
     """Return the name of the double-spend row."""
     return f"double spends that succeed after {confirmations} confirmations"
 
 
-def _rate(
-    settings: Settings, quantity: str, at: dict[str, float], hits: list[int], tried: list[int], quorum: Fraction
+def _rate_row(
+    settings: Settings, quantity: str, at: dict[str, float], hits: list[int], attempts: list[int], quorum: Fraction
 ) -> Row:
-    """Return the row of the rate `hits` / `tried`. It must be 0 if the quorum is safe; otherwise any value passes.
+    """Return the row of the rate `hits` / `attempts`. It must be 0 if the quorum is safe; otherwise any value passes.
 
     Both lists have one count for each run. Hits come in bursts during partitions, so an interval needs several runs.
     """
-    trials = sum(tried)
-    share, interval = sum(hits) / max(1, trials), ends(pooled_share(hits, tried)) if trials else (0.0, 1.0)
+    trials = sum(attempts)
+    share, interval = sum(hits) / max(1, trials), ends(pooled_share(hits, attempts)) if trials else (0.0, 1.0)
     if quorum >= safe_quorum(settings, settings.whole("voting_version")):
         grounds = "the liars are within what this quorum tolerates"
         return bound(
@@ -187,7 +192,12 @@ def _rate(
 def _figure(settings: Settings, rows: list[Row]) -> Figure:
     safe_quorums = {version: float(safe_quorum(settings, version)) for version in (2, 1)}
     spend_points = [
-        points(f"paid twice after {confirmations}", having(rows, spends(confirmations)), "quorum", series=1 + index)
+        points(
+            f"paid twice after {confirmations}",
+            having(rows, double_spend_label(confirmations)),
+            "quorum",
+            series=1 + index,
+        )
         for index, confirmations in enumerate(settings.wholes("confirmations"))
     ]
     intervals = "with 95 % intervals" if settings.whole("runs") > 1 else "from one run, which gives no intervals"
@@ -207,7 +217,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
         ],
         caption="Points: part of the adopted blocks that were given up, and of the double spends that succeed against "
         f"a merchant who waits for so many confirmations, {intervals}. The network is cut in two halves for "
-        f"half of the time. {_conditions(settings)}",
+        f"half of the time. {_describe_conditions(settings)}",
     )
 
 

@@ -24,32 +24,32 @@ from raclette.sim.liars import LiarSpec
 from raclette.sim.simulate import Simulation, view_of
 from raclette.sim.world import World
 
-# From `FIRST_APART` on, the network is split in two for the time `APART` in every `PERIOD`. Times in ns.
-PERIOD, APART, FIRST_APART = 60 * SECOND, 30 * SECOND, 20 * SECOND
+# From `FIRST_PARTITION_NS` on, the network is split in two for the time `PARTITION_NS` in every `PERIOD_NS`.
+PERIOD_NS, PARTITION_NS, FIRST_PARTITION_NS = 60 * SECOND, 30 * SECOND, 20 * SECOND
 # How often each liar pays twice, and each honest node once.
-SPEND_EVERY, PAY_EVERY = 10 * SECOND, 15 * SECOND
+DOUBLE_SPEND_EVERY_NS, PAY_EVERY_NS = 10 * SECOND, 15 * SECOND
 # Seconds of virtual time for which there are partitions and payments, for each block that is asked for.
 SECONDS_PER_BLOCK = 8
-# Liveness checkers; the others check safety.
-PROGRESS = ("liveness", "progress")
+# All other checkers check safety.
+LIVENESS_CHECKERS = ("liveness", "progress")
 # Ids of two independent sequences of random numbers, for the partitions and the payments.
 _STREAM_PARTS, _STREAM_PAYMENTS = 901, 902
 
 
 @dataclass
-class Spend:
-    """One nonce, two transactions. `seen[c]` are those that some honest node had with c confirmations."""
+class DoubleSpend:
+    """Two transactions with one nonce. `seen[n]` holds each one that had n confirmations at some honest node."""
 
     raws: tuple[bytes, bytes]
     seen: dict[int, set[bytes]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
-class Found:
+class RunResult:
     """Results of a run.
 
-    `blocks` are on the surviving chain; `stale` ones were adopted and reverted. `succeeded[c]` counts double spends
-    after c confirmations. `broken` lists safety violations, `stalled` liveness violations.
+    `blocks` are on the surviving chain; `stale` ones were adopted and reverted. `succeeded[n]` counts double spends
+    after n confirmations. `broken` lists safety violations, `stalled` liveness violations.
 
     `deepest` is the most blocks that one reorganisation removed. `attempted` counts the double spends with a
     transaction on the surviving chain. `convicted` is the most pieces of evidence at one node. `minutes` is virtual
@@ -77,12 +77,12 @@ def config_of(
     """
     version_1 = {} if faults is None else {"faults": f"{faults.numerator}/{faults.denominator}", "voting_version": 1}
     random = Random(seed, _STREAM_PARTS)
-    horizon = blocks * SECONDS_PER_BLOCK * SECOND
+    duration_ns = blocks * SECONDS_PER_BLOCK * SECOND
     cuts: list[Fault] = []
-    for start in range(FIRST_APART, horizon, PERIOD):
+    for start in range(FIRST_PARTITION_NS, duration_ns, PERIOD_NS):
         small = tuple(sorted(random.sample(range(nodes), apart)))
         rest = tuple(node for node in range(nodes) if node not in small)
-        cuts.append(Partition(at=start, groups=(small, rest), lasting=APART))
+        cuts.append(Partition(at=start, groups=(small, rest), lasting=PARTITION_NS))
     # Liars have middle stakes, neither negligible nor decisive.
     first_liar = (nodes - liars) // 2
     return SimConfig(
@@ -96,7 +96,7 @@ def config_of(
         workload=Workload(count=0),
         faults=tuple(cuts),
         liars={node: LiarSpec.of("equivocate") for node in range(first_liar, first_liar + liars)},
-        duration=horizon,
+        duration=duration_ns,
         blocks=blocks,
         limit=4 * HOUR,
         beyond=True,  # declares that the liars may exceed what the protocol tolerates
@@ -108,34 +108,33 @@ class Spenders(Simulation):
 
     def __init__(self, config: SimConfig, confirmations: tuple[int, ...]) -> None:
         self.confirmations = confirmations
-        self.spends: list[Spend] = []
-        self._lawful: set[bytes] = set()  # all transactions signed here
-        self._by_raw: dict[bytes, Spend] = {}
+        self.spends: list[DoubleSpend] = []
+        self._signed_transactions: set[bytes] = set()
+        self._spend_by_raw: dict[bytes, DoubleSpend] = {}
         self._adopted: dict[bytes, int] = {}  # hash -> height, of every block that an honest node adopted
         self._deepest = 0
         super().__init__(config)
         self._decode_raw = ledger_of(self.genesis).decode
         self.world.observers.append(self)
-        self._plan()
+        self._schedule_payments()
 
     def _sent(self, raw: bytes) -> bool:
         """Return whether a client signed this transaction, so that the checkers do not take it for a forgery."""
-        return raw in self._lawful or super()._sent(raw)
+        return raw in self._signed_transactions or super()._sent(raw)
 
     # --- payments -------------------------------------------------------------------------------------------------
 
-    def _plan(self) -> None:
-        """Schedule all payments."""
+    def _schedule_payments(self) -> None:
         config, random = self.config, Random(self.config.seed, _STREAM_PAYMENTS)
         for node in range(config.nodes):
             is_liar = node in config.liars
-            period = SPEND_EVERY if is_liar else PAY_EVERY
+            period = DOUBLE_SPEND_EVERY_NS if is_liar else PAY_EVERY_NS
             for nonce, time in enumerate(range(SECOND + node * SECOND // 4, config.duration, period)):
                 others = [other for other in range(config.nodes) if other != node]
                 merchant, friend = random.sample(others, 2)
                 raws = [self._payment(node, nonce, receiver) for receiver in (merchant, friend)]
                 if is_liar:
-                    self._plan_double(time, (merchant, friend), (raws[0], raws[1]), random)
+                    self._schedule_double_spend(time, (merchant, friend), (raws[0], raws[1]), random)
                 else:
                     self._submit_at(time, node, raws[0])
 
@@ -148,27 +147,29 @@ class Spenders(Simulation):
             value=1 + nonce,
             fee=1,
         )
-        self._lawful.add(raw)
+        self._signed_transactions.add(raw)
         return raw
 
-    def _plan_double(self, time: int, entry_nodes: tuple[int, int], raws: tuple[bytes, bytes], random: Random) -> None:
+    def _schedule_double_spend(
+        self, time: int, entry_nodes: tuple[int, int], raws: tuple[bytes, bytes], random: Random
+    ) -> None:
         """Schedule a double spend, across the partition if there is one."""
         partitions = [fault for fault in self.config.faults if isinstance(fault, Partition)]
         active = [fault for fault in partitions if fault.at <= time < fault.at + fault.lasting]
         if active:
             entry_nodes = (random.choice(active[0].groups[0]), random.choice(active[0].groups[1]))
-        spend = Spend(raws)
+        spend = DoubleSpend(raws)
         self.spends.append(spend)
         for node, raw in zip(entry_nodes, raws, strict=True):
-            self._by_raw[raw] = spend
+            self._spend_by_raw[raw] = spend
             self._submit_at(time, node, raw)
 
     def _submit_at(self, time: int, node: int, raw: bytes) -> None:
         # This number stands for the event in the run's digest, the hash of all its events.
         fingerprint = int.from_bytes(raw[-8:], "big") >> 1
-        self.world.plan(time, Kind.CLIENT, node, fingerprint, self._hand_in, (node, raw))
+        self.world.plan(time, Kind.CLIENT, node, fingerprint, self._submit_payment, (node, raw))
 
-    def _hand_in(self, submission: tuple[int, bytes]) -> None:
+    def _submit_payment(self, submission: tuple[int, bytes]) -> None:
         node, raw = submission
         try:
             self.world.submit(node, self._decode_raw(raw))
@@ -189,43 +190,43 @@ class Spenders(Simulation):
         for confirmations in self.confirmations:
             # These heights may have reached that depth through the new blocks. The head itself has one confirmation.
             for number in range(max(1, lowest - confirmations + 1), view.head.number - confirmations + 2):
-                self._deliver(view.canonical(number), confirmations, host)
+                self._record_confirmed(view.canonical(number), confirmations, host)
 
-    def _deliver(self, header: Header | None, confirmations: int, host: Host) -> None:
+    def _record_confirmed(self, header: Header | None, confirmations: int, host: Host) -> None:
         """Record that merchants accept the block's payments after that many confirmations."""
         block = view_of(host).block(header.hash) if header is not None else None
         for raw in block.transactions if block is not None else ():
-            spend = self._by_raw.get(raw)
+            spend = self._spend_by_raw.get(raw)
             if spend is not None:
                 spend.seen.setdefault(confirmations, set()).add(raw)
 
-    def found(self) -> Found:
+    def measure(self) -> RunResult:
         """Run the simulation and return its results. The first honest node's chain counts as the surviving one."""
         report = self.run()
         host = next(host for host in self.world.hosts if host.honest)
         view = view_of(host)
-        main: set[bytes] = set()
+        surviving_hashes: set[bytes] = set()
         raws: set[bytes] = set()
         for number in range(1, view.head.number + 1):
             header = view.canonical(number)
             block = view.block(header.hash) if header is not None else None
             if block is not None:
-                main.add(block.hash)
+                surviving_hashes.add(block.hash)
                 raws.update(block.transactions)
         attempted = [spend for spend in self.spends if any(raw in raws for raw in spend.raws)]
         succeeded = {
-            c: sum(1 for spend in attempted if any(raw not in raws for raw in spend.seen.get(c, ())))
-            for c in self.confirmations
+            depth: sum(1 for spend in attempted if any(raw not in raws for raw in spend.seen.get(depth, ())))
+            for depth in self.confirmations
         }
         violations = [f"{violation['checker']}: {violation['detail']}" for violation in report.violations]
-        return Found(
+        return RunResult(
             blocks=view.head.number,
-            stale=sum(1 for block_hash in self._adopted if block_hash not in main),
+            stale=sum(1 for block_hash in self._adopted if block_hash not in surviving_hashes),
             deepest=self._deepest,
             attempted=len(attempted),
             succeeded=succeeded,
             convicted=report.evidence,
-            broken=tuple(text for text in violations if not text.startswith(PROGRESS)),
-            stalled=tuple(text for text in violations if text.startswith(PROGRESS)),
+            broken=tuple(text for text in violations if not text.startswith(LIVENESS_CHECKERS)),
+            stalled=tuple(text for text in violations if text.startswith(LIVENESS_CHECKERS)),
             minutes=report.virtual_ms / 60_000,
         )
