@@ -11,7 +11,7 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.events import Started
 from raclette.primitives.units import SECOND
-from raclette.protocols.nakamoto.finality import PACE_BLOCKS, YOUNG
+from raclette.protocols.nakamoto.finality import PACE_BLOCKS, PACE_EXEMPT_HEIGHT
 from raclette.protocols.nakamoto.parameters import Parameters
 
 DEPTH = 5
@@ -65,7 +65,7 @@ def test_nakamoto_makes_nothing_final_with_about_half_of_the_power(power: float)
     node, forge = start("fixed")
     shared = grow(node, forge, GENESIS, 1_500)
     grow(node, forge, shared, 3_600, power)
-    assert YOUNG < node.chain.finalized.number <= shared.number
+    assert PACE_EXEMPT_HEIGHT < node.chain.finalized.number <= shared.number
     others = grow(node, forge, shared, 3_700, power)
     assert node.chain.head == others.header, "the halves find together"
 
@@ -79,7 +79,7 @@ def test_nakamoto_resumes_finality_a_day_after_lasting_loss_of_power() -> None:
     for block in (*shared, *forge.branch(shared[-1], 144 + PACE_BLOCKS, after_s=2_400)):
         node.give(block)
         finals.append(node.chain.finalized.number)
-    assert YOUNG < finals[210] == finals[330] <= shared[-1].number
+    assert PACE_EXEMPT_HEIGHT < finals[210] == finals[330] <= shared[-1].number
     assert finals[349] == 350 - 144
     assert finals[-1] == len(finals) - DEPTH
 
@@ -189,7 +189,7 @@ def test_nakamoto_without_empty_blocks_finalises_nothing_in_a_long_partition() -
     node, forge = start("fixed", mine_empty=False)
     shared = grow(node, forge, GENESIS, 1_500)
     grow(node, forge, shared, 100 * (PACE_BLOCKS + 20), 0.1)
-    assert YOUNG < node.chain.finalized.number <= shared.number
+    assert PACE_EXEMPT_HEIGHT < node.chain.finalized.number <= shared.number
 
 
 @pytest.mark.slow

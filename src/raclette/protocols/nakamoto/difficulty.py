@@ -97,12 +97,12 @@ def power_of_two(fraction: int) -> int:
     return total >> PLACES
 
 
-def scaled(value: int, numerator: int, denominator: int, threshold: int) -> int:
-    """Return `value` * 2**(numerator / denominator), rounded up if the fraction is at least 1 - `threshold` / ONE."""
+def scaled(value: int, numerator: int, denominator: int, rounding_offset: int) -> int:
+    """Return `value` * 2**(numerator / denominator) + `rounding_offset` / ONE, rounded down."""
     shift, fraction = divmod((numerator * ONE) // denominator, ONE)
     product = value * power_of_two(fraction)
     product = product << min(shift, SHIFT_MAX) if shift >= 0 else product >> -max(shift, -SHIFT_MAX)
-    return (product + threshold) >> PLACES
+    return (product + rounding_offset) >> PLACES
 
 
 def no_ancestors(block_hash: bytes) -> Header | None:
@@ -132,31 +132,31 @@ class Fixed:
 class Asert:
     """NAK-13: aserti3-2d anchored at genesis."""
 
-    __slots__ = ("_anchor_target", "_anchor_time", "_half_life", "_interval", "_limit")
+    __slots__ = ("_anchor_target", "_anchor_time", "_easiest_target", "_half_life", "_interval")
 
     def __init__(self, parameters: Parameters, genesis: Header) -> None:
         self._anchor_target = target_of(parameters.initial_difficulty)
-        self._limit = target_of(parameters.least_difficulty)
+        self._easiest_target = target_of(parameters.least_difficulty)
         self._interval = parameters.block_interval_s
         self._half_life = parameters.half_life_s
         self._anchor_time = genesis.timestamp - self._interval
 
     def after(self, parent: Header, lookup: Lookup = no_ancestors) -> int:
         behind = parent.timestamp - self._anchor_time - self._interval * (parent.number + 1)
-        target = aserti3_2d(self._anchor_target, behind, self._half_life, self._limit)
+        target = aserti3_2d(self._anchor_target, behind, self._half_life, self._easiest_target)
         return min(difficulty_of(target), DIFFICULTY_MAX)
 
 
 class Rising:
-    """NAK-14: the difficulty of the rule `adjusting`, but at least a floor that rises with the height.
+    """NAK-14: the difficulty of the rule `base_rule`, but at least a floor that rises with the height.
 
     The floor asks for 4 * digits + bits * floor(cbrt(height)) leading zero bits.
     """
 
-    __slots__ = ("_adjusting", "_bits", "_digits")
+    __slots__ = ("_base_rule", "_bits", "_digits")
 
-    def __init__(self, parameters: Parameters, adjusting: DifficultyRule) -> None:
-        self._adjusting = adjusting
+    def __init__(self, parameters: Parameters, base_rule: DifficultyRule) -> None:
+        self._base_rule = base_rule
         self._digits = parameters.rise_start_digits
         self._bits = parameters.rise_bits_per_step
 
@@ -166,11 +166,11 @@ class Rising:
         return min(1 << bits, DIFFICULTY_MAX) if bits < 256 else DIFFICULTY_MAX
 
     def after(self, parent: Header, lookup: Lookup = no_ancestors) -> int:
-        return max(self.floor(parent.number + 1), self._adjusting.after(parent, lookup))
+        return max(self.floor(parent.number + 1), self._base_rule.after(parent, lookup))
 
 
 class Ema:
-    """NAK-50 to NAK-52: the parent's difficulty, changed by the time that the parent took."""
+    """NAK-50 to NAK-52: the parent's difficulty, raised if it was mined too fast and lowered if too slowly."""
 
     __slots__ = ("_half_life", "_initial", "_interval", "_minimum", "_pause_cap")
 
@@ -187,21 +187,21 @@ class Ema:
         grandparent = lookup(parent.parent_hash)
         if grandparent is None:
             raise InvalidHeader("ancestor-unknown", f"block {parent.number - 1} is missing below {parent.number}")
-        seconds_ahead = self._interval - self._advance(parent, grandparent, lookup)
-        threshold = parent.number * GOLDEN % ONE  # NAK-52: this block's rounding offset
-        difficulty = scaled(parent.difficulty, seconds_ahead, self._half_life, threshold)
+        seconds_ahead = self._interval - self._solve_time(parent, grandparent, lookup)
+        rounding_offset = parent.number * GOLDEN % ONE  # NAK-52
+        difficulty = scaled(parent.difficulty, seconds_ahead, self._half_life, rounding_offset)
         return min(max(difficulty, self._minimum), DIFFICULTY_MAX)
 
-    def _advance(self, parent: Header, before: Header, lookup: Lookup) -> int:
+    def _solve_time(self, parent: Header, grandparent: Header, lookup: Lookup) -> int:
         """Return the seconds by which `parent` advanced chain time (NAK-51); negative after a false timestamp.
 
-        `before` is the parent of `parent`. The result is the difference of their timestamps, split into the step of the
-        median time and the change of the timestamp's lead over that median, so that each part can be capped.
+        The result is the difference between the timestamps of the parent and the grandparent, split into the step of
+        the median time and the change of the timestamp's lead over that median, so that each part can be capped.
         """
-        median, median_before = median_time_past(parent, lookup), median_time_past(before, lookup)
+        median, median_before = median_time_past(parent, lookup), median_time_past(grandparent, lookup)
         lead_max = MEDIAN_LAG * self._interval + self._pause_cap
         lead = min(parent.timestamp - median, lead_max)
-        lead_before = min(before.timestamp - median_before, lead_max)
+        lead_before = min(grandparent.timestamp - median_before, lead_max)
         return min(median - median_before, self._interval + self._pause_cap) + lead - lead_before
 
 

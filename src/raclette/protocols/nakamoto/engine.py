@@ -47,20 +47,22 @@ from raclette.protocols.parameters import parse_parameters
 RECHECK = "nakamoto/recheck"
 # Hashes of blocks found invalid, so that a second copy is not executed again.
 INVALID_MAX = 1_024
-# Wait before building on a new head: lets the chain adopt it, and a burst of blocks from sync pass.
+# Delay before mining on a new head. It gives the chain time to adopt the head, and avoids building a candidate for each
+# block of a burst that sync delivers.
 SETTLE_NS = 2 * MILLISECOND
-_SETTLE = SetTimer(MINE, SETTLE_NS)
+_MINE_AFTER_DELAY = SetTimer(MINE, SETTLE_NS)
 # Deepest fork whose blocks are accepted without first summing the work in the branch's headers. With the difficulty
-# rule `asert`, mining on old blocks is cheaper: at this depth, with the defaults, a quarter of the head's cost.
+# rule `asert`, mining on old blocks is cheaper. With the defaults, a block at this depth costs a quarter as much as one
+# on the head.
 LIGHT_FORK_MAX = 64
 # Blocks over which the network's hash rate is estimated.
-ESTIMATE_SPAN = 60
+HASH_RATE_BLOCKS = 60
 
 
 def hash_rate(head: Header, lookup: Lookup) -> int:
     """Estimate hashes per second from the last blocks' work and timestamps; 0 with too few blocks."""
     work, oldest = 0, head
-    while oldest.number > 1 and head.number - oldest.number < ESTIMATE_SPAN:
+    while oldest.number > 1 and head.number - oldest.number < HASH_RATE_BLOCKS:
         parent = lookup(oldest.parent_hash)
         if parent is None:
             break
@@ -75,7 +77,7 @@ class Nakamoto:
 
     name = "nakamoto"
     needs_certificate = False
-    # One node's work makes a block, so a client may ask for one (`Node.request_block`).
+    # A single node can make a block, so a client may ask it to mine one (`Node.request_block`).
     mines_on_request = True
 
     def __init__(self, setup: EngineSetup, parameters: Parameters, seal_check: SealCheck) -> None:
@@ -86,8 +88,8 @@ class Nakamoto:
         self._rules = rules_of(parameters, setup.chain.genesis, seal_check)  # type: ignore[arg-type]  # objects are hashable
         self.finalises = bool(parameters.finality_depth)
         # Heights of the last final block, and of the head when finality was last evaluated.
-        self._finalized = setup.chain.finalized.number
-        self._height = setup.chain.head.number
+        self._final_height = setup.chain.finalized.number
+        self._last_head_height = setup.chain.head.number
         self._tree = BlockTree(
             setup.chain.head,
             ghost=parameters.fork_choice == "ghost",
@@ -101,14 +103,14 @@ class Nakamoto:
         self._settling = Settling(parameters)
         self._pace = Pace(parameters, setup.chain) if parameters.finality_depth else None
         self._invalid: dict[bytes, None] = {}
-        self._reorganisations = self._deepest = 0
+        self._reorganisations = self._deepest_reorganisation = 0
         # True if the chain has evicted the best block; an ancestor is the head until it arrives again.
-        self._lacks_head = False
+        self._head_is_evicted = False
         self._mining = Mining(setup, parameters, self._rule) if setup.active else None
 
     def _lowest(self) -> int:
         """Return the final block's height, below which the tree accepts no fork."""
-        return self._finalized
+        return self._final_height
 
     @property
     def light_fork_max(self) -> int:
@@ -138,7 +140,7 @@ class Nakamoto:
             self._sealed(event.now, event.header, effects)
         elif isinstance(event, Started):
             # The time that the stored blocks have spent on the branch counts from this start.
-            self._settling.adopted(event.now, self._height, self._height)
+            self._settling.adopted(event.now, self._last_head_height, self._last_head_height)
             effects += self._mine(event.now)
         elif self._mining:  # `Pending`: the mempool has transactions.
             effects += self._mining.on_pending(event.now)
@@ -148,7 +150,7 @@ class Nakamoto:
         """Process a peer's block announcement, with or without body."""
         match event.message:
             case BlockAnnouncement(header, None):
-                effects += self._ask(event.peer, header)
+                effects += self._fetch_if_unknown(event.peer, header)
             case BlockAnnouncement(_, block) if block is not None:
                 self._receive(event.now, event.peer, block, effects)
 
@@ -168,13 +170,13 @@ class Nakamoto:
         for block, sender in queue:
             header = block.header
             # The wall clock, but for a `kept` block no less than its own timestamp.
-            time = judged_at(header, time_of_day(self._chain, now), before=kept)
-            if self._has(header.hash) or not self._validate(time, sender, block, effects):
+            validation_time = judged_at(header, time_of_day(self._chain, now), before=kept)
+            if self._has(header.hash) or not self._validate(validation_time, sender, block, effects):
                 continue
             tree.add(header)
             if self._orphans:
                 queue += self._orphans.take_children(header.hash)  # NAK-21
-        if tree.head != old_head or self._lacks_head:
+        if tree.head != old_head or self._head_is_evicted:
             self._adopt(now, old_head, effects)
         elif tree.rival != old_rival and self._mining and self._mining.is_idle:
             effects += self._mine(now)  # NAK-53: another branch has equal work, so mine a block to break the tie.
@@ -186,7 +188,7 @@ class Nakamoto:
     def _validate(self, now: int, peer: bytes | None, block: Block, effects: list[Effect]) -> bool:
         """Check and execute a block; return whether the chain accepted it. Buffers orphans and early blocks."""
         header = block.header
-        if header.number <= self._finalized:
+        if header.number <= self._final_height:
             return False  # It cannot change this node's chain. The peer may be honest, so it is not accused.
         if peer is not None and self._tree.is_far_below(header.number) and self._chain.header(header.hash) is not None:
             return False  # The fork choice saw it when it first arrived; adding it again would walk the chain.
@@ -200,10 +202,10 @@ class Nakamoto:
             self._rules.check(header, parent, self._chain.header, now)
             self._chain.check(block)
         except UnknownParent:
-            self._keep_orphan(peer, block, effects)
+            self._buffer_orphan(peer, block, effects)
             return False
         except NotYet:  # The block is early.
-            self._keep_early(now, peer, block, effects)
+            self._buffer_early(now, peer, block, effects)
             return False
         except FalseBody as fault:  # The header may be valid with another body, so its hash is not marked invalid.
             if peer is not None:
@@ -222,7 +224,7 @@ class Nakamoto:
         if peer is not None:
             effects.append(Accuse(peer, reason))
 
-    def _keep_orphan(self, peer: bytes | None, block: Block, effects: list[Effect]) -> None:
+    def _buffer_orphan(self, peer: bytes | None, block: Block, effects: list[Effect]) -> None:
         try:
             self._rules.check_orphan(block.header)
         except InvalidHeader as fault:
@@ -232,7 +234,7 @@ class Nakamoto:
         if peer is not None:
             effects += self._fetch_missing_ancestor(peer, block.parent_hash)
 
-    def _ask(self, peer: bytes, header: Header) -> list[Effect]:
+    def _fetch_if_unknown(self, peer: bytes, header: Header) -> list[Effect]:
         """Fetch the block of an announced header unless it is known."""
         known = self._has(header.hash) or header.hash in self._orphans or header.hash in self._early
         return [] if known or header.hash in self._invalid else [Fetch(peer, header.hash)]
@@ -243,10 +245,9 @@ class Nakamoto:
             block_hash = waiting.block.parent_hash
         return [] if block_hash in self._early else [Fetch(peer, block_hash)]
 
-    def _keep_early(self, now: int, peer: bytes | None, block: Block, effects: list[Effect]) -> None:
+    def _buffer_early(self, now: int, peer: bytes | None, block: Block, effects: list[Effect]) -> None:
         """Buffer a future-dated block within limits, without penalising the peer (NAK-18, NAK-19)."""
-        # `matures_at` is the time from which the block is no longer early.
-        if self._rules.matures_at(block.header) - now <= EARLY_SECONDS_MAX * SECOND:
+        if self._rules.valid_from(block.header) - now <= EARLY_SECONDS_MAX * SECOND:
             self._early.put(block, peer)
             effects += self._recheck_timer(now)
 
@@ -265,50 +266,49 @@ class Nakamoto:
 
     # The head.
 
-    def _adopt(self, now: int, before: bytes, effects: list[Effect]) -> None:
-        """Adopt the tree's head in place of the head `before`, advance finality, and restart mining.
+    def _adopt(self, now: int, old_head: bytes, effects: list[Effect]) -> None:
+        """Adopt the tree's head in place of `old_head`, advance finality, and restart mining.
 
         If the chain has evicted that block, its nearest ancestor that the chain still has is adopted.
         """
         head, evicted = self._tree.head, 0
         while self._chain.header(head) is None and (ancestor := self._tree.ancestor(evicted + 1)) is not None:
             head, evicted = ancestor, evicted + 1
-        self._lacks_head = evicted > 0
-        effects.append(_adopt(head))
-        depth = self._tree.fork_depth(before)
+        self._head_is_evicted = evicted > 0
+        effects.append(_shared_adopt_effect(head))
+        depth = self._tree.fork_depth(old_head)
         if depth:
             self._reorganisations += 1
-            self._deepest = max(self._deepest, depth)
+            self._deepest_reorganisation = max(self._deepest_reorganisation, depth)
         if self._pace:
-            effects += self._finality(now, depth, self._pace)
+            effects += self._advance_finality(now, depth, self._pace)
         if self._mining:
             effects += self._mining.stop()  # NAK-25
-            effects.append(_SETTLE)
+            effects.append(_MINE_AFTER_DELAY)
 
-    def _finality(self, now: int, reorg_depth: int, pace: Pace) -> list[Effect]:
+    def _advance_finality(self, now: int, reorg_depth: int, pace: Pace) -> list[Effect]:
         """Finalise blocks that are deep and old enough (NAK-6), as far as the branch's rate of work allows."""
         depth = self._parameters.finality_depth
         head = self._chain.header(self._tree.head)
         if head is None:
             return []
-        fork_height = self._height - reorg_depth
-        self._height = head.number
+        fork_height = self._last_head_height - reorg_depth
+        self._last_head_height = head.number
         self._settling.adopted(now, head.number, fork_height)
-        # `settled` is the highest block that has been on the branch long enough.
-        number = min(head.number - depth, self._settling.settled(now))
-        if number > self._finalized:
+        number = min(head.number - depth, self._settling.highest_old_enough(now))
+        if number > self._final_height:
             clock = time_of_day(self._chain, now) // SECOND
             # This lowers the number if the branch gains work unusually slowly, as it does in a partition.
-            number = pace.allowed(self._finalized, number, head, self._tree.work, clock)
-        if number <= self._finalized:
+            number = pace.highest_allowed(self._final_height, number, head, self._tree.work, clock)
+        if number <= self._final_height:
             return []
-        block_hash = self._tree.ancestor(head.number - number) or self._below_the_tree(number)
+        block_hash = self._tree.ancestor(head.number - number) or self._ancestor_below_root(number)
         if block_hash is None:
             return []
-        self._finalized = number
+        self._final_height = number
         return [Finalize(block_hash, certificate=b"")]
 
-    def _below_the_tree(self, number: int) -> bytes | None:
+    def _ancestor_below_root(self, number: int) -> bytes | None:
         """Return the hash of the head's ancestor at a height `number` below the tree's root; None if unknown.
 
         The chain has not adopted the new head yet, so its index applies only if the root is on its branch too.
@@ -342,7 +342,8 @@ class Nakamoto:
     def likeness(self) -> Hashable | None:
         """Return a fingerprint of the state, so that the simulator can reuse results among nodes with equal ones.
 
-        None opts out: while the behaviour depends on the time, or invalid blocks are known. See `sim.fast.shared`.
+        Returns None, which prevents reuse, while the behaviour depends on the time or invalid blocks are known. See
+        `sim.fast.shared`.
         """
         mining = self._mining
         if self._parameters.finality_depth or self._early or self._invalid or (mining and mining.waits):
@@ -402,7 +403,7 @@ class Nakamoto:
             "mining": self._mining is not None and self._mining.active,
             "reward": self.reward(head.number + 1),
             "reorganisations": self._reorganisations,
-            "deepest_reorganisation": self._deepest,
+            "deepest_reorganisation": self._deepest_reorganisation,
             "orphans": len(self._orphans),
             "early": len(self._early),
             "blocks_in_window": len(self._tree),
@@ -410,7 +411,7 @@ class Nakamoto:
 
 
 @lru_cache(maxsize=64)
-def _adopt(block_hash: bytes) -> Adopt:
+def _shared_adopt_effect(block_hash: bytes) -> Adopt:
     """Return an `Adopt` effect that all nodes of this process share."""
     return Adopt(block_hash)
 

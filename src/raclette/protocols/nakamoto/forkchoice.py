@@ -22,14 +22,14 @@ from raclette.primitives.linked import Linked
 # cost one walk through the chain's headers each.
 WINDOW = 1_024
 # Bytes of a block's hash that go into the tree's checksum (see `likeness`).
-MARK_BYTES = 16
+CHECKSUM_BYTES = 16
 
 
 class Entry(Linked):
     """A block in the tree.
 
     `weight` is its own work, `total` the cumulative work of its branch, and `subtree` the work of the block and all its
-    descendants (maintained only under `ghost`). `mark` is its summand in the tree's checksum.
+    descendants (maintained only under `ghost`). `checksum_term` is its summand in the tree's checksum.
     """
 
     __slots__ = ("children", "hash", "mark", "number", "parent", "subtree", "total", "weight")
@@ -42,7 +42,7 @@ class Entry(Linked):
         self.subtree = weight
         self.parent = parent
         self.children: tuple[Entry, ...] = ()
-        self.mark = int.from_bytes(header.hash[:MARK_BYTES], "big")
+        self.checksum_term = int.from_bytes(header.hash[:CHECKSUM_BYTES], "big")
 
 
 class BlockTree:
@@ -70,8 +70,8 @@ class BlockTree:
         self._head_moved = False
         # Whether a branch far below the head has grown since the head moved.
         self._deep_fork_grew = False
-        # Sum of the marks of all entries: two trees with one sum hold the same blocks.
-        self._checksum = self._root.mark
+        # Sum of the checksum terms of all entries. Two trees with the same sum hold the same blocks.
+        self._checksum = self._root.checksum_term
         # Hash of the preferred block.
         self.head = head.hash
         # Hash of another branch's last block if that branch has as much work as the head's.
@@ -102,7 +102,7 @@ class BlockTree:
         if header.hash in self._entries:
             return False
         self._prune()
-        parent = self._entries.get(header.parent_hash) or self._find(header.parent_hash)
+        parent = self._entries.get(header.parent_hash) or self._load_entry(header.parent_hash)
         # If the block is an ancestor of the old root, loading its parent has loaded the block as well.
         if parent is None or header.hash in self._entries:
             return False
@@ -156,25 +156,26 @@ class BlockTree:
 
     def _heaviest_subtree(self, entry: Entry) -> Entry:
         """Apply the GHOST rule where the new block's branch leaves the head's; no other weights changed."""
-        ours, theirs = self._head, entry
-        while theirs.number > ours.number:
-            theirs = _parent(theirs)
-        if theirs is ours:  # The new block descends from the head.
-            return self._descend(ours)
-        while ours.number > theirs.number:
-            ours = _parent(ours)
-        while ours.parent is not theirs.parent:
-            ours, theirs = _parent(ours), _parent(theirs)
-        # `ours` and `theirs` are now siblings. If their fork is deeper than the window, side blocks do not count.
-        best = self._descend(theirs)
-        if _parent(ours).number + self._window < max(self._head.number, best.number):
+        head_side, new_side = self._head, entry
+        while new_side.number > head_side.number:
+            new_side = _parent(new_side)
+        if new_side is head_side:  # The new block descends from the head.
+            return self._heaviest_leaf(head_side)
+        while head_side.number > new_side.number:
+            head_side = _parent(head_side)
+        while head_side.parent is not new_side.parent:
+            head_side, new_side = _parent(head_side), _parent(new_side)
+        # `head_side` and `new_side` are now siblings. If their fork is deeper than the window, side blocks do not
+        # count.
+        best = self._heaviest_leaf(new_side)
+        if _parent(head_side).number + self._window < max(self._head.number, best.number):
             is_heavier = best.total > self._head.total
         else:
-            is_heavier = theirs.subtree > ours.subtree
+            is_heavier = new_side.subtree > head_side.subtree
         return best if is_heavier else self._head  # NAK-4: a tie keeps the head.
 
     @staticmethod
-    def _descend(entry: Entry) -> Entry:
+    def _heaviest_leaf(entry: Entry) -> Entry:
         """Return the leaf that is reached by always entering the heaviest subtree."""
         while entry.children:
             entry = max(entry.children, key=lambda child: child.subtree)  # the first of equals: NAK-4
@@ -184,8 +185,8 @@ class BlockTree:
         weight = self._weight(header)
         entry = Entry(header, weight, parent.total + weight, parent)
         if self._ghost:
-            entry.mark *= len(parent.children) + 1  # makes the checksum depend on sibling order
-        self._checksum += entry.mark
+            entry.checksum_term *= len(parent.children) + 1  # makes the checksum depend on sibling order
+        self._checksum += entry.checksum_term
         parent.children += (entry,)
         self._entries[entry.hash] = entry
         if self._ghost:
@@ -195,7 +196,7 @@ class BlockTree:
                 ancestor = ancestor.parent
         return entry
 
-    def _find(self, block_hash: bytes) -> Entry | None:
+    def _load_entry(self, block_hash: bytes) -> Entry | None:
         """Return a block's entry, loading its branch from the chain if it is below the window (NAK-5)."""
         missing: list[Header] = []
         cursor = block_hash
@@ -227,7 +228,7 @@ class BlockTree:
         root.subtree += old.subtree
         root.children = (old,)
         old.parent = self._root = self._entries[root.hash] = root
-        self._checksum += root.mark
+        self._checksum += root.checksum_term
         return True
 
     def _prune(self) -> None:
@@ -250,7 +251,7 @@ class BlockTree:
         forgotten = [self._root]
         for entry in forgotten:
             del self._entries[entry.hash]
-            self._checksum -= entry.mark
+            self._checksum -= entry.checksum_term
             forgotten.extend(child for child in entry.children if child is not root)
         root.parent = None
         self._root = root

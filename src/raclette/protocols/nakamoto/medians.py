@@ -13,9 +13,9 @@ _medians: dict[bytes, int] = {}
 
 
 def median_time_past(header: Header, lookup: Lookup) -> int:
-    """Return the median timestamp (s) of `header` and up to ten ancestors; of two middle values the later.
+    """Return the median timestamp (s) of `header` and up to ten ancestors.
 
-    Raises InvalidHeader if `lookup` lacks an ancestor.
+    Of an even number of timestamps, the later middle one counts. Raises InvalidHeader if `lookup` lacks an ancestor.
     """
     cached = _medians.get(header.hash)
     if cached is not None:

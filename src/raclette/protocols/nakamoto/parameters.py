@@ -21,9 +21,9 @@ from raclette.protocols.probabilities import by_reorganisation
 # "When finality fails", has the assumptions.
 FINALITY_DEPTH = 20
 # The attacker's share of the hash power that the warning assumes.
-ATTACKER = Fraction(1, 10)
+ATTACKER_SHARE = Fraction(1, 10)
 # Time that a block takes to reach all miners, in block intervals; until then they mine on its parent.
-DELAY = Fraction(1, 10)
+PROPAGATION_INTERVALS = Fraction(1, 10)
 # The default minimum difficulty is the initial one divided by one of these. Under `asert` any long pause in mining
 # drives the difficulty to the minimum. Under `ema` only a loss of miners does, so its minimum can be lower: blocks stay
 # on time even if only one miner in a thousand remains.
@@ -98,9 +98,9 @@ class Parameters(ProtocolParameters):
         """Warn of a `finality_depth` that can split the chain permanently, and of scheduled difficulty."""
         if 0 < self.finality_depth < FINALITY_DEPTH:
             # The effective honest hash power: work that is done while a block propagates is wasted.
-            honest = (1 - ATTACKER) / (1 + (1 - ATTACKER) * DELAY)
+            honest = (1 - ATTACKER_SHARE) / (1 + (1 - ATTACKER_SHARE) * PROPAGATION_INTERVALS)
             # The chance that a secretly mined branch replaces a final block and the blocks on top of it.
-            chance = by_reorganisation(ATTACKER / (ATTACKER + honest), self.finality_depth + 1)
+            chance = by_reorganisation(ATTACKER_SHARE / (ATTACKER_SHARE + honest), self.finality_depth + 1)
             yield (
                 f"finality_depth {self.finality_depth}: a tenth of the hash power can replace one final block in "
                 f"{round(1 / chance):,}, and so split the chain; {FINALITY_DEPTH} is safe if blocks reach all miners "
@@ -116,8 +116,8 @@ class Parameters(ProtocolParameters):
     @property
     def least_difficulty(self) -> int:
         """`minimum_difficulty` with its default filled in."""
-        parts = EMA_PARTS if self.difficulty_rule in ("ema", "rising-ema") else SCHEDULED_PARTS
-        return self.minimum_difficulty or max(self.initial_difficulty // parts, 1)
+        divisor = EMA_PARTS if self.difficulty_rule in ("ema", "rising-ema") else SCHEDULED_PARTS
+        return self.minimum_difficulty or max(self.initial_difficulty // divisor, 1)
 
 
 def parameters_of(protocol: str, given: Mapping[str, Any]) -> Parameters:

@@ -20,7 +20,7 @@ from raclette.protocols.nakamoto.seal import DIFFICULTY_MAX, target_of
 EXTRA_BYTES_MAX = 32
 
 
-def latest_witness(header: Header, lookup: Lookup) -> int:
+def latest_clock_reading(header: Header, lookup: Lookup) -> int:
     """Return the latest timestamp (s) among `header` and ten ancestors that reflects a clock; 0 if none.
 
     A timestamp of the median plus one is skipped. It is the least that NAK-16 allows and is accepted at any time
@@ -37,8 +37,8 @@ def latest_witness(header: Header, lookup: Lookup) -> int:
     return latest
 
 
-# Cache of headers that passed all rules but the clock's. A hash commits to all ancestors, so the result holds for every
-# node of this process.
+# Size of the cache of headers that passed all rules that do not depend on the clock. A hash commits to all ancestors,
+# so the result holds for every node of this process.
 CHECKED_MAX = 4_096
 
 
@@ -84,10 +84,9 @@ class HeaderRules:
         if header.timestamp <= now // SECOND + self._future_limit_s:  # NAK-17
             return
         # If an accepted ancestor is itself too far ahead, clocks were fast when it was made: measure from it instead.
-        latest = latest_witness(parent, lookup)
-        if (
-            latest > now // SECOND + self._future_limit_s and header.timestamp <= latest + self._future_limit_s
-        ):  # NAK-33
+        latest = latest_clock_reading(parent, lookup)
+        latest_allowed = now // SECOND + self._future_limit_s
+        if latest > latest_allowed and header.timestamp <= latest + self._future_limit_s:  # NAK-33
             return
         # The least valid timestamp is always accepted, so that a chain made by fast clocks can continue.
         if header.timestamp > median_time_past(parent, lookup) + 1:  # NAK-31
@@ -95,7 +94,7 @@ class HeaderRules:
                 "time-too-new", f"{header.timestamp} is over {self._future_limit_s} s ahead of {now // SECOND}"
             )
 
-    def matures_at(self, header: Header) -> int:
+    def valid_from(self, header: Header) -> int:
         """Return the time (ns) from which `check_time` passes, whatever the header's ancestors are."""
         return (header.timestamp - self._future_limit_s) * SECOND
 

@@ -130,7 +130,7 @@ class Nakamoto(Adapter):
         return message.header.number if isinstance(message, BlockAnnouncement) else None
 
     def greeting(self, replica: Replica) -> Message | None:
-        """Offer the head as sync would; Byzantine replicas offer nothing."""
+        """Return the replica's head as a message that stands in for block sync; None for a Byzantine replica."""
         block = replica.chain.block(replica.chain.head.hash)
         if block is None or not block.number or not replica.honest:
             return None
@@ -140,14 +140,14 @@ class Nakamoto(Adapter):
         """Return why the world has not settled; empty if it has."""
         heads = {replica.chain.head.hash for replica in world.alive}
         if len(heads) > 1:
-            self._nudge(world)
+            self._submit_tie_breaker(world)
             return f"{len(heads)} different heads"
         if world.included_everywhere(world.submitted):
             return ""
         missing = [tx for tx in world.submitted if any(tx not in r.chain.included for r in world.alive)]
         return f"{len(missing)} transactions are not executed everywhere"
 
-    def _nudge(self, world: EngineWorld) -> None:
+    def _submit_tie_breaker(self, world: EngineWorld) -> None:
         """Submit a transaction as soon as any miner has none left, since without empty blocks a tie would last.
 
         Waiting until all miners are idle would grow the branches equally. Under the GHOST rule, where each side may

@@ -34,7 +34,7 @@ class NakamotoAdversary(Adversary[None]):
     PROPOSALS = (BlockAnnouncement,)
 
     @property
-    def _limit(self) -> int:
+    def _future_limit_s(self) -> int:
         """Seconds by which a timestamp may be ahead of the clock."""
         limit: int = self.replica.engine._parameters.future_limit_s
         return limit
@@ -44,14 +44,14 @@ class NakamotoAdversary(Adversary[None]):
 
     def with_block(self, proposal: Any, block: Block) -> Message:
         """Announce another block, sealed at no cost."""
-        return _announced(self._sealed(block))
+        return _announcement(self._sealed(block))
 
     def lies(self, name: str, message: Any) -> Sequence[Message]:
         match name:
             case _ if message.block is None:
                 return [message]
             case "unsealed":
-                return [_announced(Block(replace(message.header, nonce=ZERO_NONCE), message.block.transactions))]
+                return [_announcement(Block(replace(message.header, nonce=ZERO_NONCE), message.block.transactions))]
             case "header-only":
                 return [BlockAnnouncement(message.header)]
             case "twice":
@@ -60,21 +60,21 @@ class NakamotoAdversary(Adversary[None]):
 
     def false_header(self, name: str, header: Header, scale: int = 1) -> Header:
         """Return the unsealed header under the lie `name`; `scale` multiplies its distance from a valid one."""
-        latest, random = self.replica.clock // SECOND + self._limit, self.random
+        latest, random = self.replica.clock // SECOND + self._future_limit_s, self.random
         match name:
             case "old-time":
                 return replace(header, timestamp=max(1, header.timestamp - scale * random.between(1, 60)))
             case "future-time":
                 return replace(header, timestamp=latest + scale * random.between(1, 9))
             case "edge-time":
-                return replace(header, timestamp=random.choice((self._median(header) + 1, latest)))
+                return replace(header, timestamp=random.choice((self._median_time(header) + 1, latest)))
             case "cheap":
                 return replace(header, difficulty=max(1, header.difficulty // (3 * scale)))
             case "dear":
                 return replace(header, difficulty=header.difficulty * 3 * scale)
         return super().false_header(name, header)
 
-    def _median(self, header: Header) -> int:
+    def _median_time(self, header: Header) -> int:
         """Return the median timestamp of the header's last eleven ancestors."""
         chain = self.replica.chain
         times: list[int] = []
@@ -89,41 +89,41 @@ class NakamotoAdversary(Adversary[None]):
             return []
         if name == "rival":
             parent = self.replica.chain.header(message.header.parent_hash)
-            return self._branch(parent, 1, step_s=1) if parent is not None else []
+            return self._build_branch(parent, count=1, step_s=1) if parent is not None else []
         depth = self.random.between(1, DEPTH_MAX)
         start = below(self.replica.chain, self.replica.chain.head, depth)
         if name == "old-branch":
-            return self._branch(start, depth, step_s=1)
+            return self._build_branch(start, depth, step_s=1)
         # "cheap-branch": late timestamps can lower the difficulty, so the branch may be longer without more work.
-        return self._branch(start, depth + 1, step_s=self._limit)
+        return self._build_branch(start, depth + 1, step_s=self._future_limit_s)
 
-    def _branch(self, parent: Header, count: int, step_s: int) -> Sequence[Message]:
+    def _build_branch(self, parent: Header, count: int, step_s: int) -> Sequence[Message]:
         """Build up to `count` valid blocks on `parent`, `step_s` apart within the future limit.
 
         They get no more work than the head's branch has above that height, so that free seals do not let a minority
         miner outrun the others.
         """
         chain, rule = self.replica.chain, self.replica.engine._rule
-        latest = self.replica.clock // SECOND + self._limit
+        latest = self.replica.clock // SECOND + self._future_limit_s
         spare_work = self._work_above(parent)
         announcements: list[Message] = []
         for _ in range(count):
-            time = min(max(parent.timestamp + step_s, self._floor(parent)), latest)
+            time = min(max(parent.timestamp + step_s, self._earliest_child_time(parent)), latest)
             difficulty = rule.after(parent, chain.header)
             spare_work -= difficulty
-            if spare_work < 0 or time < self._floor(parent):
+            if spare_work < 0 or time < self._earliest_child_time(parent):
                 break
-            # The draft has timestamp, beneficiary, difficulty and extra data.
-            block = self._sealed(chain.build(parent, Draft(time, self.replica.node_id[:20], difficulty, b"liar")))
+            draft = Draft(time, beneficiary=self.replica.node_id[:20], difficulty=difficulty, extra_data=b"liar")
+            block = self._sealed(chain.build(parent, draft))
             chain.check(block)  # also stores the block, so that the next one can build on it
-            announcements.append(_announced(block))
+            announcements.append(_announcement(block))
             parent = block.header
         return announcements
 
-    def _floor(self, parent: Header) -> int:
+    def _earliest_child_time(self, parent: Header) -> int:
         """Return the earliest valid timestamp of a child."""
-        # `_median` reads only `parent_hash`, so this copy stands for a child.
-        return self._median(replace(parent, parent_hash=parent.hash)) + 1
+        # `_median_time` reads only `parent_hash`, so this copy stands for a child.
+        return self._median_time(replace(parent, parent_hash=parent.hash)) + 1
 
     def _work_above(self, parent: Header) -> int:
         """Return the work of the head's branch above `parent`."""
@@ -135,7 +135,7 @@ class NakamotoAdversary(Adversary[None]):
         return work
 
 
-def _announced(block: Block) -> BlockAnnouncement:
+def _announcement(block: Block) -> BlockAnnouncement:
     return BlockAnnouncement(block.header, block)
 
 

@@ -34,7 +34,8 @@ DEVIATIONS = 6
 # Chain quality is judged on the last `STRETCH` blocks, and only if the chain has at least `STRETCH_MIN`.
 STRETCH = 200
 STRETCH_MIN = 20
-# Minimum reorganisation limit, and the limit in runs where attackers exceed the tolerated share.
+# A reorganisation of `PREFIX_MIN` blocks is always allowed. `PREFIX_BEYOND` is the limit in runs whose attackers exceed
+# the tolerated share.
 PREFIX_MIN = 12
 PREFIX_BEYOND = 24
 # A chain may have `PACE_HALVES` / 2 times the planned number of blocks.
@@ -77,22 +78,22 @@ class _Backbone(Base):
         self.subject = subject
         self.parameters = parameters_of(subject.genesis.protocol, subject.genesis.protocol_parameters)
         # Blocks that honest nodes found: height -> hash -> difficulty.
-        self.found: dict[int, dict[bytes, int]] = {}
+        self.honest_blocks: dict[int, dict[bytes, int]] = {}
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         if isinstance(notice, NewHead) and host.honest:
             tag = host.node_id[:TAG_BYTES]
             for header in notice.added:
                 if miner_tag(header) == tag:
-                    self.found.setdefault(header.number, {})[header.hash] = header.difficulty
+                    self.honest_blocks.setdefault(header.number, {})[header.hash] = header.difficulty
 
-    def judged(self) -> bool:
+    def bounds_apply(self) -> bool:
         """Return whether quality and growth are guaranteed in this run."""
         # Without `mine_empty`, honest miners are idle while no transaction waits.
         return not self.subject.config.faults and self.parameters.mine_empty
 
     @staticmethod
-    def powers(world: World) -> tuple[Rate, Rate]:
+    def hash_powers(world: World) -> tuple[Rate, Rate]:
         """Return the hashes per second of the honest and of the Byzantine nodes."""
         honest = sum(host.hash_power for host in world.hosts if host.honest)
         return honest, sum(host.hash_power for host in world.hosts) - honest
@@ -108,35 +109,36 @@ class ChainQuality(_Backbone):
     name = "chain-quality"
 
     def finish(self, world: World) -> None:
-        honest, others = self.powers(world)
-        line = branch(world, self.subject)[:STRETCH]  # the latest headers of the main chain
-        if not self.judged() or others >= honest or len(line) < STRETCH_MIN:
+        honest, byzantine = self.hash_powers(world)
+        headers = branch(world, self.subject)[:STRETCH]  # the latest headers of the main chain
+        if not self.bounds_apply() or byzantine >= honest or len(headers) < STRETCH_MIN:
             return
-        tags = {host.node_id[:TAG_BYTES] for host in world.hosts if host.honest}
-        theirs = sum(1 for header in line if miner_tag(header) not in tags)
-        found = sum(len(self.found.get(header.number, ())) for header in line)
+        honest_tags = {host.node_id[:TAG_BYTES] for host in world.hosts if host.honest}
+        attacker_blocks = sum(1 for header in headers if miner_tag(header) not in honest_tags)
+        found = sum(len(self.honest_blocks.get(header.number, ())) for header in headers)
         # `whole_parts` turns the rates into integers with the same ratio.
-        limit = most_of_attackers(found, *whole_parts([others, honest]))
-        if theirs > limit:
+        limit = most_of_attackers(found, *whole_parts([byzantine, honest]))
+        if attacker_blocks > limit:
             self.report(
                 world,
                 -1,
-                f"attackers with {others} of {honest + others} hashes a second have {theirs} of the last {len(line)} "
-                f"blocks, at most {limit} while the honest found {found}",
+                f"attackers with {byzantine} of {honest + byzantine} hashes a second have {attacker_blocks} of the "
+                f"last {len(headers)} blocks, at most {limit} while the honest found {found}",
             )
 
 
-def most_of_attackers(found: int, others: int, honest: int) -> int:
+def most_of_attackers(found: int, byzantine: int, honest: int) -> int:
     """Return the most blocks that attackers may have while honest miners find `found`.
 
-    `others` and `honest` are the hash powers of the attackers and the honest miners; `others` must be the smaller.
+    `byzantine` and `honest` are the hash powers of the attackers and the honest miners; `byzantine` must be the
+    smaller.
     """
-    mean = found * others // honest
-    deviation = isqrt(found * others * (honest + others)) // honest + 1
+    mean = found * byzantine // honest
+    deviation = isqrt(found * byzantine * (honest + byzantine)) // honest + 1
     # The shortest hidden lead whose probability is about 1 in 10**8.
     lead, odds = 0, 10**8
-    while others and odds > 1:
-        odds = odds * others // honest
+    while byzantine and odds > 1:
+        odds = odds * byzantine // honest
         lead += 1
     return mean + DEVIATIONS * deviation + lead
 
@@ -162,20 +164,20 @@ class CommonPrefix(_Backbone):
             self._deepest = max(self._deepest, (len(notice.removed), host.index))
 
     def finish(self, world: World) -> None:
-        limit = self._promised(world)
+        limit = self._depth_limit(world)
         depth, node = self._deepest
-        if limit is not None and self.judged() and depth > limit:
+        if limit is not None and self.bounds_apply() and depth > limit:
             self.report(world, node, f"reorganisation of {depth} blocks exceeds the limit of {limit}")
 
-    def _promised(self, world: World) -> int | None:
+    def _depth_limit(self, world: World) -> int | None:
         """Return k, or None if there is no limit."""
-        honest, byzantine = whole_parts(self.powers(world))
+        honest, byzantine = whole_parts(self.hash_powers(world))
         if honest < ROUNDING_PARTS:  # scale small numbers up, so that rounding `effective` down loses little
             honest, byzantine = honest * ROUNDING_PARTS, byzantine * ROUNDING_PARTS
-        found = sum(map(len, self.found.values()))
+        found = sum(map(len, self.honest_blocks.values()))
         # Only one honest block at each height extends the chain.
-        effective = honest * len(self.found) // max(1, found)
-        permille = -(-1000 * byzantine // max(1, byzantine + effective))
+        effective = honest * len(self.honest_blocks) // max(1, found)
+        permille = -(-1000 * byzantine // max(1, byzantine + effective))  # the attackers' share, rounded up
         if permille <= SHARE_MAX:
             return max(PREFIX_MIN, safe_depth(permille))
         return PREFIX_BEYOND if self.subject.config.beyond else None
@@ -188,18 +190,18 @@ class ChainGrowth(_Backbone):
 
     def finish(self, world: World) -> None:
         headers = branch(world, self.subject)
-        if not self.judged() or not headers:
+        if not self.bounds_apply() or not headers:
             return
-        honest, _ = self.powers(world)
-        lost_work = sum(sum(found.values()) - max(found.values()) for found in self.found.values())
+        honest, _ = self.hash_powers(world)
+        lost_work = sum(sum(found.values()) - max(found.values()) for found in self.honest_blocks.values())
         # The hashes needed for a block have a variance of about its difficulty squared.
-        variance = sum(difficulty**2 for found in self.found.values() for difficulty in found.values())
-        promised = honest * world.kernel.now // SECOND - lost_work - DEVIATIONS * isqrt(variance)
+        variance = sum(difficulty**2 for found in self.honest_blocks.values() for difficulty in found.values())
+        least_work = honest * world.kernel.now // SECOND - lost_work - DEVIATIONS * isqrt(variance)
         # Allow for the block in progress, whose duration is random.
-        promised -= DEVIATIONS * headers[0].difficulty
+        least_work -= DEVIATIONS * headers[0].difficulty
         work = sum(header.difficulty for header in headers)
-        if work < promised:
-            self.report(world, -1, f"the chain has work {work}; the honest did enough for {promised}")
+        if work < least_work:
+            self.report(world, -1, f"the chain has work {work}; the honest did enough for {least_work}")
 
 
 class WorkDone(_Backbone):
@@ -212,9 +214,9 @@ class WorkDone(_Backbone):
         work = sum(header.difficulty for header in headers)
         variance = sum(header.difficulty**2 for header in headers)
         hardest = max((header.difficulty for header in headers), default=0)
-        possible = sum(self.powers(world)) * world.kernel.now // SECOND + DEVIATIONS * (isqrt(variance) + hardest)
-        if work > possible:
-            self.report(world, -1, f"the chain claims work {work}; at most {possible} was possible")
+        most_work = sum(self.hash_powers(world)) * world.kernel.now // SECOND + DEVIATIONS * (isqrt(variance) + hardest)
+        if work > most_work:
+            self.report(world, -1, f"the chain claims work {work}; at most {most_work} was possible")
 
 
 class Pace(_Backbone):
@@ -233,16 +235,17 @@ class Pace(_Backbone):
         parameters = self.parameters
         if parameters.difficulty_rule not in ("asert", "ema"):  # the rules that aim at that interval
             return
-        ahead = parameters.future_limit_s // parameters.block_interval_s
+        future_blocks = parameters.future_limit_s // parameters.block_interval_s
         for host in world.hosts:
             if not (host.honest and host.alive):
                 continue
             view = self.view_of(host)
             height = view.head.number
             blocks = [header for number in range(height + 1) if (header := view.canonical(number)) is not None]
-            dated = max(header.timestamp for header in blocks) - world.epoch // SECOND  # `epoch`: the run's start
-            planned = max(world.kernel.now // SECOND, dated) // parameters.block_interval_s
-            limit = planned * PACE_HALVES // 2 + ahead + DEVIATIONS * isqrt(max(1, planned))
+            # `world.epoch` is the time at which the run started.
+            chain_time_s = max(header.timestamp for header in blocks) - world.epoch // SECOND
+            planned = max(world.kernel.now // SECOND, chain_time_s) // parameters.block_interval_s
+            limit = planned * PACE_HALVES // 2 + future_blocks + DEVIATIONS * isqrt(max(1, planned))
             if height > limit:
                 self.report(world, host.index, f"{height} blocks where {planned} were planned, at most {limit}")
                 return

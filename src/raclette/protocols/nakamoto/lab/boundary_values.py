@@ -1,7 +1,7 @@
 """Boundary-value tests of proof of work: difficulty, median time, future limit, rewards and finality.
 
-The hunt (randomised testing) calls `ask` with a `Case`, which describes one chain; `case.read`, or `given`, are its
-parsed parameters. Each `_ask_*` function compares an engine with the rules NAK-n of spec/nakamoto.md, by
+The hunt (randomised testing) calls `ask` with a `Case`, which describes one chain; `case.read` holds its
+parsed parameters. Each `_check_*` function compares an engine with the rules NAK-n of spec/nakamoto.md, by
 `expect(description, actual, expected)`. A header's verdict is TAKEN (valid), EARLY (not valid yet) or REFUSED. A *seal*
 is a proof of work, which `SEAL` simulates at no cost.
 """
@@ -31,7 +31,7 @@ from raclette.lab.hunt.boundary_values.case import (
 )
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
-from raclette.protocols.nakamoto.lab.invariants import latest_witness, median_time, true_difficulty
+from raclette.protocols.nakamoto.lab.invariants import latest_clock_reading, median_time, true_difficulty
 from raclette.sim.harness.replica import apply_to_chain
 
 _STREAM = 122  # selects this module's sequence of random numbers
@@ -42,7 +42,7 @@ FINALITY_MAX = 6
 
 
 @dataclass(eq=False)
-class Noting:
+class RecordingSeal:
     """An ideal seal that records the targets against which it is checked."""
 
     targets: list[int] = field(default_factory=list)
@@ -55,41 +55,43 @@ class Noting:
 
 def ask(case: Case) -> None:
     """Test all rules on one case. Raises Violation."""
-    random, given, seal = Random(case.seed, _STREAM), case.read, Noting()
+    random, parameters, seal = Random(case.seed, _STREAM), case.read, RecordingSeal()
     engine, chain = case.engine(seal=seal)
-    _ask_rewards(engine, given)
-    _ask_candidate(case, engine, chain, random)
+    _check_rewards(engine, parameters)
+    _check_candidate(case, engine, chain, random)
     headers = [GENESIS]
     for _ in range(random.between(1, BLOCKS_MAX)):
-        headers.append(_ask_header(engine, seal, given, headers, random))
-    if 0 < given.finality_depth <= FINALITY_MAX:
-        _ask_finality(case, given, random)
+        headers.append(_check_header(engine, seal, parameters, headers, random))
+    if 0 < parameters.finality_depth <= FINALITY_MAX:
+        _check_finality(case, parameters, random)
 
 
-def _ask_rewards(engine: Any, given: Any) -> None:
+def _check_rewards(engine: Any, parameters: Any) -> None:
     """Check the rewards around the first halvings (NAK-28)."""
-    span = given.halving_interval
+    span = parameters.halving_interval
     # After 130 halvings nothing is left of the reward.
     for number in (0, 1, span - 1, span, span + 1, 2 * span - 1, 2 * span, 130 * span):
-        wanted = int(Fraction(given.reward, 2 ** (number // span))) if number else 0
+        wanted = int(Fraction(parameters.reward, 2 ** (number // span))) if number else 0
         expect(f"the reward of block {number}", engine.reward(number), wanted)
 
 
-def _ask_header(engine: Any, seal: Noting, given: Any, headers: Sequence[Header], random: Random) -> Header:
+def _check_header(
+    engine: Any, seal: RecordingSeal, parameters: Any, headers: Sequence[Header], random: Random
+) -> Header:
     """Check all header rules for a child of the last of `headers`; return a valid child."""
     parent, known = headers[-1], {header.hash: header for header in headers}
-    median, latest, limit = median_time(headers), latest_witness(headers), given.future_limit_s
+    median, latest, limit = median_time(headers), latest_clock_reading(headers), parameters.future_limit_s
     now = max(0, parent.timestamp + random.choice((-limit - 3, -1, 0, 0, 1, 600)))
-    difficulty = true_difficulty(given, GENESIS, headers)
+    difficulty = true_difficulty(parameters, GENESIS, headers)
     valid = Header(parent.hash, parent.number + 1, median + 1, difficulty=difficulty, extra_data=bytes(32))
 
-    def answer(header: Header) -> str:
+    def verdict_on(header: Header) -> str:
         return verdict(engine, SEAL.seal(header), parent, known.get, now * SECOND + random.below(SECOND))
 
     boundaries = (median + 1, now + limit, latest + limit)
     for time in sorted({time + offset for time in boundaries for offset in (-1, 0, 1) if time + offset >= 0}):
         description = f"block {valid.number} at {time - median} s after the median, {time - now} s from now"
-        expect(description, answer(replace(valid, timestamp=time)), _time_verdict(time, median, latest, now, limit))
+        expect(description, verdict_on(replace(valid, timestamp=time)), _time_verdict(time, median, latest, now, limit))
     expect("the target of the work", seal.targets[-1], 2**256 // difficulty - 1)
     expect("weight of a block", engine.weight(valid), difficulty)
     invalid = {
@@ -100,9 +102,9 @@ def _ask_header(engine: Any, seal: Noting, given: Any, headers: Sequence[Header]
         "with a number too high": replace(valid, number=valid.number + 1),
     }
     for what, header in invalid.items():
-        expect(f"block {valid.number} {what}", answer(header), REFUSED)
-    later = random.choice((0, 0, 1, given.block_interval_s, 10 * given.block_interval_s))
-    return SEAL.seal(replace(valid, timestamp=median + 1 + min(later, 1 << 40)))
+        expect(f"block {valid.number} {what}", verdict_on(header), REFUSED)
+    delay_s = random.choice((0, 0, 1, parameters.block_interval_s, 10 * parameters.block_interval_s))
+    return SEAL.seal(replace(valid, timestamp=median + 1 + min(delay_s, 1 << 40)))
 
 
 def _time_verdict(time: int, median: int, latest: int, now: int, limit: int) -> str:
@@ -118,7 +120,7 @@ def _time_verdict(time: int, median: int, latest: int, now: int, limit: int) -> 
     return TAKEN if latest > now + limit and time <= latest + limit else EARLY
 
 
-def _ask_candidate(case: Case, engine: Any, chain: LightChain, random: Random) -> None:
+def _check_candidate(case: Case, engine: Any, chain: LightChain, random: Random) -> None:
     """Check the first block that a miner tries to seal on genesis (NAK-24, NAK-26)."""
     now = GENESIS.timestamp + random.choice((0, 1, 1_000))
     searches = [effect for effect in engine.handle(Started(now * SECOND)) if isinstance(effect, Seal)]
@@ -131,20 +133,19 @@ def _ask_candidate(case: Case, engine: Any, chain: LightChain, random: Random) -
         expect("the target of a search", effect.target, 2**256 // difficulty - 1)
 
 
-def _ask_finality(case: Case, given: Any, random: Random) -> None:
+def _check_finality(case: Case, parameters: Any, random: Random) -> None:
     """Check that a block is final once deep and old enough, at most an eighth of that age late (NAK-6)."""
-    engine, chain = case.engine(case.nodes)
-    depth, builder = given.finality_depth, LightChain(CHAIN_ID, GENESIS)
-    # In ns: the age that a final block needs, and the time between two blocks of this test.
-    wait = depth * given.block_interval_s * SECOND // 2
-    gap = max(1, wait // random.between(1, 2 * depth))
+    engine, chain = case.engine(case.nodes)  # The index after the last node's gives an observer.
+    depth, builder = parameters.finality_depth, LightChain(CHAIN_ID, GENESIS)
+    required_age_ns = depth * parameters.block_interval_s * SECOND // 2
+    block_gap_ns = max(1, required_age_ns // random.between(1, 2 * depth))
     now, parent, received_at, final = GENESIS.timestamp * SECOND, GENESIS, {0: GENESIS.timestamp * SECOND}, 0
     engine.handle(Started(now))
     headers = [GENESIS]
     for number in range(1, 4 * depth + 2):
-        now += gap
+        now += block_gap_ns
         draft = Draft(
-            median_time(headers) + 1, beneficiary=bytes(20), difficulty=true_difficulty(given, GENESIS, headers)
+            median_time(headers) + 1, beneficiary=bytes(20), difficulty=true_difficulty(parameters, GENESIS, headers)
         )
         unsealed = builder.build(parent, draft)
         block = Block(SEAL.seal(unsealed.header), unsealed.transactions)
@@ -156,8 +157,15 @@ def _ask_finality(case: Case, given: Any, random: Random) -> None:
             if isinstance(effect, Finalize):
                 final = chain.finalized.number
         deep = [height for height in range(number - depth + 1) if height >= 0]
-        final_max = max((height for height in deep if received_at[height] <= now - wait), default=0)
-        final_min = max((height for height in deep if received_at[height] <= now - wait - wait // 8 - gap), default=0)
+        final_max = max((height for height in deep if received_at[height] <= now - required_age_ns), default=0)
+        final_min = max(
+            (
+                height
+                for height in deep
+                if received_at[height] <= now - required_age_ns - required_age_ns // 8 - block_gap_ns
+            ),
+            default=0,
+        )
         if not final_min <= final <= final_max:
             fail(f"{final} of {number} blocks are final at depth {depth}; by the rule {final_min} to {final_max}")
         parent = block.header

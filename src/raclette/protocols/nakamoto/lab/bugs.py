@@ -26,30 +26,30 @@ from raclette.protocols.nakamoto.seal import difficulty_of
 
 # Blocks of a retarget window; Bitcoin's 2016 would exceed a run.
 WINDOW = 8
-FINALITY = ("rules", "agreement", "liveness")  # the checkers that may notice premature finality
+FINALITY_CHECKERS = ("rules", "agreement", "liveness")  # the checkers that may notice premature finality
 
 # The original functions, saved before they are patched.
 _heaviest_subtree = BlockTree._heaviest_subtree
 _head_moved = TransactionHandler.head_moved
-_advance = Ema._advance
-_allowed = Pace.allowed
+_solve_time = Ema._solve_time
+_highest_allowed = Pace.highest_allowed
 
 
-def _highest(self: BlockTree, entry: Entry) -> Entry:
+def _best_by_height(self: BlockTree, entry: Entry) -> Entry:
     """Choose between the head and the new block `entry` by height (breaks NAK-2). GHOST stays correct."""
     if self._ghost:
         return _heaviest_subtree(self, entry)
     return entry if entry.number > self._head.number else self._head
 
 
-def _latest(self: BlockTree, entry: Entry) -> Entry:
+def _last_seen_wins_tie(self: BlockTree, entry: Entry) -> Entry:
     """Break a tie of total work in favour of the block seen last (breaks NAK-4)."""
     if self._ghost:
         return _heaviest_subtree(self, entry)
     return entry if entry.total >= self._head.total else self._head
 
 
-class _Windows:
+class _WindowRetarget:
     """Bitcoin's retarget with its off-by-one error: the time between two windows is never counted (breaks NAK-13).
 
     It remembers every parent that it is asked about, to find the first block of a window.
@@ -71,24 +71,24 @@ class _Windows:
         planned = WINDOW * rule._interval
         # As in Bitcoin, the difficulty changes by a factor of at most 4.
         elapsed = min(max(parent.timestamp - first.timestamp, planned // 4, 1), 4 * planned)
-        return max(parent.difficulty * planned // elapsed, difficulty_of(rule._limit), 1)
+        return max(parent.difficulty * planned // elapsed, difficulty_of(rule._easiest_target), 1)
 
 
-WINDOWS = _Windows()
+RETARGET = _WindowRetarget()
 
 
 def _after_window(self: Asert, parent: Header, lookup: Lookup) -> int:
-    return WINDOWS.after(self, parent)
+    return RETARGET.after(self, parent)
 
 
-def _whole_pause(self: Ema, parent: Header, before: Header, lookup: Lookup) -> int:
-    """Count the time between `parent` and its own parent, `before`, without a cap (breaks NAK-51)."""
-    return parent.timestamp - before.timestamp
+def _uncapped_solve_time(self: Ema, parent: Header, grandparent: Header, lookup: Lookup) -> int:
+    """Count the time between the two blocks without a cap (breaks NAK-51)."""
+    return parent.timestamp - grandparent.timestamp
 
 
-def _never_back(self: Ema, parent: Header, before: Header, lookup: Lookup) -> int:
+def _clamped_solve_time(self: Ema, parent: Header, grandparent: Header, lookup: Lookup) -> int:
     """Count a negative solve time as zero (breaks NAK-51)."""
-    return max(0, _advance(self, parent, before, lookup))
+    return max(0, _solve_time(self, parent, grandparent, lookup))
 
 
 def _no_median(header: Header, lookup: Lookup) -> int:
@@ -103,6 +103,7 @@ def _any_time(self: HeaderRules, header: Header, parent: Header, lookup: Lookup,
 def _forget_returned(
     self: TransactionHandler, returned: Sequence[Transaction], included: Sequence[Transaction]
 ) -> None:
+    """Drop the transactions of reverted blocks, which must return to the mempool."""
     _head_moved(self, (), included)
 
 
@@ -111,16 +112,17 @@ def _any_pace(self: Pace, final: int, wanted: int, head: Header, work: int, now:
     return wanted
 
 
-def _until_the_head(self: Pace, final: int, wanted: int, head: Header, work: int, now: int) -> int:
-    return _allowed(self, final, wanted, head, work, head.timestamp)
+def _pace_until_head_time(self: Pace, final: int, wanted: int, head: Header, work: int, now: int) -> int:
+    """Measure the pace until the head's timestamp instead of the local clock (breaks NAK-35 and NAK-36)."""
+    return _highest_allowed(self, final, wanted, head, work, head.timestamp)
 
 
-def _with_pauses(self: Pace) -> Fraction:
+def _usual_pace_with_pauses(self: Pace) -> Fraction:
     """Compute the usual pace from the final blocks' (seconds, work) without capping long pauses (breaks NAK-38)."""
     return Fraction(sum(work for _, work in self._steps), max(sum(step for step, _ in self._steps), 1))
 
 
-# This protocol also hosts the bugs of shared code that need any chain, or one with proof of work.
+# Bugs that are planted in shared code are also tested on this protocol, if they need any chain or a mined one.
 HOSTS = (ON_ANY_CHAIN, ON_WORK)
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
@@ -129,7 +131,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "fork choice compares height instead of cumulative work",
         source="Nakamoto 2008, section 4, read literally; Bitcoin compared heights before July 2010",
         invariants=("fork-choice", "liveness"),
-        swaps=(Swap(BlockTree, "_best_after", _highest),),
+        swaps=(Swap(BlockTree, "_best_after", _best_by_height),),
     ),
     mutant(
         "N2",
@@ -138,7 +140,7 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Bitcoin's off-by-one in the 2016-block window (bitcoin-dev, August 2018); Verge, April 2018",
         invariants=("difficulty",),
         swaps=(Swap(Asert, "after", _after_window),),
-        memos=(WINDOWS.seen.clear,),  # clears the bug's cache when it is planted and removed
+        memos=(RETARGET.seen.clear,),  # clears the bug's cache when it is planted and removed
     ),
     mutant(
         "N3",
@@ -162,7 +164,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "ties go to the block seen last, which favours a selfish miner",
         source="Eyal & Sirer, FC 2014, section 4 (gamma = 1)",
         invariants=("chain-quality", "fork-choice"),
-        swaps=(Swap(BlockTree, "_best_after", _latest),),
+        swaps=(Swap(BlockTree, "_best_after", _last_seen_wins_tie),),
     ),
     mutant(
         "N9",
@@ -177,23 +179,23 @@ MUTANTS: tuple[Mutant, ...] = (
         "nakamoto",
         "blocks become final by depth and time although most hash power has left, so an isolated miner never rejoins",
         source="Bitcoin Cash ABC's rolling 10 block checkpoints, November 2018",
-        invariants=FINALITY,
-        swaps=(Swap(Pace, "allowed", _any_pace),),
+        invariants=FINALITY_CHECKERS,
+        swaps=(Swap(Pace, "highest_allowed", _any_pace),),
     ),
     mutant(
         "R28",
         "nakamoto",
         "the pace of a branch is measured until its head's timestamp, so back-dated blocks of a minority become final",
         source="raclette docs nakamoto (NAK-35, NAK-36)",
-        invariants=FINALITY,
-        swaps=(Swap(Pace, "allowed", _until_the_head),),
+        invariants=FINALITY_CHECKERS,
+        swaps=(Swap(Pace, "highest_allowed", _pace_until_head_time),),
     ),
     mutant(
         "R50",
         "nakamoto",
         "only the last 128 blocks must keep the pace, so a minority finalises blocks that it mined in advance",
         source="raclette docs nakamoto (NAK-36)",
-        invariants=FINALITY,
+        invariants=FINALITY_CHECKERS,
         swaps=(Swap(Pace, "_keeps_total_pace", lambda self, work, now: True),),
     ),
     mutant(
@@ -201,8 +203,8 @@ MUTANTS: tuple[Mutant, ...] = (
         "nakamoto",
         "the usual pace includes pauses, so after an old genesis a minority keeps it",
         source="raclette docs nakamoto (NAK-38)",
-        invariants=FINALITY,
-        swaps=(Swap(Pace, "_usual", _with_pauses),),
+        invariants=FINALITY_CHECKERS,
+        swaps=(Swap(Pace, "_usual_pace", _usual_pace_with_pauses),),
     ),
     mutant(
         "N30",
@@ -210,7 +212,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "solve times are not capped: the difficulty falls to its minimum after a night without miners",
         source="ASERT relative to the parent, without a limit on solve times (zawy12, difficulty-algorithms, issue 49)",
         invariants=("difficulty", "rules"),
-        swaps=(Swap(Ema, "_advance", _whole_pause),),
+        swaps=(Swap(Ema, "_solve_time", _uncapped_solve_time),),
     ),
     mutant(
         "N31",
@@ -218,6 +220,6 @@ MUTANTS: tuple[Mutant, ...] = (
         "negative solve times are clamped to zero: alternating timestamps lower the difficulty",
         source="reverse timestamp attack (zawy12, difficulty-algorithms, issues 13 and 30)",
         invariants=("difficulty", "rules"),
-        swaps=(Swap(Ema, "_advance", _never_back),),
+        swaps=(Swap(Ema, "_solve_time", _clamped_solve_time),),
     ),
 )

@@ -30,14 +30,14 @@ from raclette.protocols.nakamoto.engine import RECHECK
 from raclette.sim.harness.invariants import OnNodes, adopted
 from raclette.sim.harness.world import Checker, Replica, Violation
 
-MEDIAN_OF = 11
+MEDIAN_BLOCKS = 11
 HARDEST = 1 << 255
 # Enough decimal digits to round 2**x correctly to 64 binary places.
 _EXACT = Context(prec=60)
 _NUMBER = attrgetter("number")
 # NAK-35 to NAK-38: the blocks over which a pace is measured, the height up to which blocks become final at any pace,
 # and a day in seconds.
-PACE_OF, EXEMPT, DAY_S = 128, 64, 86_400
+PACE_BLOCKS, PACE_EXEMPT_HEIGHT, DAY_S = 128, 64, 86_400
 # The defaults of spec/nakamoto.md, "Parameters".
 _DEFAULTS = {
     "difficulty_rule": "asert",
@@ -52,12 +52,12 @@ _DEFAULTS = {
 }
 
 
-def _given(replica: Replica) -> Any:
+def _parameters_of(replica: Replica) -> Any:
     """Return the chain's parameters as attributes."""
     return SimpleNamespace(**{**_DEFAULTS, **replica.world.parameters})
 
 
-def _stored_sides(replica: Replica) -> list[Header]:
+def _stored_side_blocks(replica: Replica) -> list[Header]:
     """Return the side blocks that a whole node passes to its engine after a restart; an engine world passes none."""
     return getattr(replica.chain, "headers_beside", list)()
 
@@ -71,7 +71,7 @@ def _header_in(event: Event) -> Header | None:
 
 
 @dataclass
-class _Held:
+class _ReplicaRecord:
     """The blocks that one running instance has accepted."""
 
     # The block adopted last.
@@ -79,7 +79,7 @@ class _Held:
     hashes: set[bytes]
     # Received blocks that the chain lacks, by parent and hash.
     waiting: dict[bytes, dict[bytes, Header]] = field(default_factory=dict)
-    # The blocks to compare with the head next: those accepted, and the heads left, since the last comparison.
+    # Blocks that have not been compared with the head yet: newly accepted blocks, and former heads.
     fresh: dict[bytes, Header] = field(default_factory=dict)
 
 
@@ -94,42 +94,44 @@ class ForkChoice(Checker):
 
     def __init__(self) -> None:
         self.forks: set[int] = set()
-        self._held: dict[int, _Held] = {}  # by place
+        self._records: dict[int, _ReplicaRecord] = {}  # by place
         # The blocks of all replicas, and the total work of each branch.
         self._headers: dict[bytes, Header] = {}
         self._children: dict[bytes, list[Header]] = {}
         self._work: dict[bytes, int] = {}
-        self._heights: dict[int, bytes] = {}  # height -> hash of the first block seen there
+        self._first_hash_at: dict[int, bytes] = {}  # height -> hash of the first block seen there
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
-        held = self._held.get(replica.place)
-        if held is None or isinstance(event, Started):
-            held = self._restart(replica)
+        record = self._records.get(replica.place)
+        if record is None or isinstance(event, Started):
+            record = self._restart(replica)
         if (header := _header_in(event)) is not None:
-            self._take(replica, held, [header])
+            self._record_headers(replica, record, [header])
         elif isinstance(event, TimerFired) and event.name == RECHECK:  # the engine retries future-dated blocks
-            parents = [parent for parent in held.waiting if parent in held.hashes]
-            self._take(replica, held, [header for parent in parents for header in held.waiting.pop(parent).values()])
+            parents = [parent for parent in record.waiting if parent in record.hashes]
+            self._record_headers(
+                replica, record, [header for parent in parents for header in record.waiting.pop(parent).values()]
+            )
         head = adopted(effects)  # the new head's hash; empty if there is none
-        if head and head != held.head.hash:
-            self._move(replica, held, head)
-        # `whole_parts` turns the rates into integers with the same ratio.
+        if head and head != record.head.hash:
+            self._check_head_change(replica, record, head)
+        # On whole nodes (`sampled`), the simulator calls `sample` itself.
         if not self.sampled:
             self.sample(replica)
 
-    def _restart(self, replica: Replica) -> _Held:
+    def _restart(self, replica: Replica) -> _ReplicaRecord:
         """Begin the replica's record anew, with the blocks that it has on disk."""
         chain = replica.chain
         self._headers[chain.genesis.hash], self._work[chain.genesis.hash] = chain.genesis, 0
-        held = self._held[replica.place] = _Held(chain.head, {chain.genesis.hash})
-        self._take(replica, held, [chain.head])
-        held.fresh.clear()
-        self._take(replica, held, _stored_sides(replica))
-        return held
+        record = self._records[replica.place] = _ReplicaRecord(chain.head, {chain.genesis.hash})
+        self._record_headers(replica, record, [chain.head])
+        record.fresh.clear()
+        self._record_headers(replica, record, _stored_side_blocks(replica))
+        return record
 
-    def _take(self, replica: Replica, held: _Held, queue: list[Header]) -> None:
+    def _record_headers(self, replica: Replica, record: _ReplicaRecord, queue: list[Header]) -> None:
         """Record the headers in `queue` that the replica's chain has stored, and let the others wait.
 
         A recorded header brings in its stored ancestors, and appends its waiting children to `queue`.
@@ -137,32 +139,32 @@ class ForkChoice(Checker):
         for header in queue:
             ancestor = replica.chain.header(header.hash)
             if ancestor is None:
-                held.waiting.setdefault(header.parent_hash, {})[header.hash] = header
+                record.waiting.setdefault(header.parent_hash, {})[header.hash] = header
                 continue
             branch: list[Header] = []
-            while ancestor is not None and ancestor.hash not in held.hashes:
+            while ancestor is not None and ancestor.hash not in record.hashes:
                 branch.append(ancestor)
-                ancestor = None if ancestor.parent_hash in held.hashes else replica.chain.header(ancestor.parent_hash)
-            if branch and branch[-1].parent_hash in held.hashes:
+                ancestor = None if ancestor.parent_hash in record.hashes else replica.chain.header(ancestor.parent_hash)
+            if branch and branch[-1].parent_hash in record.hashes:
                 for accepted in reversed(branch):
-                    self._add(held, accepted)
-            queue += held.waiting.pop(header.hash, {}).values()
+                    self._add(record, accepted)
+            queue += record.waiting.pop(header.hash, {}).values()
 
-    def _add(self, held: _Held, header: Header) -> None:
-        held.hashes.add(header.hash)
-        held.fresh[header.hash] = header
+    def _add(self, record: _ReplicaRecord, header: Header) -> None:
+        record.hashes.add(header.hash)
+        record.fresh[header.hash] = header
         if header.hash not in self._headers:
             self._headers[header.hash] = header
             self._children.setdefault(header.parent_hash, []).append(header)
             self._work[header.hash] = self._work[header.parent_hash] + header.difficulty
-            if self._heights.setdefault(header.number, header.hash) != header.hash:
+            if self._first_hash_at.setdefault(header.number, header.hash) != header.hash:
                 self.forks.add(header.number)
 
-    def _move(self, replica: Replica, held: _Held, head: bytes) -> None:
-        if head not in held.hashes:
+    def _check_head_change(self, replica: Replica, record: _ReplicaRecord, head: bytes) -> None:
+        if head not in record.hashes:
             raise Violation("fork-choice", f"{replica.name} adopted a block that it never received", replica.number)
-        before, held.head = held.head, self._headers[head]
-        held.fresh[before.hash] = before
+        before, record.head = record.head, self._headers[head]
+        record.fresh[before.hash] = before
         left, joined = self._work[before.hash], self._work[head]
         if not self._may_move(replica, left, joined):
             detail = f"{replica.name} left a branch of work {left:,} for one of work {joined:,}"
@@ -174,17 +176,17 @@ class ForkChoice(Checker):
 
     def sample(self, replica: Replica) -> None:
         """Compare the head with the blocks accepted since the last call; older blocks cannot have become better."""
-        held = self._held.get(replica.place)
-        if held is None or not held.fresh:
+        record = self._records.get(replica.place)
+        if record is None or not record.fresh:
             return
-        fresh, held.fresh = held.fresh, {}
+        fresh, record.fresh = record.fresh, {}
         head, final = replica.chain.head, replica.chain.finalized
-        if head.hash not in held.hashes:
+        if head.hash not in record.hashes:
             raise Violation("fork-choice", f"{replica.name} has a head that it never received", replica.number)
         if replica.world.parameters["fork_choice"] == "ghost":
             # Subtree weights have changed only above the common ancestor of the head and the new blocks.
-            root = reduce(self._meet, (one for one in fresh.values() if one.parent_hash not in fresh), head)
-            self._check_subtrees(replica, held, max(root, final, key=_NUMBER))
+            root = reduce(self._common_ancestor, (one for one in fresh.values() if one.parent_hash not in fresh), head)
+            self._check_subtrees(replica, record, max(root, final, key=_NUMBER))
         else:
             self._check_work(replica, fresh.values())
 
@@ -195,13 +197,13 @@ class ForkChoice(Checker):
             # A heavier block counts only if it descends from the final block, and the node has not evicted it.
             if (
                 rival_work > head_work
-                and self._meet(final, header) == final
+                and self._common_ancestor(final, header) == final
                 and replica.chain.header(header.hash) is not None
             ):
                 detail = f"{replica.name} follows {head_work:,} hashes of work, and has seen {rival_work:,}"
                 raise Violation("fork-choice", detail, replica.number)
 
-    def _meet(self, first: Header, second: Header) -> Header:
+    def _common_ancestor(self, first: Header, second: Header) -> Header:
         """Return the last common block of two branches."""
         while first.hash != second.hash:
             if first.number < second.number:
@@ -209,11 +211,11 @@ class ForkChoice(Checker):
             first = self._headers[first.parent_hash]
         return first
 
-    def _check_subtrees(self, replica: Replica, held: _Held, root: Header) -> None:
+    def _check_subtrees(self, replica: Replica, record: _ReplicaRecord, root: Header) -> None:
         """Check the ghost rule on the path from `root` to the head."""
         tree, on_path = [root], replica.chain.head
         for header in tree:
-            tree += [child for child in self._children.get(header.hash, ()) if child.hash in held.hashes]
+            tree += [child for child in self._children.get(header.hash, ()) if child.hash in record.hashes]
         weights: Counter[bytes] = Counter()
         for header in reversed(tree):
             weights[header.hash] += header.difficulty
@@ -251,7 +253,7 @@ def _ancestors(replica: Replica, header: Header, count: int) -> list[Header]:
 
 
 @dataclass
-class _Clock:
+class _ClockRecord:
     """Facts since a replica's start that can justify a block whose timestamp is too far ahead."""
 
     # The blocks that it had stored at its start.
@@ -271,14 +273,16 @@ class Timestamps(Checker):
     shared = True
 
     def __init__(self) -> None:
-        self._after_median: set[bytes] = set()  # hashes of the blocks that have passed the check of the median
+        self._median_checked: set[bytes] = set()  # hashes of the blocks that have passed the check of the median
         # By place: the blocks that it has adopted, and its clock since its last start.
         self._known: defaultdict[int, set[bytes]] = defaultdict(set)
-        self._clocks: defaultdict[int, _Clock] = defaultdict(_Clock)
+        self._clocks: defaultdict[int, _ClockRecord] = defaultdict(_ClockRecord)
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if isinstance(event, Started):
-            self._clocks[replica.place] = _Clock({one.hash for one in (replica.chain.head, *_stored_sides(replica))})
+            self._clocks[replica.place] = _ClockRecord(
+                {one.hash for one in (replica.chain.head, *_stored_side_blocks(replica))}
+            )
         clock, delivered = self._clocks[replica.place], _header_in(event)
         clock.lag = max(clock.lag, event.now - time_of_day(replica.chain, event.now))
         if (
@@ -290,23 +294,23 @@ class Timestamps(Checker):
             for header in _newly_adopted(replica, effects, self._known[replica.place]):
                 self._check(replica, clock, event.now, header)
 
-    def _check(self, replica: Replica, clock: _Clock, now: int, header: Header) -> None:
+    def _check(self, replica: Replica, clock: _ClockRecord, now: int, header: Header) -> None:
         limit = replica.world.parameters["future_limit_s"]
         latest = now // SECOND + limit
         is_early = header.timestamp > latest and header.hash not in clock.stored
-        if not is_early and header.hash in self._after_median:
+        if not is_early and header.hash in self._median_checked:
             return
-        # `latest_witness` also needs the median time of each of the last eleven blocks.
-        ancestors = _ancestors(replica, header, 2 * MEDIAN_OF if is_early else MEDIAN_OF)
+        # `latest_clock_reading` also needs the median time of each of the last eleven blocks.
+        ancestors = _ancestors(replica, header, 2 * MEDIAN_BLOCKS if is_early else MEDIAN_BLOCKS)
         median = median_time(ancestors)
         if header.timestamp <= median:
             detail = f"block {header.number} at {header.timestamp}, the median before it is {median}"
             raise Violation("timestamps", detail, replica.number)
-        self._after_median.add(header.hash)
+        self._median_checked.add(header.hash)
         if is_early:
             # NAK-33: if a recent ancestor's timestamp (the witness) was itself too far ahead, the limit counts from it.
             # The engine may have checked at any time since the block arrived, so take the earliest clock reading.
-            witness, earliest = latest_witness(ancestors), clock.arrivals.get(header.hash, now) - clock.lag
+            witness, earliest = latest_clock_reading(ancestors), clock.arrivals.get(header.hash, now) - clock.lag
             if witness > earliest // SECOND + limit:
                 latest = max(latest, witness + limit)
             if header.timestamp > max(latest, median + 1):
@@ -326,17 +330,17 @@ class Difficulty(Checker):
         for header in _newly_adopted(replica, effects, self._known) if effects else ():
             if not replica.world.seal.holds(header, 0):  # a simulated seal ignores the target, here 0
                 raise Violation("proof-of-work", f"block {header.number} is not sealed", replica.number)
-            wanted = usual_difficulty(replica, header)
-            if header.difficulty != wanted:
-                detail = f"block {header.number}: difficulty {header.difficulty}, expected {wanted}"
+            expected = usual_difficulty(replica, header)
+            if header.difficulty != expected:
+                detail = f"block {header.number}: difficulty {header.difficulty}, expected {expected}"
                 raise Violation("difficulty", detail, replica.number)
 
 
 def usual_difficulty(replica: Replica, header: Header) -> int:
     """Return the difficulty that the chain's `difficulty_rule` asks of a stored block."""
-    given = _given(replica)
-    line = _ancestors(replica, header, MEDIAN_OF + 1 if given.difficulty_rule.endswith("ema") else 1)
-    return true_difficulty(given, replica.chain.genesis, line)
+    parameters = _parameters_of(replica)
+    headers = _ancestors(replica, header, MEDIAN_BLOCKS + 1 if parameters.difficulty_rule.endswith("ema") else 1)
+    return true_difficulty(parameters, replica.chain.genesis, headers)
 
 
 class Finality(Checker):
@@ -348,7 +352,7 @@ class Finality(Checker):
         # By place: the number of its last final block.
         self._final: dict[int, int] = {}
         # By block: its median time, and the usual pace up to it.
-        self._references: dict[bytes, tuple[int, Fraction]] = {}
+        self._pace_cache: dict[bytes, tuple[int, Fraction]] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if isinstance(event, Started) or replica.place not in self._final:
@@ -363,42 +367,46 @@ class Finality(Checker):
 
     def _check(self, replica: Replica, before: int, final: int, head: Header, now: int) -> None:
         """Check that the final height may rise from `before` to `final` at the time `now` (seconds)."""
-        given, what = _given(replica), f"{replica.name} finalised block {final} below {head.number}"
-        if not 0 < given.finality_depth <= head.number - final:
-            raise Violation("rules", f"{what}; finality_depth is {given.finality_depth}", replica.number)
-        exempt_depth = max(PACE_OF, DAY_S // given.block_interval_s)  # NAK-37
-        exempt_height = max(before, EXEMPT, head.number - exempt_depth)
+        parameters, label = _parameters_of(replica), f"{replica.name} finalised block {final} below {head.number}"
+        if not 0 < parameters.finality_depth <= head.number - final:
+            raise Violation("rules", f"{label}; finality_depth is {parameters.finality_depth}", replica.number)
+        exempt_depth = max(PACE_BLOCKS, DAY_S // parameters.block_interval_s)  # NAK-37
+        exempt_height = max(before, PACE_EXEMPT_HEIGHT, head.number - exempt_depth)
         if final <= exempt_height:
             return
         branch = [*_ancestors(replica, head, head.number - exempt_height), head]
         # NAK-35: the latest blocks need three quarters of the usual pace.
-        recent = branch[-PACE_OF - 1 :]
+        recent = branch[-PACE_BLOCKS - 1 :]
         work, seconds = sum(one.difficulty for one in recent[1:]), max(now, head.timestamp) - recent[0].timestamp
-        if 4 * work < 3 * seconds * self._reference(replica, branch[0])[1]:
-            detail = f"{what}: {len(recent) - 1} blocks in {seconds} s are less than three quarters of the usual pace"
+        _, usual = self._time_and_usual_pace(replica, branch[0])
+        if 4 * work < 3 * seconds * usual:
+            detail = f"{label}: {len(recent) - 1} blocks in {seconds} s are less than three quarters of the usual pace"
             raise Violation("rules", detail, replica.number)
         # NAK-36: the branch needs half of the usual pace since the parent of each newly final block.
         work = sum(one.difficulty for one in branch[1:])
-        for parent, header in pairwise(branch[: final - exempt_height + 1] if given.mine_empty else ()):
-            began, usual = self._reference(replica, parent)
+        for parent, header in pairwise(branch[: final - exempt_height + 1] if parameters.mine_empty else ()):
+            began, usual = self._time_and_usual_pace(replica, parent)
             if 2 * work < (now - began) * usual:
                 blocks = head.number - parent.number
-                detail = f"{what}: {blocks} blocks in {now - began} s are less than half of the usual pace"
+                detail = f"{label}: {blocks} blocks in {now - began} s are less than half of the usual pace"
                 raise Violation("rules", detail, replica.number)
             work -= header.difficulty
 
-    def _reference(self, replica: Replica, header: Header) -> tuple[int, Fraction]:
+    def _time_and_usual_pace(self, replica: Replica, header: Header) -> tuple[int, Fraction]:
         """Return the median time of a block, and the usual work per second if it is the last final one (NAK-38)."""
-        if header.hash not in self._references:
-            count = min(PACE_OF, header.number - MEDIAN_OF)
-            line = [*_ancestors(replica, header, count + MEDIAN_OF - 1), header]
-            times = [median_time(line[first : first + MEDIAN_OF]) for first in range(count + 1)]
+        if header.hash not in self._pace_cache:
+            count = min(PACE_BLOCKS, header.number - MEDIAN_BLOCKS)
+            headers = [*_ancestors(replica, header, count + MEDIAN_BLOCKS - 1), header]
+            times = [median_time(headers[first : first + MEDIAN_BLOCKS]) for first in range(count + 1)]
             steps = [later - earlier for earlier, later in pairwise(times)]
             # Cap each step at four times the 90th percentile, so that a pause in mining hardly lowers the pace.
-            limit = 4 * sorted(steps)[9 * count // 10] if _given(replica).mine_empty else max(steps)
+            limit = 4 * sorted(steps)[9 * count // 10] if _parameters_of(replica).mine_empty else max(steps)
             seconds = max(1, sum(min(step, limit) for step in steps))
-            self._references[header.hash] = times[-1], Fraction(sum(one.difficulty for one in line[-count:]), seconds)
-        return self._references[header.hash]
+            self._pace_cache[header.hash] = (
+                times[-1],
+                Fraction(sum(one.difficulty for one in headers[-count:]), seconds),
+            )
+        return self._pace_cache[header.hash]
 
 
 # The checkers that also run on whole nodes, by the names under which they report.
@@ -407,66 +415,71 @@ ON_NODES = OnNodes({"fork-choice": ForkChoice, "timestamps": Timestamps, "diffic
 
 def median_time(headers: Sequence[Header]) -> int:
     """Return the median timestamp of the last eleven of `headers`, which are oldest first (NAK-16)."""
-    times = sorted(header.timestamp for header in headers[-MEDIAN_OF:])
+    times = sorted(header.timestamp for header in headers[-MEDIAN_BLOCKS:])
     return times[len(times) // 2]
 
 
-def latest_witness(headers: Sequence[Header]) -> int:
-    """Return the latest timestamp of the last blocks, ignoring those at their minimum (NAK-33).
+def latest_clock_reading(headers: Sequence[Header]) -> int:
+    """Return the latest timestamp of the last blocks, skipping any that is the least valid one (NAK-33).
 
-    `headers` are oldest first, and begin with genesis or suffice for these blocks' medians.
+    `headers` are oldest first, and must begin with genesis or reach back far enough to give each of these blocks'
+    median time.
     """
-    last = range(max(0, len(headers) - MEDIAN_OF), len(headers))
+    last = range(max(0, len(headers) - MEDIAN_BLOCKS), len(headers))
     witnesses = [index for index in last if not index or headers[index].timestamp > median_time(headers[:index]) + 1]
     return max((headers[index].timestamp for index in witnesses), default=0)
 
 
-def true_difficulty(given: Any, genesis: Header, line: Sequence[Header]) -> int:
-    """Return the difficulty of the block after `line` (NAK-12 to NAK-14, NAK-50 to NAK-52).
+def true_difficulty(parameters: Any, genesis: Header, headers: Sequence[Header]) -> int:
+    """Return the difficulty of the block after `headers` (NAK-12 to NAK-14, NAK-50 to NAK-52).
 
-    `line` holds the last 12 ancestors, oldest first, or fewer if it begins with genesis.
+    `headers` holds the last 12 ancestors, oldest first, or fewer if it begins with genesis.
     """
-    parent = line[-1]
-    if given.difficulty_rule == "fixed":
-        return int(given.initial_difficulty)
-    adjusted = _ema(given, line) if given.difficulty_rule.endswith("ema") else _asert(given, genesis, parent)
-    if not given.difficulty_rule.startswith("rising"):
+    parent = headers[-1]
+    if parameters.difficulty_rule == "fixed":
+        return int(parameters.initial_difficulty)
+    adjusted = (
+        _ema(parameters, headers) if parameters.difficulty_rule.endswith("ema") else _asert(parameters, genesis, parent)
+    )
+    if not parameters.difficulty_rule.startswith("rising"):
         return adjusted
     # NAK-14: a lower bound that grows with the cube root of the height. A hex digit is 4 bits.
     steps = 0
     while (steps + 1) ** 3 <= parent.number + 1:
         steps += 1
-    return max(adjusted, int(min(HARDEST, 2 ** (4 * given.rise_start_digits + given.rise_bits_per_step * steps))))
+    return max(
+        adjusted, int(min(HARDEST, 2 ** (4 * parameters.rise_start_digits + parameters.rise_bits_per_step * steps)))
+    )
 
 
-def _ema(given: Any, line: Sequence[Header]) -> int:
+def _ema(parameters: Any, headers: Sequence[Header]) -> int:
     """Return the parent's difficulty times 2**((interval - advance) / half-life)."""
-    parent, interval = line[-1], given.block_interval_s
+    parent, interval = headers[-1], parameters.block_interval_s
     if parent.number <= 1:
-        return int(given.initial_difficulty)
+        return int(parameters.initial_difficulty)
     # NAK-51: the parent advances time by the step of the median, plus the change in the timestamp's lead over the
     # median. Both are capped, so that a long pause counts only in part.
-    pause = max(given.half_life_s // 4, 5 * interval)
-    medians = [median_time(line[:-1]), median_time(line)]
-    leads = [min(line[index].timestamp - medians[index], 5 * interval + pause) for index in (-2, -1)]
+    pause = max(parameters.half_life_s // 4, 5 * interval)
+    medians = [median_time(headers[:-1]), median_time(headers)]
+    leads = [min(headers[index].timestamp - medians[index], 5 * interval + pause) for index in (-2, -1)]
     advance = min(medians[1] - medians[0], interval + pause) + leads[1] - leads[0]
     # NAK-52: `doublings` and `factor` are fixed-point numbers with 64 binary places.
-    doublings = (Fraction(interval - advance, given.half_life_s) * 2**64).__floor__()
+    doublings = (Fraction(interval - advance, parameters.half_life_s) * 2**64).__floor__()
     power = _EXACT.power(Decimal(2), _EXACT.divide(Decimal(doublings % 2**64), Decimal(2**64)))
     factor = Fraction(int(_EXACT.multiply(power, Decimal(2**64)))) * Fraction(2) ** max(-512, min(512, doublings >> 64))
     # A fraction that varies with the height is added before rounding down, so that rounding errors cancel out.
     rounding = parent.number * 0x9E3779B97F4A7C15 % 2**64
-    wanted = ((parent.difficulty * factor).__floor__() + rounding) >> 64
-    least = given.minimum_difficulty or max(1, given.initial_difficulty // 1_024)
-    return int(min(HARDEST, max(least, wanted)))
+    expected = ((parent.difficulty * factor).__floor__() + rounding) >> 64
+    least = parameters.minimum_difficulty or max(1, parameters.initial_difficulty // 1_024)
+    return int(min(HARDEST, max(least, expected)))
 
 
-def _asert(given: Any, genesis: Header, parent: Header) -> int:
+def _asert(parameters: Any, genesis: Header, parent: Header) -> int:
     """Compute ASERT in the specification's integers: the target doubles for each half-life behind schedule."""
-    easiest = given.minimum_difficulty or max(1, given.initial_difficulty // 64)
-    since_anchor = parent.timestamp - (genesis.timestamp - given.block_interval_s)
-    behind = since_anchor - given.block_interval_s * (parent.number + 1)
-    exponent = abs(behind) * 65_536 // given.half_life_s
+    easiest = parameters.minimum_difficulty or max(1, parameters.initial_difficulty // 64)
+    since_anchor = parent.timestamp - (genesis.timestamp - parameters.block_interval_s)
+    behind = since_anchor - parameters.block_interval_s * (parent.number + 1)
+    exponent = abs(behind) * 65_536 // parameters.half_life_s
     exponent = exponent if behind >= 0 else -exponent
     shifts, rest = divmod(exponent, 65_536)
     # The specification's cubic approximation of 2**x for the exponent's fractional part, with 16 binary places.
@@ -476,6 +489,6 @@ def _asert(given: Any, genesis: Header, parent: Header) -> int:
     elif shifts < -512:
         target = 1
     else:
-        target = int(Fraction((2**256 // given.initial_difficulty - 1) * factor, 65_536) * Fraction(2) ** shifts)
+        target = int(Fraction((2**256 // parameters.initial_difficulty - 1) * factor, 65_536) * Fraction(2) ** shifts)
     target = max(1, min(target, 2**256 // easiest - 1))
     return int(min(HARDEST, 2**256 // (target + 1)))
