@@ -52,7 +52,7 @@ class BareReplica:
     chain: Any
     node_id: bytes
     world: Any
-    number: int = 0  # of a whole node; an inner engine has its own in `CommitteeAdversary.me`
+    number: int = 0  # the node's index; for an inner engine's number, see `CommitteeAdversary.me`
     clock: int = 0
 
 
@@ -80,7 +80,7 @@ class Adversary(Generic[C]):
     LIES: ClassVar[Mapping[str, Sequence[str]]] = {"relabel": (), "withhold": ()}
     # Names for `retorts`.
     RETORTS: ClassVar[Sequence[str]] = ()
-    # Lies and retorts that seal a header without work, which only a world of engines allows.
+    # Lies and retorts that fake a proof of work. They work only in a simulation of engines without nodes.
     SEALING: ClassVar[Sequence[str]] = ()
     # Names for `forge`: messages that fail the checks of format and signatures, and those that reach the engine.
     REFUSED: ClassVar[Sequence[str]] = ()
@@ -194,7 +194,7 @@ class Adversary(Generic[C]):
                 signatures = replica.world.signatures
                 variants = signed_mutants(replica.engine, signatures, replica.node_id, message, hashes, replica.chain)
                 return [random.choice(variants) if variants else message]
-            case _ if self.is_proposal(message):
+            case _ if self.is_proposal(message):  # the cases after this one apply to votes
                 if message.block is None:
                     return [message]
                 lie = self.with_header(message, self.false_header(name, message.header))
@@ -224,6 +224,7 @@ class Adversary(Generic[C]):
         if author_of(message) is not None and not self.is_own(message):
             return None
         has_block = self.is_proposal(message) and message.block is not None
+        # A proposal gets its header changed in two of three cases, or if none of its own fields can change.
         if not (has_block and self.random.chance(2, 3)):
             mutant = mutate_field(message, self.steps(message), self.random)
             if mutant != message:
@@ -234,6 +235,7 @@ class Adversary(Generic[C]):
 
     def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
         """Return the fields that `mutate` may change, as `mutate_field` takes them; absent fields are ignored."""
+        # Each field maps to its alternative values. A number needs none: it moves by one.
         return {"view": (), "round": (), "height": (), "block_hash": self.hashes()}
 
     def header_steps(self) -> Mapping[str, Sequence[Any]]:
@@ -286,7 +288,7 @@ class Adversary(Generic[C]):
 
 
 class CommitteeAdversary(Adversary[N]):
-    """Adversary in a committee of numbered replicas. It keeps `capacity` hashes for each of as many heights."""
+    """Adversary in a committee of numbered replicas. It remembers `capacity` heights of `capacity` hashes each."""
 
     def prepare(self) -> None:
         # Height -> the block hashes seen there, as an ordered set.

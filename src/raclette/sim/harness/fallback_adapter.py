@@ -26,19 +26,19 @@ from raclette.sim.harness.replica import blocks_between
 from raclette.sim.harness.slots import UNITS_OF_LATENCY, slots_of
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
-# Attributes by which protocols call the round that a message belongs to.
+# The attribute names that protocols use for a message's round.
 ROUNDS = ("view", "round", "iteration", "slot", "epoch", "term", "height")
 # Replicas and virtual milliseconds of the fault-free run.
-NODES, CALM_MS = 4, 3_000
+NODES, PROFILE_RUN_MS = 4, 3_000
 # Longer timers do not count as leader timeouts.
 PATIENCE_NS_MAX = 30 * SECOND
 # Lower bound of the protocol's unit of time (`Plain.unit_ms`).
-UNIT_MS_LEAST = 50
+UNIT_MS_MIN = 50
 # Units of time within which all transactions must be executed once the faults have ended.
 UNITS_TO_SETTLE = 60
 # Extra time for a clocked protocol: a replica that signed with its clock ahead waits until the other clocks reach that
 # slot.
-SKEWS_MS = 30_000
+CLOCK_SKEW_MS = 30_000
 
 
 class OneWord(Checker):
@@ -76,8 +76,8 @@ class _WithAncestors(Checker):
         self._heights: dict[int, int] = {}  # replica's index -> height of its last final block
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        checked, self._heights[replica.place] = self._heights.get(replica.place, 0), block.number
-        for ancestor in blocks_between(replica.chain, checked, block.number):
+        checked_height, self._heights[replica.place] = self._heights.get(replica.place, 0), block.number
+        for ancestor in blocks_between(replica.chain, checked_height, block.number):
             super().finalized(replica, ancestor, b"")
         super().finalized(replica, block, certificate)
 
@@ -115,30 +115,30 @@ def profile_of(protocol: Protocol) -> Profile:
     adapter = Plain(protocol.name)
     ids = [bytes((0xA0, number)) * 16 for number in range(NODES)]
     world = EngineWorld(adapter.factory(), adapter.parameters({}, ids), ids)
-    world.wire, world.trace = False, []
+    world.wire, world.trace = False, []  # skip encoding, and record (replica, event, effects) of every event
     slots = slots_of(protocol.name)
     unit_ms = slots.unit_ms if slots else 0
     try:
         world.start()
         for number in range(3):
             world.submit(b"calm %d" % number)
-            world.run_for(max(CALM_MS // 3, UNITS_OF_LATENCY * unit_ms))
+            world.run_for(max(PROFILE_RUN_MS // 3, UNITS_OF_LATENCY * unit_ms))
     except Exception:
-        # Declared messages suffice to draw runs, which meet the same error and report it as a finding.
+        # An engine that declares its messages can be profiled anyway. The tests will hit this error and report it.
         if not isinstance(world[0].engine, Speaker):
             raise
-    effects = [effect for _, _, of_event in world.trace for effect in of_event]
+    effects = [effect for _, _, event_effects in world.trace for effect in event_effects]
     sent = [effect.message for effect in effects if isinstance(effect, Broadcast | Publish | Send)]
     signed = [message for message in sent if adapter.round_of(message) is not None and message.claims()]
     delays = [effect.delay for effect in effects if isinstance(effect, SetTimer) and effect.delay <= PATIENCE_NS_MAX]
     work = next(((1 << 256) // (effect.target + 1) for effect in effects if isinstance(effect, Seal)), 0)
-    patience_ms = max(UNIT_MS_LEAST, unit_ms, max(delays, default=SECOND) // MILLISECOND)
+    patience_ms = max(UNIT_MS_MIN, unit_ms, max(delays, default=SECOND) // MILLISECOND)
     engine = world[0].engine
     declared = engine.messages if isinstance(engine, Speaker) else ()
-    words = {kind.kind: kind for kind in declared if issubclass(kind, Word)}
+    words = {message_type.kind: message_type for message_type in declared if issubclass(message_type, Word)}
     kinds, phases = _kinds([*sent, *words.values()]), _kinds([*signed, *words.values()])
     timers = sorted({effect.name for effect in effects if isinstance(effect, SetTimer)})
-    messages = {kind.kind: kind for kind in declared if issubclass(kind, Word | Note)}
+    messages = {message_type.kind: message_type for message_type in declared if issubclass(message_type, Word | Note)}
     return Profile(kinds, phases, patience_ms, work, _kinds(signed), words, messages, timers)
 
 
@@ -180,8 +180,9 @@ class Plain(Adapter):
 
     def with_one_liar(self, parameters: Mapping[str, Any], nodes: int) -> Mapping[str, Any] | None:
         # The fault tolerance that the protocol declares must allow one Byzantine replica among equal weights.
-        claim = self._entry.declared.claim
-        is_excessive = claim is not None and claim.check((0,), nodes, [1] * nodes, parameters)
+        # `check` takes the Byzantine replicas' numbers, and returns a complaint if they are too many.
+        tolerance = self._entry.declared.claim
+        is_excessive = tolerance is not None and tolerance.check((0,), nodes, [1] * nodes, parameters)
         return None if is_excessive else super().with_one_liar(parameters, nodes)
 
     def lies_for(self, message: Message) -> list[str]:
@@ -190,6 +191,7 @@ class Plain(Adapter):
         It does not use `phases`, since the fault-free run needs default parameters and may miss the message's kind.
         """
         is_phase = self.round_of(message) is not None if message.claims() else carries_block(message)
+        # A lie is a named way to falsify messages. One that lists no kinds applies to every phase.
         return [name for name, kinds in self.adversary.LIES.items() if (message.kind in kinds if kinds else is_phase)]
 
     def checkers(self) -> list[Checker]:
@@ -216,7 +218,7 @@ class Plain(Adapter):
         return f"{len(heads)} different heads" if self.seals and len(heads) > 1 else ""
 
     def patience_ms(self, world: EngineWorld) -> int:
-        return UNITS_TO_SETTLE * self.unit_ms({}) + (SKEWS_MS if slots_of(self.protocol) else 2_000)
+        return UNITS_TO_SETTLE * self.unit_ms({}) + (CLOCK_SKEW_MS if slots_of(self.protocol) else 2_000)
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
         return {

@@ -86,7 +86,7 @@ class FinalityKept(Checker):
             return
         height, block_hash = self.last.get(replica.place, (0, b""))
         if not height or replica.chain.head.number < height:
-            return  # a restarted replica first learns again what it had not yet synced
+            return  # a crash may have lost final blocks that were not yet on disk
         header = replica.chain.canonical(height)
         if header is not None and header.hash != block_hash:
             detail = f"height {height} was final at {replica.name} and is another block now"
@@ -221,6 +221,7 @@ class Evidence(Checker):
         if culprit is not None and culprit not in world.liars:
             raise Violation("evidence", f"honest replica {culprit} is convicted of {effect.reason}", replica.number)
         proven = peer_penalties.convicts(replica.engine, effect.peer, effect.evidence)
+        # Apply a real node's penalty rules, at time 0, to a peer without earlier penalties.
         if not Scores(MemoryStore()).penalise(0, effect.peer, effect.reason, proven=proven).ban:
             raise Violation("unpunished", f"{effect.reason} is proven, and no node bans its author", replica.number)
 

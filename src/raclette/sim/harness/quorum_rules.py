@@ -109,8 +109,8 @@ class Patience(Checker, ABC):
     """Invariant: a replica waits for a leader exactly as long as exponential back-off prescribes.
 
     The timeout is the base, doubled for each failed leader, up to the cap; each finalisation may undo one doubling. The
-    cap doubles at most once per f+1 lost turns. Undoing depends on measured times, so the checker keeps a range of
-    doublings that each observed timer narrows.
+    cap itself doubles at most once per f+1 turns that time out. The checker cannot tell whether an engine has undone a
+    doubling, so it tracks the range of possible numbers of doublings, and narrows it whenever the timer is set.
     """
 
     # Name of the engine's timer that waits for a leader.
@@ -121,7 +121,7 @@ class Patience(Checker, ABC):
     spans: ClassVar[Sequence[int]] = (1,)
 
     def __init__(self) -> None:
-        # Replica's index -> (its starts, fewest and most doublings, turns lost since the timeout was below the cap).
+        # Replica's index -> (boot count, fewest and most doublings, turns lost since the timeout was below the cap).
         self._known: dict[int, tuple[int, int, int, int]] = {}
 
     @abstractmethod
@@ -144,42 +144,49 @@ class Patience(Checker, ABC):
     def _follow(self, replica: "Replica", delay: int | None, *, finalizes: bool, gave_up: bool) -> None:
         """Update the range of doublings after an event, and check the `delay` to which it set the timer.
 
-        The timeout has been doubled between `low` and `high` times. `delay` is in ns; None if the timer was not set.
+        `delay` is in ns; None if the timer was not set.
         """
         parameters, weights = replica.world.parameters, weights_of(replica.world)
-        base, cap = parameters[f"{self.unit}_ms"], parameters[f"{self.unit}_cap_ms"]
-        boots, low, high, lost_turns = self._known.get(replica.place, (0, 0, 0, 0))
+        base_ms, cap_ms = parameters[f"{self.unit}_ms"], parameters[f"{self.unit}_cap_ms"]
+        boots, min_doublings, max_doublings, lost_turns = self._known.get(replica.place, (0, 0, 0, 0))
         # A restart resets the back-off.
         if boots != replica.boots:
-            low = high = lost_turns = 0
+            min_doublings = max_doublings = lost_turns = 0
         if finalizes:
-            low = max(0, low - 1)
-            lost_turns = 0 if base << high <= cap else lost_turns
+            min_doublings = max(0, min_doublings - 1)
+            lost_turns = 0 if base_ms << max_doublings <= cap_ms else lost_turns
         lost_turns += gave_up
-        # The values that the cap may have by now. A failed leader may own several seats, which count at once.
-        caps = [cap << raised for raised in range(lost_turns * max(weights) // (faults_of(sum(weights)) + 1) + 1)]
+        # The values that the cap may have by now. A failed leader counts as one turn for each of its seats.
+        possible_caps = [
+            cap_ms << cap_doublings
+            for cap_doublings in range(lost_turns * max(weights) // (faults_of(sum(weights)) + 1) + 1)
+        ]
         if gave_up:
-            low, high = low + (base << low < cap), high + (base << high < caps[-1])
+            # The timeout must double if it is below the lowest possible cap, and may if it is below the highest.
+            min_doublings, max_doublings = (
+                min_doublings + (base_ms << min_doublings < cap_ms),
+                max_doublings + (base_ms << max_doublings < possible_caps[-1]),
+            )
         if delay is not None:
             # The timeouts that can give this delay. One fits if it is the doubled base, or a cap below that.
-            timeouts_ms = [delay // (span * MILLISECOND) for span in self.spans if not delay % (span * MILLISECOND)]
+            timeouts_ms = [
+                delay // (multiple * MILLISECOND) for multiple in self.spans if not delay % (multiple * MILLISECOND)
+            ]
             fitting = [
                 doublings
-                for doublings in range(low, high + 1)
+                for doublings in range(min_doublings, max_doublings + 1)
                 for timeout in timeouts_ms
-                if (timeout == base << doublings and timeout <= caps[-1])
-                or (timeout < base << doublings and timeout in caps)
+                if (timeout == base_ms << doublings and timeout <= possible_caps[-1])
+                or (timeout < base_ms << doublings and timeout in possible_caps)
             ]
             if not fitting:
-                delay_ms, expected = (
-                    delay // MILLISECOND,
-                    f"{low} to {high} doublings of {base} ms, at most {caps[-1]}",
-                )
+                delay_ms = delay // MILLISECOND
+                expected = f"{min_doublings} to {max_doublings} doublings of {base_ms} ms, at most {possible_caps[-1]}"
                 raise Violation(
                     "patience", f"{replica.name} waits {delay_ms} ms for a leader: {expected}", replica.number
                 )
-            low, high = fitting[0], fitting[-1]
-        self._known[replica.place] = replica.boots, low, high, lost_turns
+            min_doublings, max_doublings = fitting[0], fitting[-1]
+        self._known[replica.place] = replica.boots, min_doublings, max_doublings, lost_turns
 
 
 __all__ = [

@@ -41,8 +41,8 @@ CHAIN_ID = 7
 # Kinds of critical crash points: just after a send (WORD) or a finalisation (FINAL), while writes of the same event are
 # still to come.
 WORD, FINAL = "word", "final"
-_OF_CHAIN = (Adopt, Finalize, Certify)
-_SENDING = (Broadcast, Publish, Send)
+_CHAIN_EFFECTS = (Adopt, Finalize, Certify)
+_SEND_EFFECTS = (Broadcast, Publish, Send)
 
 
 @dataclass
@@ -63,7 +63,7 @@ class Disk:
         self.journal.append(entry)
 
     def barrier(self) -> None:
-        """Sync pending records, and the writes before them, ahead of a send, as a node does."""
+        """Sync the journal if it contains a record. A node does this before it sends anything."""
         if self.journal and any(isinstance(entry, Persist) for entry in self.journal):
             self.sync()
 
@@ -83,15 +83,15 @@ class Disk:
         self.journal.clear()
 
 
-def is_boundary(kind: str, effects: Sequence[Effect], place: int) -> bool:
-    """Return whether a crash point of this kind (WORD or FINAL) follows the effect with index `place`."""
-    is_of_kind = isinstance(effects[place], Finalize if kind == FINAL else _SENDING)
-    return is_of_kind and any(isinstance(effect, Persist | Finalize) for effect in effects[place + 1 :])
+def is_crash_point(kind: str, effects: Sequence[Effect], index: int) -> bool:
+    """Return whether a crash point of this kind (WORD or FINAL) follows `effects[index]`."""
+    is_of_kind = isinstance(effects[index], Finalize if kind == FINAL else _SEND_EFFECTS)
+    return is_of_kind and any(isinstance(effect, Persist | Finalize) for effect in effects[index + 1 :])
 
 
 def apply_to_chain(chain: LightChain, effect: Effect) -> None:
     """Execute an effect that concerns the chain, and ignore any other. Raises InvariantBroken for an unknown block."""
-    if not isinstance(effect, _OF_CHAIN):
+    if not isinstance(effect, _CHAIN_EFFECTS):
         return
     if chain.header(effect.block_hash) is None:
         raise InvariantBroken(f"{type(effect).__name__} names a block that the chain does not have")
@@ -118,14 +118,14 @@ def feed(engine: Engine, chain: LightChain, event: Event | bytes) -> tuple[Effec
         chain.submit(event)
         return ()
     effects = engine.handle(event)
-    record("alone", event, effects)
+    record("alone", event, effects)  # for the transcript of a failed conformance test
     for effect in effects:
         apply_to_chain(chain, effect)
     return effects
 
 
 def replica_name(place: int, number: int | None = None) -> str:
-    """Return the name of the instance at this place. The second instance of the twin `number` has a prime."""
+    """Return the name of the instance at this place. The second instance of the twin `number` is like r1'(4)."""
     return f"r{place}" if number in (None, place) else f"r{number}'({place})"
 
 
@@ -149,7 +149,7 @@ class Replica:
         self.boots = 0
         self.skew = 0  # ns by which the local clock is ahead
         self.power = 0  # hashes per second
-        # Effects that are still carried out before a crash that is due; -1: none is due.
+        # The replica crashes after carrying out this many more effects; -1 if no such crash is planned.
         self.dies_after = -1
         # The kind of crash point at which it crashes next: WORD or FINAL; empty: none.
         self.dies_when = ""
@@ -232,7 +232,7 @@ class Replica:
         if not self.up:
             return ()
         world = self.world
-        world.count(self, event)
+        world.count(self, event)  # updates the run's digest, and detects a livelock
         if world.sink is not None:
             self._log(event)
         effects: tuple[Effect, ...] = self.engine.handle(event)
@@ -247,7 +247,7 @@ class Replica:
                 self.dies_after -= 1
             adopted = adopted or isinstance(effect, Adopt)
             self.carry_out(effect)
-            if self.dies_when and is_boundary(self.dies_when, effects, index):
+            if self.dies_when and is_crash_point(self.dies_when, effects, index):
                 self._die_during(event, effects[: index + 1])
                 return effects
         for checker in world.checkers:
@@ -256,7 +256,7 @@ class Replica:
             except Violation as violation:
                 violation.report()
         if adopted and self.chain.pool:
-            world.at(0, lambda: self.handle(Pending(self.clock)))
+            world.at(0, lambda: self.handle(Pending(self.clock)))  # transactions still wait on the new head
         return effects
 
     def _log(self, event: Event) -> None:
@@ -266,11 +266,11 @@ class Replica:
         elif isinstance(event, BlockReceived):
             self.world.note(self, "fetched", {"height": event.block.number, "block": event.block.hash.hex()[:12]})
 
-    def _die_during(self, event: Event, done: tuple[Effect, ...]) -> None:
+    def _die_during(self, event: Event, executed: tuple[Effect, ...]) -> None:
         """Crash after these effects of the event."""
         for checker in self.world.checkers:
             try:
-                checker.interrupted(self, event, done)
+                checker.interrupted(self, event, executed)
             except Violation as violation:
                 violation.report()
         self.world.crashed_mid_event += 1
@@ -281,7 +281,7 @@ class Replica:
         world = self.world
         if isinstance(effect, SetTimer):
             world.timer(self, effect.name, effect.delay)
-        elif isinstance(effect, _SENDING):
+        elif isinstance(effect, _SEND_EFFECTS):
             self.disk.barrier()
             world.say(self, effect)
         elif isinstance(effect, Persist):
@@ -352,7 +352,7 @@ class Replica:
         self._set_search(effect)
         world, search_number = self.world, self._searches
 
-        def find() -> None:
+        def finish_search() -> None:
             header = world.sealed(effect) if self._searches == search_number else None
             if header is not None:
                 self._set_search(None)
@@ -361,10 +361,10 @@ class Replica:
 
         duration = world.search_time(self, effect.target)
         if duration is not None:
-            world.at(duration, find)
+            world.at(duration, finish_search)
 
     def crash(self, kept: int | None = None, *, wipe: bool = False) -> None:
-        """Lose memory, and all but the first `kept` unsynced writes (None: a drawn number; `wipe`: everything)."""
+        """Crash. The first `kept` unsynced writes survive (None: a random number). `wipe` erases the whole disk."""
         if not self.up:
             return
         self.up = False

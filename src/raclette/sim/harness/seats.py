@@ -18,7 +18,7 @@ def faults_of(seats: int, *, lies: bool = True) -> int:
 
 def quorum_of(seats: int, *, lies: bool = True) -> int:
     """Return the smallest size at which two sets share f + 1 seats, or without `lies` one seat."""
-    return -(-(seats + (faults_of(seats) if lies else 0) + 1) // 2)
+    return -(-(seats + (faults_of(seats) if lies else 0) + 1) // 2)  # halves, rounding up
 
 
 def faults_under(model: type[ProtocolParameters], seats: int) -> int:

@@ -16,17 +16,17 @@ from raclette.sim.harness.adapter import Adapter, find_adapter
 from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
 NODES = 4
-# Isolated replicas are watched until they have signed messages in so many rounds, at most for this virtual time.
+# Isolated replicas are watched until they have signed messages in this many rounds, or this virtual time is up.
 ROUNDS_WATCHED, WATCH_MS_MAX = 10, 180_000
 # Rounds by which the connected replicas may differ from the isolated ones at the end.
-ROUNDS_APART = 2
+ROUND_TOLERANCE = 2
 # Slots within which a transaction is executed if nothing goes wrong, at most.
 LATENCY_SLOTS_MAX = 256
 # Units of time within which a transaction is executed if nothing goes wrong.
 UNITS_OF_LATENCY = 4
 # Units for which an idle network is watched. A protocol that signs in more than half of them does not become quiet.
 IDLE_UNITS = 24
-# Message delays that fit into a slot wherever liveness is judged.
+# Liveness is required only while this many message delays fit into one slot.
 HOPS_IN_SLOT = 6
 
 
@@ -48,7 +48,7 @@ class Slots(NamedTuple):
         return max(1, self.slot_ms // HOPS_IN_SLOT)
 
     def keeps_signing(self, rounds: int) -> bool:
-        """Return whether signing in so many rounds within `IDLE_UNITS` is more than finishing open rounds."""
+        """Return whether `rounds` signed rounds fill over half of `IDLE_UNITS`, so the protocol did not go quiet."""
         return 2 * rounds * self.slot_ms > IDLE_UNITS * self.unit_ms
 
 
@@ -67,13 +67,14 @@ class SignedRounds(Checker):
 
 def slots_of(protocol: str) -> Slots | None:
     """Return the timing of a clocked protocol, measured once in a process; None for any other protocol."""
-    return _measured(find_protocol(protocol))
+    return _measure_cached(find_protocol(protocol))
 
 
 @cache
-def _measured(protocol: Protocol) -> Slots | None:
+def _measure_cached(protocol: Protocol) -> Slots | None:
     adapter = find_adapter(protocol.name)
     try:
+        # A protocol that `seals` uses proof of work.
         return _measure(adapter) if adapter.may_be_clocked and not protocol.seals else None
     except Exception:
         # The runs of the hunt report an engine that raises, with a seed and a traceback.
@@ -99,7 +100,7 @@ def _measure(adapter: Adapter) -> Slots | None:
     while connected.now <= isolated.now:
         connected.submit(b"load %d" % len(connected.submitted))
         connected.run_for(max(1, slot_ms // 2))
-    if abs(max(signed_connected.first, default=0) - rounds[-1]) > ROUNDS_APART:
+    if abs(max(signed_connected.first, default=0) - rounds[-1]) > ROUND_TOLERANCE:
         return None
     return _measure_idle(connected, signed_connected, slot_ms)
 
@@ -123,6 +124,6 @@ def _start(adapter: Adapter) -> tuple[EngineWorld, SignedRounds]:
     ids = [bytes((0xA0, number)) * 16 for number in range(NODES)]
     parameters, signed = adapter.parameters({}, ids), SignedRounds(adapter.round_of)
     world = EngineWorld(adapter.factory(), parameters, ids, checkers=[signed])
-    world.wire, world.delay = False, (1, 1)
+    world.wire, world.delay = False, (1, 1)  # no encoding; (shortest, longest) delay
     world.start()
     return world, signed

@@ -69,7 +69,7 @@ class TermReplica(Replica):
         self.world.after_effect(self, effect)
 
 
-class _Tapped:
+class _RecordingProtocol:
     """Proxy of a replica's protocol, whose instances record their events and effects."""
 
     def __init__(self, protocol: Protocol, replica: TermReplica) -> None:
@@ -108,17 +108,17 @@ class TermWorld(EngineWorld):
     on_verified: Callable[[Replica, Header, Collection[bytes]], None]
     # Changes the setup of a Byzantine replica's instance.
     corrupt: Callable[[TermReplica, EngineSetup], EngineSetup]
-    # The last message that was sent, its encoding, and its decoded forms by the receiver's term.
+    # A cache for broadcasts: the last message sent, its encoding, and its decoded forms by the receiver's term.
     _frame: tuple[Message, bytes, dict[bytes, Message | None]] | None = None
 
     def start(self) -> None:
         super().start()
         for replica in self.instances:
-            self._poll(replica, replica.place)
+            self._poll(replica, turn=replica.place)  # `place` is the replica's index
 
     def new_engine(self, node_id: bytes, chain: LightChain, records: Mapping[bytes, bytes], place: int = -1) -> Engine:
         setup = EngineSetup(self.parameters, chain, self.signatures.signer(node_id), node_id[:20], dict(records))
-        return TermsEngine(cast(Protocol, _Tapped(self.protocol, cast(TermReplica, self[place]))), setup)
+        return TermsEngine(cast(Protocol, _RecordingProtocol(self.protocol, cast(TermReplica, self[place]))), setup)
 
     # --- the gate -----------------------------------------------------------------------------------------------------
 
@@ -145,22 +145,26 @@ class TermWorld(EngineWorld):
             return lambda: None
         if self._frame is None or self._frame[0] is not message:
             self._frame = message, sender.engine.encode(message), {}
-        (_, payload, by_term), sent_at, boots = self._frame, self.now, receiver.boots
+        (_, payload, decoded_by_term), sent_at, boots_at_send = self._frame, self.now, receiver.boots
 
-        def read() -> Message | None:
+        def decode_for_receiver() -> Message | None:
             term = receiver.engine.terms.current.id
-            if term not in by_term:
-                by_term[term] = self.decode(
+            if term not in decoded_by_term:
+                decoded_by_term[term] = self.decode(
                     sender, receiver, payload, message.block if carries_block(message) else None
                 )
-            return by_term[term]
+            return decoded_by_term[term]
 
-        predecoded = read() if receiver.up and (self.events + receiver.place) % 2 else None
+        predecoded = decode_for_receiver() if receiver.up and (self.events + receiver.place) % 2 else None
 
         def arrive() -> None:
             # A receiver that has restarted since must decode the message again.
             received = (
-                predecoded if predecoded is not None and receiver.boots == boots else read() if receiver.up else None
+                predecoded
+                if predecoded is not None and receiver.boots == boots_at_send
+                else decode_for_receiver()
+                if receiver.up
+                else None
             )
             if received is not None:
                 self.receive(sender, receiver, received, peer or sender.node_id, sent_at)
@@ -207,6 +211,7 @@ class TermWorld(EngineWorld):
         last_border = max((block.number for block in blocks if block.header.nonce == BORDER), default=0)
         for block in blocks:
             certificate = source.chain.certificate(block.hash)
+            # A block without its own certificate is sent here only as an ancestor of a border.
             if not certificate and block.number > last_border:
                 break
             if not self.offer(source, replica, block, certificate, BlockReceived if certificate else AncestorReceived):

@@ -108,7 +108,7 @@ class EngineWorld:
         self.events = 0
         # Running hash of the times and places of all events, by which runs are compared.
         self.digest = mix64(seed)
-        # False: messages are handed over as objects, which is twice as fast.
+        # Whether honest messages are encoded, decoded and verified. Passing them as objects is twice as fast.
         self.wire = True
         self.crashed_mid_event = 0
         # Shortest and longest delay of a message, in ms.
@@ -136,17 +136,19 @@ class EngineWorld:
         self._timers: dict[tuple[int, str], Callable[[], None]] = {}
         twins = list(twins)
         self.liars: set[int] = {*twins, *liars}
-        replicas, make = len(self.ids), self.replica_type
-        self.instances = [make(self, n, n, self.ids[n]) for n in range(replicas)]
-        self.instances += [make(self, replicas + i, n, self.ids[n]) for i, n in enumerate(twins)]
+        validator_count, make_replica = len(self.ids), self.replica_type
+        self.instances = [make_replica(self, n, n, self.ids[n]) for n in range(validator_count)]
+        self.instances += [make_replica(self, validator_count + i, n, self.ids[n]) for i, n in enumerate(twins)]
         for extra in range(observers):
             place = len(self.instances)
-            self.instances.append(make(self, place, place, bytes((0xB0, extra)) * 16))
+            self.instances.append(
+                make_replica(self, place, place, bytes((0xB0, extra)) * 16)
+            )  # an arbitrary 32-byte id
         self.sealing = [Random(seed, _STREAM_SEALING + instance.place) for instance in self.instances]
         self._links: dict[tuple[int, int], Random] = {}
         self._voters = frozenset(self.ids)
         for instance in self.instances:
-            instance.power = power[instance.number] if power and instance.number < replicas else 0
+            instance.power = power[instance.number] if power and instance.number < validator_count else 0
 
     def start(self) -> None:
         """Start every instance."""
@@ -159,7 +161,8 @@ class EngineWorld:
 
     def new_engine(self, node_id: bytes, chain: LightChain, records: Mapping[bytes, bytes], place: int = -1) -> Engine:
         """Create an engine for this node on `chain`, with the factory of `place` if it has its own."""
-        setup = EngineSetup(self.parameters, chain, self.signatures.signer(node_id), node_id[:20], dict(records))
+        beneficiary = node_id[:20]
+        setup = EngineSetup(self.parameters, chain, self.signatures.signer(node_id), beneficiary, dict(records))
         return self.factories.get(place, self.factory)(setup)
 
     # --- queries ------------------------------------------------------------------------------------------------------
@@ -194,7 +197,7 @@ class EngineWorld:
 
     def have_all(self, replicas: Iterable[Replica]) -> bool:
         """Return whether these replicas have all submitted transactions on their canonical chains."""
-        # Worlds ask this after every event: sets of keys compare quickly.
+        # This runs after every event, so it compares views of keys, which is fast.
         sent = self.submitted.keys()
         return all(sent <= replica.chain.included.keys() for replica in replicas)
 
@@ -284,9 +287,9 @@ class EngineWorld:
         self.delay = (1, 10)
         self.drops = lambda sender, receiver, message: False
         for instance in self.instances:
-            instance.dies_after, instance.dies_when = -1, ""
+            instance.dies_after, instance.dies_when = -1, ""  # cancels planned crashes
             if instance.place in absent:
-                instance.crash(0)
+                instance.crash(kept=0)
             elif not instance.up:
                 instance.start()
         self.submit(*self.submitted)
@@ -304,7 +307,7 @@ class EngineWorld:
         self.drops = lambda sender, receiver, message: message.kind in kinds
 
     def isolate(self, *places: int) -> None:
-        """Cut these off from the others (not from each other)."""
+        """Cut these instances off from the others (not from each other)."""
         inside = set(places)
         self.drops = lambda sender, receiver, message: (sender.place in inside) != (receiver.place in inside)
 
@@ -326,7 +329,7 @@ class EngineWorld:
         self.at(delay, fire)
 
     def search_time(self, replica: Replica, target: int) -> int | None:
-        """Draw how long a search takes (ns): exponential, at the replica's hash rate; None if it does not mine."""
+        """Draw the time (ns) that the replica needs to find a proof of work; None if it does not mine."""
         if replica.power <= 0:
             return None
         mean = ((1 << 256) // (target + 1)) * SECOND // replica.power
@@ -396,18 +399,18 @@ class EngineWorld:
                 detail = {"kind": message.kind, "to": receiver.place, "sent": self.now - self.start_time, "why": "lost"}
                 self.note(sender, "lost", detail, message)
             return
-        low, high = self.delay
+        min_ms, max_ms = self.delay
         # Any peer may relay a message that a Byzantine replica has signed.
         is_relayed = sender.number in self.liars and (fault_draw >> 40) % NON_VALIDATOR_ONE_IN == 0
         arrive = self.arrival(sender, receiver, message, NON_VALIDATOR if is_relayed else sender.node_id)
-        self.at(self._delay_ns(low, high, delay_draw), arrive)
+        self.at(self._delay_ns(min_ms, max_ms, delay_draw), arrive)
         if self.duplicate_percent and (fault_draw >> 32) % 100 < self.duplicate_percent:
-            self.at(self._delay_ns(low, 2 * high, mix64(delay_draw)), self.arrival(sender, receiver, message))
+            self.at(self._delay_ns(min_ms, 2 * max_ms, mix64(delay_draw)), self.arrival(sender, receiver, message))
 
     @staticmethod
-    def _delay_ns(low: int, high: int, draw: int) -> int:
-        """Map a uniform 64-bit `draw` to a delay in ns between `low` and `high` ms."""
-        return low * MILLISECOND + (draw * ((high - low) * MILLISECOND + 1) >> 64)
+    def _delay_ns(min_ms: int, max_ms: int, draw: int) -> int:
+        """Map a uniform 64-bit `draw` to a delay in ns between `min_ms` and `max_ms` ms."""
+        return min_ms * MILLISECOND + (draw * ((max_ms - min_ms) * MILLISECOND + 1) >> 64)
 
     def arrival(
         self, sender: Replica, receiver: Replica, message: Message, peer: bytes | None = None
@@ -421,8 +424,8 @@ class EngineWorld:
         if not receiver.up:
             return
         if self.sink is not None:
-            since = sent - self.start_time
-            detail = {"kind": message.kind, "from": sender.place, "sent": since, "what": describe(message)}
+            sent_after_start = sent - self.start_time
+            detail = {"kind": message.kind, "from": sender.place, "sent": sent_after_start, "what": describe(message)}
             self.note(receiver, "receive", detail, message)
         if self.overhear is not None and receiver.number in self.liars:
             self.overhear(receiver, message)
@@ -434,7 +437,7 @@ class EngineWorld:
             return message
         decoded: Message = sender.engine.decode(sender.engine.encode(message))
         if is_closed(decoded):
-            return message  # an engine inside another, which has stopped since
+            return message  # it belongs to a nested engine that has stopped, so it cannot be verified
         if not all(self.signatures.holds(claim) for claim in decoded.claims()):
             Violation("wire", f"{sender.name} sent a {message.kind} with a false claim", sender.number).report()
             return None
@@ -454,8 +457,8 @@ class EngineWorld:
                     self.transfer(source, replica, effect.block_hash)
                     return
 
-        low, high = self.delay
-        self.at(self._delay_ns(2 * low, 2 * high, self.rng.next64()), answer)
+        min_ms, max_ms = self.delay
+        self.at(self._delay_ns(2 * min_ms, 2 * max_ms, self.rng.next64()), answer)
 
     def transfer(self, source: Replica, replica: Replica, block_hash: bytes) -> None:
         """Deliver a block of `source` and the ancestors that `replica` lacks, oldest first, with certificates.
