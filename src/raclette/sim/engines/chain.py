@@ -1,13 +1,13 @@
 """Synthetic chain for simulating consensus engines without whole nodes: numbered *items* stand for transactions.
 
 Each item is pending at every node from a given time, and a block takes the next items of its branch, so no mempool is
-needed. A body is normally one *line*, an encoded range of items; `Work.bytes_of` gives its size on the network.
+needed. A body is normally one encoded range of items; `Work.body_bytes` gives its size on the network.
 
 Some protocols order transactions first, and then name them in their request to build a block (`Draft.transactions`).
-They take the items in *grains*: short ranges that stand for one account each. Their bodies have a line for each grain,
+They take the items in *grains*: short ranges that stand for one account each. Their bodies have a range for each grain,
 in any order.
 
-All nodes share one `BlockRegistry` (`register`); each knows only the blocks that it built, checked or fetched.
+All nodes share one `BlockRegistry`; each knows only the blocks that it built, checked or fetched.
 """
 
 from collections.abc import Callable, Container, Iterator, Sequence
@@ -27,7 +27,7 @@ from raclette.sim.stateless import NoAccounts
 # Bytes of an item's number in a body.
 _NUMBER_BYTES = 8
 # The number of grains into which a batch is divided.
-GRAINS = 8
+GRAINS_PER_BATCH = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ class Work:
     block_items: int = 0
 
     @property
-    def room(self) -> int:
+    def block_capacity(self) -> int:
         """Items that a block holds at most."""
         return self.block_items or self.items
 
@@ -61,35 +61,35 @@ class Work:
         return self.items * (min(self.blocks, (now - self.start) // self.pace + 1) if self.pace else self.blocks)
 
     @property
-    def grain(self) -> int:
+    def items_per_grain(self) -> int:
         """The number of items in a grain."""
-        return max(1, self.items // GRAINS)
+        return max(1, self.items // GRAINS_PER_BATCH)
 
     @property
-    def grains(self) -> int:
+    def grains_per_block(self) -> int:
         """The number of grains in a full block."""
-        return self.block_items // self.grain or GRAINS
+        return self.block_items // self.items_per_grain or GRAINS_PER_BATCH
 
-    def bytes_of(self, block: Block) -> int:
+    def body_bytes(self, block: Block) -> int:
         """Return the modelled size of the block's body."""
-        return sum(count for _, count in map(read_line, block.transactions)) * self.item_bytes
+        return sum(count for _, count in map(decode_range, block.transactions)) * self.item_bytes
 
 
 def body_of(first: int, count: int) -> tuple[bytes, ...]:
     """Return the body for `count` items from `first` on; empty if `count` is 0."""
-    return (line_of(first, count),) if count else ()
+    return (encode_range(first, count),) if count else ()
 
 
-def line_of(first: int, count: int) -> bytes:
+def encode_range(first: int, count: int) -> bytes:
     """Encode a range of items."""
     return first.to_bytes(_NUMBER_BYTES, "big") + count.to_bytes(_NUMBER_BYTES, "big")
 
 
-def read_line(line: bytes) -> tuple[int, int]:
+def decode_range(item_range: bytes) -> tuple[int, int]:
     """Decode (first, count) of a range of items. Raises InvalidBlock for other data."""
-    if len(line) != 2 * _NUMBER_BYTES:
+    if len(item_range) != 2 * _NUMBER_BYTES:
         raise InvalidBlock("block-transaction", "not a piece of the work")
-    return int.from_bytes(line[:_NUMBER_BYTES], "big"), int.from_bytes(line[_NUMBER_BYTES:], "big")
+    return int.from_bytes(item_range[:_NUMBER_BYTES], "big"), int.from_bytes(item_range[_NUMBER_BYTES:], "big")
 
 
 class BlockRegistry:
@@ -100,17 +100,17 @@ class BlockRegistry:
         self.work = work
         self.now = 0  # virtual ns, set by the event loop
         self.blocks: dict[bytes, Block] = {genesis.hash: Block(genesis)}
-        self.taken: dict[bytes, int] = {genesis.hash: 0}  # by block hash: the items in it and its ancestors
-        self.made: dict[bytes, int] = {genesis.hash: 0}  # by block hash: when it was proposed or built
+        self.items_included: dict[bytes, int] = {genesis.hash: 0}  # by block hash: the items in it and its ancestors
+        self.created_at: dict[bytes, int] = {genesis.hash: 0}  # by block hash: when it was proposed or built
         # When each proposal was sent, by its signed digest: a block derived from it has that digest as `mix_hash`.
-        self.proposed: dict[bytes, int] = {}
+        self.proposed_at: dict[bytes, int] = {}
         # The validator registry, which is the same at every block.
-        self.roll: tuple[Member, ...] = ()
-        # By a grain's line: the height of the block that has it. Chains of grains do not fork.
-        self.grains: dict[bytes, int] = {}
+        self.validators: tuple[Member, ...] = ()
+        # By encoded grain: the height of the block that has it. Chains of grains do not fork.
+        self.grain_heights: dict[bytes, int] = {}
         # Every grain that a draft has named; a block may take these out of order.
         self.drafted: set[bytes] = set()
-        self._first_grain = 0  # all items below this one are in blocks
+        self._first_pending_item = 0  # all items below this one are in blocks
 
     def add(self, block: Block) -> None:
         """Validate and add a block with a known parent, once. Raises InvalidBlock."""
@@ -124,49 +124,56 @@ class BlockRegistry:
             raise InvalidBlock("block-number", f"{block.number} after {parent.number}")
         if block.header.transactions_root != light_root(block.transactions):
             raise FalseBody("block-root", "the header does not match the body")
-        before = self.taken[parent.hash]
-        self.taken[block.hash] = before + self._count(block, before)
+        items_before = self.items_included[parent.hash]
+        self.items_included[block.hash] = items_before + self._check_body(block, items_before)
         self.blocks[block.hash] = block
-        self.made[block.hash] = self.proposed.get(block.header.mix_hash, self.now)
+        self.created_at[block.hash] = self.proposed_at.get(block.header.mix_hash, self.now)
 
-    def _count(self, block: Block, before: int) -> int:
-        """Return the number of items that the block adds to the `before` of its ancestors. Raises InvalidBlock."""
-        ranges = [read_line(line) for line in block.transactions]
+    def _check_body(self, block: Block, items_before: int) -> int:
+        """Validate the block's body and return its number of items. Raises InvalidBlock.
+
+        An ordinary body must continue where its ancestors ended. A body of grains must not repeat an included grain.
+        """
+        ranges = [decode_range(item_range) for item_range in block.transactions]
         if len(ranges) == 1 and block.transactions[0] not in self.drafted:
             ((first, count),) = ranges
-            if first != before or not 0 < count <= self.work.room or before + count > self.work.total:
-                raise InvalidBlock("block-transaction", f"{count} items from {first} on, after {before}")
+            if (
+                first != items_before
+                or not 0 < count <= self.work.block_capacity
+                or items_before + count > self.work.total
+            ):
+                raise InvalidBlock("block-transaction", f"{count} items from {first} on, after {items_before}")
         elif not self.are_new(block.transactions, block.number):
             raise InvalidBlock("block-transaction", "items that the chain has already")
         return sum(count for _, count in ranges)
 
-    def are_new(self, lines: Sequence[bytes], number: int) -> bool:
+    def are_new(self, item_ranges: Sequence[bytes], number: int) -> bool:
         """Return whether no block below `number` has any of these grains."""
-        return all(self.grains.get(line, number) >= number for line in lines)
+        return all(self.grain_heights.get(item_range, number) >= number for item_range in item_ranges)
 
     def waiting(self) -> Iterator[bytes]:
         """Yield the grains that have arrived and are in no block."""
-        work, grain = self.work, self.work.grain
+        work, grain_size = self.work, self.work.items_per_grain
         arrived = work.arrived(self.now)
-        for first in range(self._first_grain, arrived, grain):
-            line = line_of(first, min(grain, work.total - first))
-            if line not in self.grains:
-                yield line
-            elif first == self._first_grain:
-                self._first_grain += grain
+        for first in range(self._first_pending_item, arrived, grain_size):
+            item_range = encode_range(first, min(grain_size, work.total - first))
+            if item_range not in self.grain_heights:
+                yield item_range
+            elif first == self._first_pending_item:
+                self._first_pending_item += grain_size
 
 
 class WorkChain(NoAccounts):
     """One node's view (`engine.contract.ChainView`). Its *host*, the event loop, moves the head and finalises."""
 
-    def __init__(self, register: BlockRegistry, chain_id: int) -> None:
-        self.register = register
+    def __init__(self, registry: BlockRegistry, chain_id: int) -> None:
+        self.registry = registry
         self.chain_id = chain_id
-        self.genesis = register.genesis
-        self.head = register.genesis
-        self.finalized = register.genesis
-        self._headers: dict[bytes, Header] = {register.genesis.hash: register.genesis}
-        self._canonical: list[Header] = [register.genesis]  # the head's branch, by height
+        self.genesis = registry.genesis
+        self.head = registry.genesis
+        self.finalized = registry.genesis
+        self._headers: dict[bytes, Header] = {registry.genesis.hash: registry.genesis}
+        self._canonical: list[Header] = [registry.genesis]  # the head's branch, by height
         # The last block built from given grains.
         self._assembled: Block | None = None
         self._certificates: dict[bytes, bytes] = {}
@@ -177,7 +184,7 @@ class WorkChain(NoAccounts):
         return self._headers.get(block_hash)
 
     def block(self, block_hash: bytes) -> Block | None:
-        return self.register.blocks[block_hash] if block_hash in self._headers else None
+        return self.registry.blocks[block_hash] if block_hash in self._headers else None
 
     def canonical(self, number: int) -> Header | None:
         return self._canonical[number] if 0 <= number < len(self._canonical) else None
@@ -189,30 +196,34 @@ class WorkChain(NoAccounts):
         return NoState()
 
     def members(self, block_hash: bytes) -> tuple[Member, ...]:
-        return self.register.roll
+        return self.registry.validators
 
     def waiting(self, without: Container[bytes], of: Callable[[bytes], bool]) -> tuple[bytes, ...]:
         """Return at most a block's worth of pending grains that `of` accepts and whose hashes are not in `without`."""
-        chosen = (line for line in self.register.waiting() if of(line) and keccak256(line) not in without)
-        return tuple(islice(chosen, self.register.work.grains))
+        chosen = (
+            item_range
+            for item_range in self.registry.waiting()
+            if of(item_range) and keccak256(item_range) not in without
+        )
+        return tuple(islice(chosen, self.registry.work.grains_per_block))
 
     def has_pending(self, parent: Header) -> bool:
-        return self.register.taken[parent.hash] < self.register.work.arrived(self.register.now)
+        return self.registry.items_included[parent.hash] < self.registry.work.arrived(self.registry.now)
 
     def build(self, parent: Header, draft: Draft) -> Block:
-        register = self.register
+        registry = self.registry
         if parent.hash not in self._headers:
             raise Misuse(f"building on unknown block {parent.number}")
-        first = register.taken[parent.hash]
+        first = registry.items_included[parent.hash]
         if draft.transactions is None:
-            body = body_of(first, min(register.work.room, register.work.arrived(register.now) - first))
+            body = body_of(first, min(registry.work.block_capacity, registry.work.arrived(registry.now) - first))
         else:
             # Several proposers can name the same grain; a ledger would execute it once.
             named = dict.fromkeys(draft.transactions)
-            new = (line for line in named if register.are_new((line,), parent.number + 1))
+            new = (item_range for item_range in named if registry.are_new((item_range,), parent.number + 1))
             # Grains beyond the block's capacity stay pending, as when a block's gas is used up.
-            body = tuple(islice(new, register.work.grains if register.work.block_items else None))
-            register.drafted.update(body)
+            body = tuple(islice(new, registry.work.grains_per_block if registry.work.block_items else None))
+            registry.drafted.update(body)
         header = Header(
             parent_hash=parent.hash,
             number=parent.number + 1,
@@ -225,7 +236,7 @@ class WorkChain(NoAccounts):
             nonce=draft.nonce,
         )
         block = Block(header, body)
-        register.add(block)
+        registry.add(block)
         self._headers[block.hash] = header
         self._assembled = None if draft.transactions is None else block
         return block
@@ -233,14 +244,14 @@ class WorkChain(NoAccounts):
     def check(self, block: Block) -> None:
         if block is self._assembled:
             # Mark the grains as included only now: an engine also builds trial blocks, whose grains stay pending.
-            self.register.grains.update(dict.fromkeys(block.transactions, block.number))
+            self.registry.grain_heights.update(dict.fromkeys(block.transactions, block.number))
         header = block.header
         if header.hash in self._headers:
             return
         if header.parent_hash not in self._headers:
             raise UnknownParent("unknown-parent", header.parent_hash.hex())
-        self.register.add(block)
-        self._headers[header.hash] = self.register.blocks[header.hash].header
+        self.registry.add(block)
+        self._headers[header.hash] = self.registry.blocks[header.hash].header
 
     # --- the host's side ------------------------------------------------------------------------------------------
 
@@ -276,7 +287,7 @@ class WorkChain(NoAccounts):
 
     def durable_copy(self) -> "WorkChain":
         """Return what survives a crash: the final branch and its certificates."""
-        copy = WorkChain(self.register, self.chain_id)
+        copy = WorkChain(self.registry, self.chain_id)
         copy._canonical = self._canonical[: self.finalized.number + 1]
         copy._headers = {header.hash: header for header in copy._canonical}
         copy._certificates = {header.hash: self.certificate(header.hash) for header in copy._canonical[1:]}

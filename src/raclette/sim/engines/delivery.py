@@ -4,9 +4,9 @@ Policy EVERY delivers each copy; FIRST only the first with the same content, whi
 back until a threshold (see `tally`). Without a full mesh, neighbours relay validators' messages (`VoteForwarding`);
 only block requests and their answers go directly to any node.
 
-The *world* is the event loop. The *wires* compute each copy's *fate*, its arrival time or loss, when it is *launched*.
+The *world* is the event loop. The link model computes each copy's *fate*, its arrival time or loss, when it is sent.
 An *envelope* wraps a message; its *content* is a hash, and its *ballot* describes a counted vote. A *word* is a message
-that neighbours relay for its author, and a *giver* the neighbour from which a copy came. Nodes are named by index.
+that neighbours relay for its author. Nodes are named by index.
 """
 
 from abc import ABC, abstractmethod
@@ -22,27 +22,29 @@ from raclette.node.consensus.relayed_votes import RelayedHashes, RelayStatus
 from raclette.node.peers.links import Links
 from raclette.node.wire import Neighbours
 from raclette.sim.engines import trace
-from raclette.sim.engines.links import WHY, Fate, LinkModel
+from raclette.sim.engines.links import LOSS_REASONS, Fate, LinkModel
 from raclette.sim.engines.messages import (
     ANSWER_BLOCKS_MAX,
-    QUESTION_BYTES,
+    REQUEST_BYTES,
     BlockRequest,
     BlockResponse,
     Envelope,
     Policy,
 )
-from raclette.sim.engines.tally import Tally, Waiting
+from raclette.sim.engines.tally import HeldVote, Tally
 from raclette.sim.engines.world import EPOCH, EngineLoop, Node
 from raclette.sim.kernel import Kind, place
 from raclette.sim.network import FRAME_OVERHEAD_BYTES, content_of
 
 # Message hashes remembered to detect duplicates; far more than are ever in flight at once.
 SEEN_MAX = 4_096
-# Reading a member of an enumeration takes as long as a call.
+# The last tie-break in the event queue: the fast kernel's release of held votes precedes an arrival with the same key.
+WAKE_STEP, ARRIVAL_STEP = 0, 1
+# These aliases are for speed: reading a member of an enumeration takes as long as a call.
 _EVERY, _FIRST, _QUORUM = Policy.EVERY, Policy.FIRST, Policy.QUORUM
 
 # Votes for an engine, and the sum of their contents for the run's trace.
-Told = tuple[Gathered, int]
+VoteBatch = tuple[Gathered, int]
 
 
 class VoteForwarding:
@@ -53,31 +55,31 @@ class VoteForwarding:
         self._numbers = {node_id: number for number, node_id in enumerate(ids)}
         self._relayed = [RelayedHashes() for _ in ids]
         self._neighbourhoods: list[Neighbourhood] = []
-        announced = [Neighbours(frozenset(ids[peer] for peer in row)) for row in graph]
-        for node_id, row in zip(ids, graph, strict=True):
+        announced = [Neighbours(frozenset(ids[peer] for peer in adjacent)) for adjacent in graph]
+        for node_id, adjacent in zip(ids, graph, strict=True):
             links = Links(node_id)
             neighbourhood = Neighbourhood(links)
-            for peer in row:
+            for peer in adjacent:
                 links.up(ids[peer])
                 neighbourhood.set_report(ids[peer], announced[peer])
             self._neighbourhoods.append(neighbourhood)
 
-    def hear(self, now: int, node: int, giver: int, author: int, word: int) -> RelayStatus:
-        """Record that `node` received `author`'s message with hash `word` from `giver`, and classify it.
+    def record_receipt(self, now: int, node: int, last_hop: int, author: int, message_hash: int) -> RelayStatus:
+        """Record that `node` received `author`'s message from the neighbour `last_hop`, and classify it.
 
         NEWS is delivered and relayed; OURS, such as a repeat by the author, is only delivered; an ECHO is dropped.
         """
-        status = self._relayed[node].add(now, self._ids[giver], word)
-        return RelayStatus.OURS if status is RelayStatus.ECHO and giver == author else status
+        status = self._relayed[node].add(now, self._ids[last_hop], message_hash)
+        return RelayStatus.OURS if status is RelayStatus.ECHO and last_hop == author else status
 
-    def receivers(self, node: int, giver: int, author: int, validators: tuple[bytes, ...]) -> tuple[int, ...]:
+    def receivers(self, node: int, last_hop: int, author: int, validators: tuple[bytes, ...]) -> tuple[int, ...]:
         """Return the nodes to which `node` relays the message."""
         peer_ids = self._neighbourhoods[node].receivers(self._ids[author], validators)
-        return tuple(self._numbers[peer] for peer in peer_ids if peer != self._ids[giver])
+        return tuple(self._numbers[peer] for peer in peer_ids if peer != self._ids[last_hop])
 
 
 class Uplinks(Protocol):
-    """Interface shared by the reference and the fast wires."""
+    """Interface shared by the reference and the fast link model."""
 
     def clear_uplink(self, node: int) -> None:
         """Drop the unsent frames of a restarting node."""
@@ -91,7 +93,7 @@ class Delivery(ABC):
     def __init__(
         self,
         world: EngineLoop,
-        wires: Uplinks,
+        link_model: Uplinks,
         policies: Mapping[str, Policy],
         default: Policy,
         neighbours: Sequence[Sequence[int]] | None,
@@ -101,16 +103,16 @@ class Delivery(ABC):
         self.arriving = defaultdict[str, int](int)
         self.lost: Counter[str] = Counter()
         # The last arrival (ns) of the copies sent before all nodes were done. A complete run ends no earlier.
-        self.latest = 0
+        self.last_arrival = 0
         # (arrival, kind) of the copies sent after that, which may arrive after the run's end.
-        self._late: list[tuple[int, str]] = []
+        self._late_arrivals: list[tuple[int, str]] = []
         self._world = world
-        self._wires = wires
+        self._uplinks = link_model
         self._policies = policies
         self._default = default
         all_nodes = tuple(range(len(world.nodes)))
         self._others = [all_nodes[:index] + all_nodes[index + 1 :] for index in all_nodes]
-        self._neighbours = [tuple(row) for row in neighbours] if neighbours is not None else self._others
+        self._neighbours = [tuple(adjacent) for adjacent in neighbours] if neighbours is not None else self._others
         self._forwarding = (
             VoteForwarding([node.node_id for node in world.nodes], neighbours) if neighbours is not None else None
         )
@@ -126,42 +128,45 @@ class Delivery(ABC):
         validators = node.engine.validators()
         cached = self._receivers.get(node.index)
         if cached is None or cached[0] is not validators:
-            numbers = self._world.numbers
+            numbers = self._world.index_by_id
             receivers = tuple(sorted(numbers[v] for v in validators if v in numbers and numbers[v] != node.index))
             if self._forwarding is not None:
                 receivers = tuple(receiver for receiver in receivers if receiver in self._neighbours[node.index])
             cached = self._receivers[node.index] = (validators, receivers)
-        self._mail(self._envelope(node, message), node, cached[1])
+        _, receivers = cached
+        self._send_own(self._make_envelope(node, message), node, receivers)
 
     def publish(self, node: Node, message: Message) -> None:
         """Gossip to all nodes."""
-        envelope = self._envelope(node, message, gossip=True)
-        self._is_news(node.index, envelope)  # marks the message as known to its sender
-        self._mail(envelope, node, self._neighbours[node.index])
+        envelope = self._make_envelope(node, message, gossip=True)
+        self._mark_seen(node.index, envelope)  # marks the message as known to its sender
+        self._send_own(envelope, node, self._neighbours[node.index])
 
     def send(self, node: Node, receiver: int, message: Message) -> None:
         """Send to one node; without a link, send to all neighbours for relaying."""
-        envelope = self._envelope(node, message, to_all=False)
+        envelope = self._make_envelope(node, message, to_all=False)
         if self._forwarding is None or receiver in self._neighbours[node.index]:
-            self._mail(envelope, node, (receiver,))
-        elif not envelope.is_word:
+            self._send_own(envelope, node, (receiver,))
+        elif not envelope.is_word:  # neighbours would not relay it
             self.lost["unlinked"] += 1
         elif (
-            self._forwarding.hear(self._world.now, node.index, node.index, node.index, envelope.content)
+            # Flood the message only if the node has not done so recently. It is its own last hop and the author.
+            self._forwarding.record_receipt(self._world.now, node.index, node.index, node.index, envelope.content)
             is RelayStatus.NEWS
         ):
-            self._mail(envelope, node, self._neighbours[node.index])
+            self._send_own(envelope, node, self._neighbours[node.index])
 
-    def _envelope(self, node: Node, message: Message, *, gossip: bool = False, to_all: bool = True) -> Envelope:
+    def _make_envelope(self, node: Node, message: Message, *, gossip: bool = False, to_all: bool = True) -> Envelope:
         payload = node.engine.encode(message)
         size = len(payload) + FRAME_OVERHEAD_BYTES
         if carries_block(message):
-            register = self._world.register
+            registry = self._world.registry
             # Record when the proposal was first sent: the latency of a block derived from it counts from then.
+            # A claim is a signature with its author and the signed digest.
             for claim in message.claims()[:1] if to_all else ():
-                register.proposed.setdefault(claim.digest, self._world.now)
+                registry.proposed_at.setdefault(claim.digest, self._world.now)
             if message.block is not None:
-                size += register.work.bytes_of(message.block)
+                size += registry.work.body_bytes(message.block)
         kind, author = message.kind, node.node_id
         policy = self._policies.get(kind, _FIRST if gossip else self._default)
         ballot = node.counts(message) if policy is _QUORUM and node.counts is not None else None
@@ -169,29 +174,29 @@ class Delivery(ABC):
         if ballot is not None and ballot.author != author:
             ballot = None
         is_word = self._forwarding is not None and not gossip and author_of(message) == author
-        content = content_of(payload) >> 1
+        content = content_of(payload) >> 1  # 63 bits fit a signed integer
         return Envelope(node.index, message, kind, size, content, (author, message), policy, ballot, gossip, is_word)
 
-    def _mail(self, envelope: Envelope, node: Node, receivers: tuple[int, ...]) -> None:
-        """Launch a node's own message. If it is a vote, count it at that node first."""
+    def _send_own(self, envelope: Envelope, node: Node, receivers: tuple[int, ...]) -> None:
+        """Send a node's own message. If it is a vote, count it at that node first."""
         if envelope.ballot is not None:
             gathered = self._tallies[node.index].own(envelope.ballot, node.chain.finalized.number)
             if gathered:
-                self._world.due.append(self._gather(gathered))
-        self._launch(envelope, node.index, receivers)
+                self._world.released_votes.append(self._make_batch(gathered))
+        self._transmit(envelope, node.index, receivers)
 
     @abstractmethod
-    def _launch(self, envelope: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
+    def _transmit(self, envelope: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
         """Compute the envelope's arrivals, trace and count them, and schedule the deliveries."""
 
-    def _account(self, envelope: Envelope, count: int, arriving: int) -> None:
+    def _count_traffic(self, envelope: Envelope, count: int, arriving: int) -> None:
         self.sent[envelope.kind] += count
         self.bytes[envelope.kind] += count * envelope.size
         self.arriving[envelope.kind] += arriving
 
     def delivered(self) -> Counter[str]:
         """Count the copies that have arrived so far, by kind."""
-        in_flight = Counter(kind for arrival, kind in self._late if arrival > self._world.now)
+        in_flight = Counter(kind for arrival, kind in self._late_arrivals if arrival > self._world.now)
         return Counter(self.arriving) - in_flight
 
     # --- receiving ------------------------------------------------------------------------------------------------
@@ -201,46 +206,46 @@ class Delivery(ABC):
         envelope, sender, receiver, number = argument
         world = self._world
         if envelope.gossip:
-            self._take_gossip(envelope, sender, receiver)
+            self._on_gossip(envelope, sender, receiver)
         elif isinstance(envelope.message, BlockRequest):
-            self._serve_blocks(receiver, sender, envelope.message)
+            self._on_block_request(receiver, sender, envelope.message)
         elif isinstance(envelope.message, BlockResponse):
-            self._take_blocks(receiver, sender, envelope.message)
+            self._on_block_response(receiver, sender, envelope.message)
         elif (
             envelope.is_word
             and self._forwarding is not None
-            and not self._pass_on(self._forwarding, envelope, sender, receiver)
+            and not self._relay(self._forwarding, envelope, sender, receiver)
         ):
             return
         elif envelope.ballot is not None:
-            final = world.nodes[receiver].chain.finalized.number
-            verdict = self._tallies[receiver].arrive(world.now, number, envelope, envelope.ballot, final)
+            final_height = world.nodes[receiver].chain.finalized.number
+            verdict = self._tallies[receiver].arrive(world.now, number, envelope, envelope.ballot, final_height)
             if verdict.gathered:
-                world.tell(world.nodes[receiver], *self._gather(verdict.gathered))
+                world.dispatch(world.nodes[receiver], *self._make_batch(verdict.gathered))
             for alone in verdict.alone:
                 world.deliver(receiver, alone)
-        elif envelope.policy is not _FIRST or self._is_news(receiver, envelope):
+        elif envelope.policy is not _FIRST or self._mark_seen(receiver, envelope):
             world.deliver(receiver, envelope, sender)
 
-    def _pass_on(self, forwarding: VoteForwarding, envelope: Envelope, sender: int, receiver: int) -> bool:
+    def _relay(self, forwarding: VoteForwarding, envelope: Envelope, sender: int, receiver: int) -> bool:
         """Relay an envelope to nodes without a link to its author; return False for a duplicate."""
-        status = forwarding.hear(self._world.now, receiver, sender, envelope.sender, envelope.content)
+        status = forwarding.record_receipt(self._world.now, receiver, sender, envelope.sender, envelope.content)
         if status is RelayStatus.NEWS:
             validators = self._world.nodes[receiver].engine.validators()
             next_hops = forwarding.receivers(receiver, sender, envelope.sender, validators)
             if next_hops:
-                self._launch(envelope, receiver, next_hops)
+                self._transmit(envelope, receiver, next_hops)
         return status is not RelayStatus.ECHO
 
-    def _take_gossip(self, envelope: Envelope, sender: int, receiver: int) -> None:
+    def _on_gossip(self, envelope: Envelope, sender: int, receiver: int) -> None:
         """Deliver gossip. Without a full mesh, also forward its first copy to all neighbours but `sender`."""
-        is_news = self._is_news(receiver, envelope)
-        if is_news and self._forwarding is not None:
-            self._launch(envelope, receiver, tuple(n for n in self._neighbours[receiver] if n != sender))
-        if is_news or envelope.policy is _EVERY:
+        is_first_copy = self._mark_seen(receiver, envelope)
+        if is_first_copy and self._forwarding is not None:
+            self._transmit(envelope, receiver, tuple(n for n in self._neighbours[receiver] if n != sender))
+        if is_first_copy or envelope.policy is _EVERY:
             self._world.deliver(receiver, envelope)
 
-    def _is_news(self, receiver: int, envelope: Envelope) -> bool:
+    def _mark_seen(self, receiver: int, envelope: Envelope) -> bool:
         """Record that `receiver` has the message; return whether it is the first copy there."""
         seen = self._seen.get(envelope.content)
         if seen is None:
@@ -254,53 +259,53 @@ class Delivery(ABC):
 
     # --- votes that wait ------------------------------------------------------------------------------------------
 
-    def _gather(self, waiting: Sequence[Waiting]) -> Told:
+    def _make_batch(self, waiting: Sequence[HeldVote]) -> VoteBatch:
         event = Gathered(EPOCH + self._world.now, tuple(entry.envelope.message for entry in waiting))
         return event, sum(entry.envelope.content for entry in waiting)
 
-    def flush(self, node: int) -> Told | None:
+    def flush(self, node: int) -> VoteBatch | None:
         """Return the held votes, which the engine must receive before a timer fires."""
         waiting = self._tallies[node].flush(self._world.nodes[node].chain.finalized.number)
-        return self._gather(waiting) if waiting else None
+        return self._make_batch(waiting) if waiting else None
 
-    def forget(self, node: int) -> None:
+    def on_crash(self, node: int) -> None:
         """Clear the memory of a crashed node."""
         self._tallies[node] = Tally()
         for seen in self._seen.values():
             seen[node] = 0
 
-    def revive(self, node: int) -> None:
+    def on_restart(self, node: int) -> None:
         """Reset the uplink of a restarting node."""
-        self._wires.clear_uplink(node)
+        self._uplinks.clear_uplink(node)
 
     # --- blocks that are asked for --------------------------------------------------------------------------------
 
-    def ask(self, node: Node, receiver: int, block_hash: bytes) -> None:
+    def request_block(self, node: Node, receiver: int, block_hash: bytes) -> None:
         """Request a block from one node, and from the next if that one lacks it."""
         node.asked[block_hash] = 0
         if receiver == node.index:
             receiver = (receiver + 1) % len(self._world.nodes)
         if receiver != node.index:
-            self._ask(node, receiver, block_hash)
+            self._send_block_request(node, receiver, block_hash)
 
-    def _ask(self, node: Node, receiver: int, block_hash: bytes) -> None:
-        self._send_fetch_message(node, receiver, BlockRequest(block_hash), "ask", QUESTION_BYTES)
+    def _send_block_request(self, node: Node, receiver: int, block_hash: bytes) -> None:
+        self._send_fetch_message(node, receiver, BlockRequest(block_hash), "ask", REQUEST_BYTES)
 
-    def _serve_blocks(self, node_index: int, asker: int, request: BlockRequest) -> None:
+    def _on_block_request(self, node_index: int, asker: int, request: BlockRequest) -> None:
         """Send a block and its missing ancestors. Unlike a real node, this reads the requester's chain directly."""
         node, asker_chain = self._world.nodes[node_index], self._world.nodes[asker].chain
         path: list[tuple[Block, bytes]] = []
-        size = QUESTION_BYTES
+        size = REQUEST_BYTES
         block = node.chain.block(request.block_hash)
         while block is not None and block.number and (not path or asker_chain.header(block.hash) is None):
             path.append((block, node.chain.certificate(block.hash)))
             block = node.chain.block(block.parent_hash)
         chosen = tuple(reversed(path))[:ANSWER_BLOCKS_MAX]
         for included, certificate in chosen:
-            size += len(included.header.encoded) + self._world.register.work.bytes_of(included) + len(certificate)
+            size += len(included.header.encoded) + self._world.registry.work.body_bytes(included) + len(certificate)
         self._send_fetch_message(node, asker, BlockResponse(request.block_hash, chosen), "blocks", size)
 
-    def _take_blocks(self, node_index: int, sender: int, answer: BlockResponse) -> None:
+    def _on_block_response(self, node_index: int, sender: int, answer: BlockResponse) -> None:
         """Deliver the blocks of a response. If it is empty, ask the next node, until all were tried."""
         world = self._world
         node = world.nodes[node_index]
@@ -313,7 +318,7 @@ class Delivery(ABC):
             if next_node == node.index:
                 next_node = (next_node + 1) % len(world.nodes)
             if failures + 1 < len(world.nodes) - 1:
-                self._ask(node, next_node, answer.block_hash)
+                self._send_block_request(node, next_node, answer.block_hash)
             return
         del node.asked[answer.block_hash]
         for block, certificate in answer.blocks:
@@ -327,7 +332,7 @@ class Delivery(ABC):
         short_hash = int.from_bytes(content.block_hash[:8], "big") >> 1
         pair = (node.node_id, content)
         envelope = Envelope(node.index, content, kind, size + FRAME_OVERHEAD_BYTES, short_hash, pair)
-        self._launch(envelope, node.index, (receiver,))
+        self._transmit(envelope, node.index, (receiver,))
 
 
 class ReferenceDelivery(Delivery):
@@ -338,41 +343,43 @@ class ReferenceDelivery(Delivery):
     def __init__(
         self,
         world: EngineLoop,
-        wires: LinkModel,
+        link_model: LinkModel,
         policies: Mapping[str, Policy],
         default: Policy,
         neighbours: Sequence[Sequence[int]] | None,
     ) -> None:
-        super().__init__(world, wires, policies, default, neighbours)
-        self.wires = wires
+        super().__init__(world, link_model, policies, default, neighbours)
+        self.links = link_model
 
-    def _launch(self, envelope: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
+    def _transmit(self, envelope: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
         world = self._world
-        fates = self.wires.launch(world.now, sender, receivers, envelope.size)
-        world.trace.update(trace.row(world.now, sender, envelope.size, envelope.content))
-        world.trace.update(trace.integers([arrival for arrival, _, _ in fates]))
+        fates = self.links.launch(world.now, sender, receivers, envelope.size)
+        world.trace.update(trace.encode_event(world.now, sender, envelope.size, envelope.content))
+        world.trace.update(trace.encode_integers([arrival for arrival, _, _ in fates]))
         if any(duplicate_at for _, duplicate_at, _ in fates):
-            world.trace.update(trace.integers([duplicate_at for _, duplicate_at, _ in fates]))
+            world.trace.update(trace.encode_integers([duplicate_at for _, duplicate_at, _ in fates]))
         arriving = 0
         for receiver, (arrival, duplicate_at, number) in zip(receivers, fates, strict=True):
             if arrival < 0:
-                self.lost[WHY[arrival]] += 1
+                self.lost[LOSS_REASONS[arrival]] += 1
                 continue
             arriving += 1
             self._queue(envelope, sender, receiver, (arrival, 0, number))
             if duplicate_at:
                 arriving += 1
                 self._queue(envelope, sender, receiver, (duplicate_at, 0, number + 1))
-        self._account(envelope, len(receivers), arriving)
+        self._count_traffic(envelope, len(receivers), arriving)
 
     def _queue(self, envelope: Envelope, sender: int, receiver: int, fate: Fate) -> None:
         arrival, _, number = fate
         self._note_arrival(arrival, envelope.kind)
-        where = place(Kind.ARRIVAL, receiver, sender)
-        self._world.schedule(arrival, where, number, 1, self._arrive, (envelope, sender, receiver, number))
+        sort_key = place(Kind.ARRIVAL, receiver, sender)
+        self._world.schedule(
+            arrival, sort_key, number, ARRIVAL_STEP, self._arrive, (envelope, sender, receiver, number)
+        )
 
     def _note_arrival(self, arrival: int, kind: str) -> None:
-        if not self._world.undone:
-            self._late.append((arrival, kind))
-        elif arrival > self.latest:
-            self.latest = arrival
+        if not self._world.unfinished_nodes:
+            self._late_arrivals.append((arrival, kind))
+        elif arrival > self.last_arrival:
+            self.last_arrival = arrival

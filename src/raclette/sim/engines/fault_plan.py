@@ -68,7 +68,7 @@ def make_plan(faults: Sequence[Fault], nodes: int, loss_ppm: int = 0, duplicate_
     for name, ppm in (("loss_ppm", loss_ppm), ("duplicate_ppm", duplicate_ppm)):
         if not 0 <= ppm <= MILLION:
             raise ConfigError(f"{name}: {ppm}; accepted are 0 to {MILLION}")
-    shut: list[BlockedLinks] = []
+    blocked: list[BlockedLinks] = []
     noise = [LinkNoise(0, NEVER, loss_ppm, duplicate_ppm, 0)] if loss_ppm or duplicate_ppm else []
     down: list[Downtime] = []
     for number, fault in enumerate(faults):
@@ -80,7 +80,7 @@ def make_plan(faults: Sequence[Fault], nodes: int, loss_ppm: int = 0, duplicate_
             for pair in pairs:
                 for node in pair:
                     _checked_node(node, nodes, number)
-            shut.append(BlockedLinks(fault.at, end, tuple(pairs)))
+            blocked.append(BlockedLinks(fault.at, end, tuple(pairs)))
         elif isinstance(fault, Impair):
             if fault.involved:
                 raise ConfigError(f"faults.{number}: engine fidelity impairs every link or none")
@@ -91,12 +91,12 @@ def make_plan(faults: Sequence[Fault], nodes: int, loss_ppm: int = 0, duplicate_
                 "accepted are Crash, Partition, CutLink, Impair"
             )
     _check_overlap(down)
-    return FaultPlan(tuple(shut), tuple(noise), tuple(down))
+    return FaultPlan(tuple(blocked), tuple(noise), tuple(down))
 
 
-def _checked_node(node: int, nodes: int, fault: int) -> int:
+def _checked_node(node: int, nodes: int, fault_index: int) -> int:
     if not 0 <= node < nodes:
-        raise ConfigError(f"faults.{fault}: there is no node {node}; accepted are 0 to {nodes - 1}")
+        raise ConfigError(f"faults.{fault_index}: there is no node {node}; accepted are 0 to {nodes - 1}")
     return node
 
 

@@ -47,6 +47,6 @@ class BlockResponse(NamedTuple):
 
 
 # Bytes of a request, and of a response besides its blocks: one hash and a kind.
-QUESTION_BYTES = 40
+REQUEST_BYTES = 40
 # Blocks in one answer; an engine that lacks more asks again.
 ANSWER_BLOCKS_MAX = 64

@@ -4,7 +4,7 @@
 hands them to the node's consensus engine. A *ballot* describes a vote: its *place* is its phase, view and height, and
 its *statement* the value that it supports. A *row* lists the votes of one place and statement for each receiver, sorted
 by arrival time (ns) and then by *order*, a tie-breaking key. A vote's *tag* is its author's index with flags.
-`compiled.Book` documents the arrays.
+`compiled.VoteTable` documents the arrays.
 """
 
 from collections.abc import Hashable
@@ -19,14 +19,14 @@ from raclette.sim.engines import compiled
 from raclette.sim.engines.fault_plan import NEVER
 from raclette.sim.engines.messages import Envelope
 
-Words = npt.NDArray[Any]
+IntArray = npt.NDArray[Any]
 
 # Memory of all rows together; a row takes 24 bytes for each pair of a receiver and an author.
 ROWS_BYTES_MAX = 256 * 1024 * 1024
 ROWS_MIN, ROWS_MAX = 8, 512
-# The least value of `Rows.collect_at`. Checking a row takes a few microseconds, but reused rows stay in the CPU's
-# cache.
-COLLECT_LEAST = 12
+# The minimum of `RowPool.collect_at`. Collecting often costs a few microseconds per row, but the rows that it frees are
+# reused while they are still in the CPU's cache.
+COLLECT_AT_MIN = 12
 _KEY_MAX = (1 << 62) - 1
 # (time, node, order) of the vote with which a count reaches its next threshold.
 Wake: TypeAlias = tuple[int, int, int]
@@ -36,24 +36,24 @@ NO_WAKE: Wake = (NEVER, 0, 0)
 class Row:
     """The Python objects that belong to row `index` of the arrays."""
 
-    __slots__ = ("ballot", "envelopes", "index", "latest", "messages", "thresholds", "wake")
+    __slots__ = ("ballot", "envelopes", "index", "last_arrival", "messages", "thresholds", "wake")
 
-    def __init__(self, index: int, ballot: VoteInfo, thresholds: Words, nodes: int) -> None:
+    def __init__(self, index: int, ballot: VoteInfo, thresholds: IntArray, nodes: int) -> None:
         self.index = index
         self.ballot = ballot
         self.thresholds = thresholds
         self.envelopes: dict[int, Envelope] = {}  # by author
         self.messages: list[Any] = [None] * nodes  # by author
-        self.wake = NO_WAKE  # the valid one among the row's scheduled wakes
-        self.latest = 0  # the last arrival time of any of its votes
+        self.wake = NO_WAKE  # any other wake of this row in the event queue is outdated
+        self.last_arrival = 0  # the last arrival time of any of its votes
 
 
-class Rows:
+class RowPool:
     """A fixed pool of rows for `nodes` receivers and `authors` voters. `free` has the indices of the unused rows."""
 
     def __init__(self, nodes: int, authors: int) -> None:
         count = min(ROWS_MAX, max(ROWS_MIN, ROWS_BYTES_MAX // (24 * nodes * authors)))
-        self.book = compiled.Book(
+        self.table = compiled.VoteTable(
             votes=np.empty((count, nodes, authors, 3), dtype=np.int64),
             filled=np.zeros((count, nodes), dtype=np.int64),
             handed=np.zeros((count, nodes), dtype=np.int64),
@@ -66,79 +66,79 @@ class Rows:
             authors=np.zeros(authors, dtype=np.int64),
         )
         # Slicing a memoryview costs a fraction of slicing the array.
-        self._authors = self.book.authors.data
+        self._authors = self.table.authors.data
         self.nodes = nodes
         self.free = list(range(count - 1, -1, -1))
         # The rows in use by place, oldest first.
-        self.rows: dict[Hashable, Row] = {}
+        self.by_place: dict[Hashable, Row] = {}
         # Number of rows in use at which unneeded ones are collected.
-        self.collect_at = COLLECT_LEAST
-        self._thresholds: dict[tuple[int, ...], Words] = {}
+        self.collect_at = COLLECT_AT_MIN
+        self._thresholds: dict[tuple[int, ...], IntArray] = {}
 
     def open(self, ballot: VoteInfo) -> Row:
         """Allocate a row; one must be free."""
         index = self.free.pop()
-        for table in (self.book.filled, self.book.handed, self.book.stage, self.book.spoke):
+        for table in (self.table.filled, self.table.handed, self.table.stage, self.table.spoke):
             table[index] = 0
-        self.book.limits[index] = min(ballot.useless_from, NEVER), min(ballot.spent_from, NEVER)
+        self.table.limits[index] = min(ballot.useless_from, NEVER), min(ballot.spent_from, NEVER)
         thresholds = self._thresholds.get(ballot.acts_at)
         if thresholds is None:
             thresholds = self._thresholds[ballot.acts_at] = np.array(ballot.acts_at, dtype=np.int64)
-        row = self.rows[ballot.place] = Row(index, ballot, thresholds, self.nodes)
+        row = self.by_place[ballot.place] = Row(index, ballot, thresholds, self.nodes)
         return row
 
     def close(self, row: Row) -> None:
         """Free a row."""
-        del self.rows[row.ballot.place]
+        del self.by_place[row.ballot.place]
         self.free.append(row.index)
         row.wake = NO_WAKE
 
     def next_wake(self, row: Row) -> Wake:
         """Return when and where the next threshold is reached."""
-        return compiled.next_wake(self.book, row.index, row.thresholds)
+        return compiled.next_wake(self.table, row.index, row.thresholds)
 
-    def count_at(self, row: Row, node: int, time: int, tag: int, order: int) -> int:
-        """Count a vote from now on, unless its author has one; return the count if it is a threshold, else 0."""
-        reached: int = compiled.insert_own(self.book, row.index, node, time, order, tag, row.thresholds)
+    def insert_now(self, row: Row, node: int, time: int, tag: int, order: int) -> int:
+        """Insert a vote that arrives now, unless its author has one; return the threshold that it reaches, or 0."""
+        reached: int = compiled.insert_now(self.table, row.index, node, time, order, tag, row.thresholds)
         return reached
 
     def find(self, row: Row, node: int, author: int) -> int:
         """Return the index of an author's vote at a node, or -1."""
-        index: int = compiled.find(self.book, row.index, node, author)
+        index: int = compiled.find_vote(self.table, row.index, node, author)
         return index
 
     def take(self, row: Row, node: int, count: int) -> tuple[int, int]:
         """Hand over the held votes among the first `count`; return their number and the sum of their hashes."""
-        return compiled.take(self.book, row.index, node, count)
+        return compiled.take_votes(self.table, row.index, node, count)
 
-    def votes(self, row: Row, taken: int) -> tuple[Any, ...]:
+    def taken_messages(self, row: Row, taken: int) -> tuple[Any, ...]:
         """Return the `taken` messages that were last handed over, in order of arrival."""
         messages = itemgetter(*self._authors[:taken].tolist())(row.messages)
         return messages if taken > 1 else (messages,)  # `itemgetter` returns a single item bare
 
-    def arrived(self, row: Row, node: int, time: int, order: int) -> int:
+    def count_arrived(self, row: Row, node: int, time: int, order: int) -> int:
         """Count the votes that have arrived."""
-        count: int = compiled.arrived(self.book, row.index, node, time, order)
+        count: int = compiled.count_arrived(self.table, row.index, node, time, order)
         return count
 
-    def forget(self, row: Row, node: int, now: int) -> None:
+    def drop_arrived(self, row: Row, node: int, now: int) -> None:
         """Drop the arrived votes of a crashed node."""
-        compiled.forget(self.book, row.index, node, now)
+        compiled.drop_arrived(self.table, row.index, node, now)
 
-    def is_closed(self, row: Row, node: int, final: int) -> bool:
-        """Return whether the row's votes can no longer affect `node`, whose last final block has the height `final`."""
-        return bool(compiled.is_closed(self.book, row.index, node, final, row.thresholds))
+    def is_closed(self, row: Row, node: int, final_height: int) -> bool:
+        """Return whether the row's votes can no longer affect `node`, which has finalised `final_height`."""
+        return bool(compiled.is_closed(self.table, row.index, node, final_height, row.thresholds))
 
-    def is_closed_everywhere(self, row: Row, lowest_final: int, listeners: Words) -> bool:
+    def is_closed_everywhere(self, row: Row, lowest_final: int, listeners: IntArray) -> bool:
         """Return whether the row is closed at all `listeners`, given their lowest final height."""
         ballot = row.ballot
         if ballot.useless_from <= lowest_final:
             return True
         return ballot.spent_from <= lowest_final and bool(
-            (self.book.stage[row.index, listeners] == len(row.thresholds)).all()
+            (self.table.stage[row.index, listeners] == len(row.thresholds)).all()
         )
 
 
 # An order after that of every vote.
-LAST = _KEY_MAX
-__all__ = ["LAST", "Row", "Rows", "Wake"]
+LAST_ORDER = _KEY_MAX
+__all__ = ["LAST_ORDER", "Row", "RowPool", "Wake"]

@@ -3,7 +3,7 @@
 At *engine fidelity* the simulator runs only the consensus state machines (*engines*), not whole nodes. The *world* is
 their event loop, and the *work* a synthetic load of transactions (*items*). A *kernel* carries the messages:
 "reference" in plain Python, or "fast" in machine code. A *policy* says whether an engine receives every copy of a
-message, only the first, or votes in whole quorums. A *liar* is a Byzantine node.
+message, only the first, or votes in whole quorums.
 """
 
 import gc
@@ -126,21 +126,20 @@ def run_engines(
     deadline: int = 600 * SECOND,
     wrap: Wrap | None = None,
 ) -> EnginesReport:
-    """Run `nodes` engines until all have decided `blocks` blocks' worth of work, or until virtual time `deadline` (ns).
+    """Run `nodes` engines until all have decided the whole workload, or until virtual time `deadline` (ns).
 
-    `parameters` are the protocol's genesis parameters (validators are filled in; the last `observers` nodes have no
-    vote). A block's worth is `items` transactions of `item_bytes`; `pace` is the virtual time between the arrivals of
-    two blocks' worth (0: all of it comes at once, one second after the start); with `block_items`, so many have room in
-    a block, however few arrive together. `network` is a name for `models.make_model` or a model; `degree` 0 means that
-    all are linked with each other; else each has so many links, at random, and gossip and votes are passed on over
-    them. `policy` is "every" or "quorum", or a mapping from kinds of messages to "every", "first" or "quorum". `wrap`
-    may put something around an engine (a liar).
+    - `parameters`: the protocol's genesis parameters. All nodes but the last `observers` are filled in as validators.
+    - The workload is `blocks` batches of `items` transactions, each of `item_bytes`. A block holds `block_items`
+      transactions (0: one batch). The first batch arrives after one second, the others every `pace` ns (0: with it).
+    - `network`: a model, or a name for `models.make_model`.
+    - `degree`: each node's number of random links, over which gossip and votes are relayed. 0 links all nodes directly.
+    - `policy`: "every" or "quorum", or a mapping from kinds of messages to "every", "first" or "quorum".
+    - `wrap`: replaces a node's engine, for example by a Byzantine one.
 
-    To count the messages of single decisions of the default protocol, let nothing be in flight together and no
-    checkpoint fall into the run: parameters {"pipeline": 1, "batch_delay_ms": 0, "checkpoint_interval": 4096, "window":
-    8192}, and a "view_timeout_ms" (600,000 at most) that is long against the run, because idle replicas greet each
-    other every second one. The greetings are of kind "status"; "committed" is the announcement for nodes without a
-    vote.
+    To count the default protocol's messages per decision, turn off pipelining and checkpoints with the parameters
+    {"pipeline": 1, "batch_delay_ms": 0, "checkpoint_interval": 4096, "window": 8192}. Also make "view_timeout_ms"
+    (600,000 at most) much longer than the run, because idle replicas send a "status" message every two timeouts.
+    Messages of the kind "committed" announce blocks to nodes without a vote.
 
     Raises ConfigError naming the argument and what is accepted.
     """
@@ -177,7 +176,7 @@ class EnginesRun:
         wrap: Wrap | None,
     ) -> None:
         sizes = {"item_bytes": item_bytes, "block_items": block_items, "pace": pace}
-        _check_counts(nodes, observers, least_1={"blocks": blocks, "items": items}, least_0=sizes)
+        _check_counts(nodes, observers, positive={"blocks": blocks, "items": items}, non_negative=sizes)
         self._protocol = find_protocol(protocol)
         self._nodes = nodes
         self._observers = observers
@@ -197,14 +196,14 @@ class EnginesRun:
             timestamp=EPOCH_S,
             difficulty=int(self._parameters.get("initial_difficulty", 1)),
         )
-        register = BlockRegistry(genesis, Work(blocks, items, item_bytes, pace, WORK_START, block_items))
+        registry = BlockRegistry(genesis, Work(blocks, items, item_bytes, pace, WORK_START, block_items))
         if self._protocol.enrolls:
-            # With stake-weighted votes, all participants have equal stakes.
+            # The protocol weighs votes by stake. Each voter gets a 20-byte account address and the same stake.
             voters = sorted(self._ids[: nodes - observers])
-            register.roll = tuple(Member(node_id, sha256(node_id).digest()[:20], 1) for node_id in voters)
+            registry.validators = tuple(Member(node_id, sha256(node_id).digest()[:20], stake=1) for node_id in voters)
         self.world = EngineLoop(
             self._ids,
-            register,
+            registry,
             self._make_engine,
             chain_id=CHAIN_ID_DEFAULT,
             seed=seed,
@@ -224,7 +223,7 @@ class EnginesRun:
     def run(self) -> EnginesReport:
         """Run until the work is decided and messages in flight have arrived.
 
-        The cycle collector is disabled meanwhile: no cycles are made, and it would take an eighth of the time.
+        Garbage collection is disabled meanwhile: a run makes no reference cycles, and it would cost 1/8 of the time.
         """
         world = self.world
         was_enabled = gc.isenabled()
@@ -251,8 +250,8 @@ class EnginesRun:
 
             fast = FastLinkModel(model, self._nodes, self._seed, plan)
             return FastDelivery(self.world, fast, policies, default, neighbours, voters=self._nodes - self._observers)
-        wires = LinkModel(model, self._nodes, self._seed, plan)
-        return ReferenceDelivery(self.world, wires, policies, default, neighbours)
+        link_model = LinkModel(model, self._nodes, self._seed, plan)
+        return ReferenceDelivery(self.world, link_model, policies, default, neighbours)
 
     def _default_parameters(self) -> dict[str, Any]:
         defaults: dict[str, Any] = {}
@@ -299,7 +298,7 @@ class EnginesRun:
             bytes=dict(sorted(delivery.bytes.items())),
             delivered=dict(sorted(delivery.delivered().items())),
             lost=dict(sorted(delivery.lost.items())),
-            told=dict(sorted(world.told.items())),
+            told=dict(sorted(world.event_counts.items())),
             accusations=dict(sorted(accusations.items())),
             views=tuple(int(node.engine.status().get("view", 0)) for node in world.nodes),
             digest=world.trace.hexdigest(),
@@ -311,27 +310,27 @@ class EnginesRun:
         alive = [node for node in world.nodes if node.alive]
         decisions: list[Decision] = []
         tips = [node.chain.finalized if node.engine.needs_certificate else node.chain.head for node in alive]
-        for number in range(1, min((top.number for top in tips), default=0) + 1):
+        for number in range(1, min((tip.number for tip in tips), default=0) + 1):
             header, *others = [node.chain.canonical(number) for node in alive]
             if header is None or others.count(header) < len(others):
                 break
-            block = world.register.blocks[header.hash]
-            items = world.register.taken[header.hash] - world.register.taken[header.parent_hash]
+            block = world.registry.blocks[header.hash]
+            items = world.registry.items_included[header.hash] - world.registry.items_included[header.parent_hash]
             settled = sorted(time for time in world.settled.get(header.hash, ()) if time >= 0)
-            decisions.append(Decision(number, block.hash, items, world.register.made[block.hash], tuple(settled)))
+            decisions.append(Decision(number, block.hash, items, world.registry.created_at[block.hash], tuple(settled)))
         return decisions
 
 
 def read_policy(policy: str | Mapping[str, str]) -> tuple[Policy, dict[str, Policy]]:
     """Return the default policy and those of single kinds. Raises ConfigError."""
     if not isinstance(policy, str):
-        return Policy.EVERY, {kind: _policy(f"policy.{kind}", name) for kind, name in sorted(policy.items())}
+        return Policy.EVERY, {kind: _parse_policy(f"policy.{kind}", name) for kind, name in sorted(policy.items())}
     if policy not in (Policy.EVERY.value, Policy.QUORUM.value):
         raise ConfigError(f"policy: {policy!r} is unknown; accepted are every, quorum, or a mapping by kind")
     return Policy(policy), {}
 
 
-def _policy(key: str, name: str) -> Policy:
+def _parse_policy(key: str, name: str) -> Policy:
     try:
         return Policy(name)
     except ValueError:
@@ -339,16 +338,16 @@ def _policy(key: str, name: str) -> Policy:
         raise ConfigError(f"{key}: {name!r} is unknown; accepted are {accepted}") from None
 
 
-def _check_counts(nodes: int, observers: int, *, least_1: Mapping[str, int], least_0: Mapping[str, int]) -> None:
-    """Raise ConfigError for a count out of range. `least_1` and `least_0` hold named arguments with that minimum."""
+def _check_counts(nodes: int, observers: int, *, positive: Mapping[str, int], non_negative: Mapping[str, int]) -> None:
+    """Raise ConfigError for a count out of range. The two mappings hold further arguments by name."""
     if not 1 <= nodes <= NODES_MAX:
         raise ConfigError(f"nodes: {nodes}; accepted are 1 to {NODES_MAX}")
     if not 0 <= observers < nodes:
         raise ConfigError(f"observers: {observers}; accepted are 0 to {nodes - 1}")
-    for least, values in ((1, least_1), (0, least_0)):
+    for minimum, values in ((1, positive), (0, non_negative)):
         for name, value in values.items():
-            if value < least:
-                raise ConfigError(f"{name}: {value}; accepted are {least} and more")
+            if value < minimum:
+                raise ConfigError(f"{name}: {value}; accepted are {minimum} and more")
 
 
 __all__ = ["NODES_MAX", "Decision", "EnginesReport", "EnginesRun", "run_engines"]

@@ -7,9 +7,10 @@ A *ballot* describes a vote: its *place* is its phase, view and height, and its 
 Held votes are released at the counts `acts_at`; a vote marked `alone` counts, but is never held. A place closes when
 block `useless_from` is final, or block `spent_from` if the last of those counts was reached (the place is *spent*).
 
-Compared with the policy EVERY, which delivers each vote at once, equivocation at a final height goes unnoticed, a
-lagging replica sees votes beyond its window at a quorum or timer instead of at f+1, and under heavy loss two votes of
-one instant may be sent in another order.
+A run differs in three ways from one with the policy EVERY, which delivers each vote at once:
+- Equivocation at a height that is already final goes unnoticed.
+- A lagging replica sees votes for heights far ahead only at a quorum or a timer, not as soon as f+1 have arrived.
+- Under heavy loss, two votes of the same instant may be sent in another order.
 """
 
 from collections.abc import Hashable, Sequence
@@ -19,7 +20,7 @@ from raclette.engine.vote_counting import VoteInfo
 from raclette.sim.engines.messages import Envelope
 
 
-class Waiting(NamedTuple):
+class HeldVote(NamedTuple):
     """A held vote. Its arrival time (ns), sender and frame number on the link give its order of arrival."""
 
     time: int
@@ -31,101 +32,101 @@ class Waiting(NamedTuple):
 class Verdict(NamedTuple):
     """The votes to deliver now: first any `gathered` ones in one event, then each of `alone` in its own."""
 
-    gathered: list[Waiting]
+    gathered: list[HeldVote]
     alone: list[Envelope]
 
 
-class _Box:
+class _StatementVotes:
     """The number of votes for one statement, and those of them that are still held, by author."""
 
-    __slots__ = ("count", "waiting")
+    __slots__ = ("count", "held")
 
     def __init__(self) -> None:
         self.count = 0
-        self.waiting: dict[bytes, Waiting] = {}
+        self.held: dict[bytes, HeldVote] = {}
 
 
-class _Place:
+class _PlaceVotes:
     """Votes of one place; from the final height `closes_at` on they have no effect."""
 
-    __slots__ = ("boxes", "closes_at", "said", "useless_from")
+    __slots__ = ("by_statement", "closes_at", "first_statements", "useless_from")
 
     def __init__(self, useless_from: int) -> None:
         self.useless_from = self.closes_at = useless_from
-        self.said: dict[bytes, bytes] = {}  # author -> its first statement
-        self.boxes: dict[bytes, _Box] = {}  # by statement
+        self.first_statements: dict[bytes, bytes] = {}  # by author
+        self.by_statement: dict[bytes, _StatementVotes] = {}
 
 
 class Tally:
-    """One node's vote counts. `final` is the number of the node's last final block."""
+    """One node's vote counts. `final_height` is the number of the node's last final block."""
 
     def __init__(self) -> None:
-        self._places: dict[Hashable, _Place] = {}
+        self._places: dict[Hashable, _PlaceVotes] = {}
 
-    def resume(self, ballot: VoteInfo, authors: Sequence[bytes], waiting: Sequence[Waiting], *, spent: bool) -> None:
+    def resume(self, ballot: VoteInfo, authors: Sequence[bytes], waiting: Sequence[HeldVote], *, spent: bool) -> None:
         """Take over a count from `fast_delivery`: its authors and its undelivered votes."""
         place = self._place(ballot)
-        box = place.boxes.setdefault(ballot.statement, _Box())
+        votes = place.by_statement.setdefault(ballot.statement, _StatementVotes())
         for author in authors:
-            place.said[author] = ballot.statement
-        box.count += len(authors)
+            place.first_statements[author] = ballot.statement
+        votes.count += len(authors)
         for entry in waiting:
-            box.waiting[entry.envelope.pair[0]] = entry  # keyed by the sender's node id
+            votes.held[entry.envelope.pair[0]] = entry  # keyed by the sender's node id
         if spent:
             place.closes_at = min(place.closes_at, ballot.spent_from)
 
-    def own(self, ballot: VoteInfo, final: int) -> list[Waiting]:
+    def own(self, ballot: VoteInfo, final_height: int) -> list[HeldVote]:
         """Count the node's own vote; return the votes to deliver now."""
         place = self._place(ballot)
-        if place.closes_at <= final or ballot.author in place.said:
+        if place.closes_at <= final_height or ballot.author in place.first_statements:
             return []
         return self._count(place, ballot)
 
-    def arrive(self, time: int, number: int, envelope: Envelope, ballot: VoteInfo, final: int) -> Verdict:
+    def arrive(self, time: int, number: int, envelope: Envelope, ballot: VoteInfo, final_height: int) -> Verdict:
         """Count a vote from its author; return what to deliver now."""
         place = self._place(ballot)
-        if place.closes_at <= final:
+        if place.closes_at <= final_height:
             return Verdict([], [envelope] if ballot.alone else [])
-        first_statement = place.said.get(ballot.author)
+        first_statement = place.first_statements.get(ballot.author)
         if first_statement is None:
             if not ballot.alone:
-                box = place.boxes.setdefault(ballot.statement, _Box())
-                box.waiting[ballot.author] = Waiting(time, envelope.sender, number, envelope)
+                votes = place.by_statement.setdefault(ballot.statement, _StatementVotes())
+                votes.held[ballot.author] = HeldVote(time, envelope.sender, number, envelope)
             return Verdict(self._count(place, ballot), [envelope] if ballot.alone else [])
-        held = place.boxes[first_statement].waiting
+        held = place.by_statement[first_statement].held
         if first_statement != ballot.statement:  # equivocation: the engine must see both votes
             first = held.pop(ballot.author, None)
             return Verdict([], [first.envelope, envelope] if first is not None else [envelope])
-        # A repeat is dropped while the first copy is held; otherwise it signals a loss and is delivered.
+        # A repeat is dropped while the first copy is held. After that it is delivered, as a sign of lost messages.
         return Verdict([], [] if ballot.author in held and not ballot.alone else [envelope])
 
-    def flush(self, final: int) -> list[Waiting]:
+    def flush(self, final_height: int) -> list[HeldVote]:
         """Remove and return all held votes that still matter, in order of arrival."""
-        for key in [key for key, place in self._places.items() if place.useless_from <= final]:
+        for key in [key for key, place in self._places.items() if place.useless_from <= final_height]:
             del self._places[key]
-        waiting: list[Waiting] = []
+        waiting: list[HeldVote] = []
         for place in self._places.values():
-            for box in place.boxes.values() if place.closes_at > final else ():
-                waiting += box.waiting.values()
-                box.waiting.clear()
-        waiting.sort(key=lambda entry: entry[:3])
+            for votes in place.by_statement.values() if place.closes_at > final_height else ():
+                waiting += votes.held.values()
+                votes.held.clear()
+        waiting.sort(key=lambda entry: entry[:3])  # by time, sender and frame number
         return waiting
 
-    def _place(self, ballot: VoteInfo) -> _Place:
+    def _place(self, ballot: VoteInfo) -> _PlaceVotes:
         place = self._places.get(ballot.place)
         if place is None:
-            place = self._places[ballot.place] = _Place(ballot.useless_from)
+            place = self._places[ballot.place] = _PlaceVotes(ballot.useless_from)
         return place
 
-    def _count(self, place: _Place, ballot: VoteInfo) -> list[Waiting]:
+    def _count(self, place: _PlaceVotes, ballot: VoteInfo) -> list[HeldVote]:
         """Count an author's first vote; release and return the held votes if that reaches a threshold."""
-        place.said[ballot.author] = ballot.statement
-        box = place.boxes.setdefault(ballot.statement, _Box())
-        box.count += 1
-        if box.count not in ballot.acts_at:
+        place.first_statements[ballot.author] = ballot.statement
+        votes = place.by_statement.setdefault(ballot.statement, _StatementVotes())
+        votes.count += 1
+        if votes.count not in ballot.acts_at:
             return []
-        if box.count == ballot.acts_at[-1]:
+        if votes.count == ballot.acts_at[-1]:
             place.closes_at = min(place.closes_at, ballot.spent_from)
-        gathered = list(box.waiting.values())
-        box.waiting.clear()
+        gathered = list(votes.held.values())
+        votes.held.clear()
         return gathered

@@ -12,18 +12,18 @@ from sys import byteorder
 
 # Encodes an event as (time, node, kind, content), or a message as (time, sender, size, content). The content is a
 # number that identifies it, such as 63 bits of a hash.
-row = Struct("<4q").pack
+encode_event = Struct("<4q").pack
 
 
-def integers(values: Sequence[int]) -> bytes:
+def encode_integers(values: Sequence[int]) -> bytes:
     """Encode signed 64-bit integers."""
     return pack(f"<{len(values)}q", *values)
 
 
-# Encodes a buffer of native 64-bit integers, with the same result as `integers`.
-words: Callable[[memoryview], bytes] = memoryview.tobytes if byteorder == "little" else integers
+# Encodes a buffer of native 64-bit integers, with the same result as `encode_integers`.
+encode_buffer: Callable[[memoryview], bytes] = memoryview.tobytes if byteorder == "little" else encode_integers
 
 
 def new_trace() -> blake2b:
-    """Return an empty trace, to be updated with the results of `row`, `integers` and `words`."""
+    """Return an empty trace, to be updated with the results of the encoders above."""
     return blake2b(digest_size=32)

@@ -4,8 +4,8 @@ Events are ordered by (time, place, number), never by insertion. Proofs of work 
 repair, mempool, ledger and store are not modelled: see `fault_plan`, `links` and `chain`. `delivery` routes messages.
 
 An *engine* is a consensus protocol's state machine; *engine fidelity* simulates it without the rest of a node. An
-event's *place* (`where`) packs its kind and nodes into a sort key. The *work* is the synthetic load of transactions,
-and the *register* holds all blocks. A node *settles* a block by finalising it, or by adopting it in a protocol without
+event's *place* packs its kind and nodes into a sort key. The *work* is the synthetic load of transactions,
+and the *registry* holds all blocks. A node *settles* a block by finalising it, or by adopting it in a protocol without
 certificates. The *trace* is a hash of all events. Times are virtual ns from 0; engines see them with `EPOCH` added.
 """
 
@@ -51,10 +51,11 @@ from raclette.sim.runaway_timers import RunawayTimerCheck
 EPOCH = EPOCH_S * SECOND
 # Events that one event may cause at one node in the same instant; more count as an endless loop.
 EVENTS_PER_TURN_MAX = 1_000
-_STREAM_SEAL = 1 << 34
+_STREAM_SEAL = 1 << 34  # plus a node's index: the random stream of its mining
 _MASK63 = (1 << 63) - 1
-# The number of each kind of event in the trace. A crash has -1, and a restart -2.
-_CODES = {
+# The number of each kind of event in the trace.
+_CRASH_CODE, _RESTART_CODE = -1, -2
+_TRACE_CODES = {
     kind: code
     for code, kind in enumerate((Started, Received, Gathered, BlockReceived, TimerFired, Sealed, Pending), start=1)
 }
@@ -86,9 +87,9 @@ class Node:
     counts: Callable[[Message], VoteInfo | None] | None = None  # describes a message as a vote
 
     def __post_init__(self) -> None:
-        self.run(self.engine)
+        self.install(self.engine)
 
-    def run(self, engine: Engine) -> None:
+    def install(self, engine: Engine) -> None:
         """Install an engine and cache its `ballot` method, which every message needs."""
         self.engine = engine
         self.counts = optional_members(engine).ballot
@@ -110,7 +111,7 @@ class EngineLoop:
     def __init__(
         self,
         ids: Sequence[bytes],
-        register: BlockRegistry,
+        registry: BlockRegistry,
         make: EngineMaker,
         *,
         chain_id: int,
@@ -120,18 +121,18 @@ class EngineLoop:
         hash_power: Sequence[Rate] = (),
     ) -> None:
         self.now = 0
-        self.pace = RunawayTimerCheck()
+        self._runaway_timers = RunawayTimerCheck()
         # (time, place, number) of the current event.
-        self.key = (0, 0, 0)
-        self.register = register
+        self.current_key = (0, 0, 0)
+        self.registry = registry
         self.trace = trace.new_trace()
         self.plan = plan
         self.delivery: Any = None
-        self._event_counts = [0] * (len(_CODES) + 1)
+        self._event_counts = [0] * (len(_TRACE_CODES) + 1)
         self.accusations: list[Accusation] = []
         # By block hash: when each node settled it (-1: not yet).
         self.settled: dict[bytes, list[int]] = {}
-        self._total_items = register.work.total
+        self._total_items = registry.work.total
         self._make_engine = make
         self._seal = seal
         self._seed = seed
@@ -143,7 +144,7 @@ class EngineLoop:
             Send: self._send,
             SetTimer: self._set_timer,
             CancelTimer: self._cancel_timer,
-            Seal: self._search,
+            Seal: self._start_search,
             StopSealing: self._stop_search,
             Adopt: self._adopt,
             Finalize: self._finalize,
@@ -152,30 +153,35 @@ class EngineLoop:
             Accuse: self._accuse,
         }
         self.nodes: list[Node] = []
-        self.numbers = {node_id: index for index, node_id in enumerate(ids)}
+        self.index_by_id = {node_id: index for index, node_id in enumerate(ids)}
         for index, node_id in enumerate(ids):
-            chain = WorkChain(register, chain_id)
+            chain = WorkChain(registry, chain_id)
             power = hash_power[index] if hash_power else 0
             self.nodes.append(Node(index, node_id, chain, make(index, chain, {}), power))
-        self.undone = len(self.nodes)  # the number of nodes that are not `is_done`
-        # Events, with their contents, to deliver at this node right after the effects that are being executed.
-        self.due: list[tuple[Gathered, int]] = []
+        self.unfinished_nodes = len(self.nodes)  # the number of nodes that are not `is_done`
+        # (votes, their hash for the trace) to deliver to the current node right after the effects being executed.
+        self.released_votes: list[tuple[Gathered, int]] = []
         self._adopted = False  # whether the engine has just moved its head, so that it may need a `Pending`
 
     # --- the loop -------------------------------------------------------------------------------------------------
 
     @property
-    def told(self) -> dict[str, int]:
+    def event_counts(self) -> dict[str, int]:
         """The number of events that engines have handled, by name."""
-        return {kind.__name__: self._event_counts[code] for kind, code in _CODES.items() if self._event_counts[code]}
+        return {
+            kind.__name__: self._event_counts[code] for kind, code in _TRACE_CODES.items() if self._event_counts[code]
+        }
 
-    def schedule(self, time: int, where: int, number: int, step: int, action: Action, argument: Any) -> None:
-        """Schedule `action(argument)`. Events run in the order of (time, where, number, step)."""
-        heappush(self._heap, (time, where, number, step, action, argument))
+    def schedule(self, time: int, sort_key: int, number: int, step: int, action: Action, argument: Any) -> None:
+        """Schedule `action(argument)`. Events run in the order of (time, sort_key, number, step).
+
+        `sort_key` comes from `place`. `number` is the serial number of a timer, frame or fault; `step` is usually 0.
+        """
+        heappush(self._heap, (time, sort_key, number, step, action, argument))
 
     def start(self) -> None:
         """Put starts, faults and the arrival of work on the timeline."""
-        work = self.register.work
+        work = self.registry.work
         for node in self.nodes:
             self.schedule(0, place(Kind.START, node.index), 0, 0, self._start, node)
         for number, down in enumerate(self.plan.down):
@@ -185,49 +191,52 @@ class EngineLoop:
             else:
                 # The run does not wait for a node that never restarts.
                 self.nodes[down.node].is_done = True
-                self.undone -= 1
-        self.schedule(work.start, place(Kind.CLIENT, 0), 0, 0, self._bring_work, 1)
+                self.unfinished_nodes -= 1
+        self.schedule(work.start, place(Kind.CLIENT, 0), 0, 0, self._announce_batch, 1)
 
     def run_until(self, horizon: int) -> bool:
         """Run up to and including the time `horizon`, or until every node is done; return whether all are."""
         self._run(horizon, until_done=True)
-        if self.undone:
-            self._reach(horizon)
-        return not self.undone
+        if self.unfinished_nodes:
+            self._advance_clock(horizon)
+        return not self.unfinished_nodes
 
     def drain(self) -> None:
         """Deliver the messages in flight."""
-        horizon = self.delivery.latest
+        horizon = self.delivery.last_arrival
         self._run(horizon, until_done=False)
-        self._reach(horizon)
+        self._advance_clock(horizon)
 
-    def _reach(self, horizon: int) -> None:
-        """Move the clock to the end of a run; the fast kernel has no event for a vote that completes nothing."""
-        self.now = self.register.now = max(self.now, horizon)
+    def _advance_clock(self, horizon: int) -> None:
+        """Move the clock to the end of a run.
+
+        The last event may be earlier, since the fast kernel queues no event for a vote that reaches no threshold.
+        """
+        self.now = self.registry.now = max(self.now, horizon)
 
     def _run(self, horizon: int, *, until_done: bool) -> None:
-        heap, register = self._heap, self.register
-        while heap and (self.undone or not until_done) and heap[0][0] <= horizon:
-            time, where, number, _, action, argument = heappop(heap)
-            self.now = register.now = time
-            self.key = (time, where, number)
+        heap, registry = self._heap, self.registry
+        while heap and (self.unfinished_nodes or not until_done) and heap[0][0] <= horizon:
+            time, sort_key, number, _, action, argument = heappop(heap)
+            self.now = registry.now = time
+            self.current_key = (time, sort_key, number)
             action(argument)
 
-    def tell(self, node: Node, event: Event, content: int = 0) -> None:
+    def dispatch(self, node: Node, event: Event, content: int = 0) -> None:
         """Pass an event to the engine and carry out its effects, followed by all events that it causes at once.
 
         `content` is a number that identifies the event in the trace, such as a message's hash.
         """
-        turns, handlers = 0, self._effect_handlers
+        handled, handlers = 0, self._effect_handlers
         while True:
-            code = _CODES[type(event)]
+            code = _TRACE_CODES[type(event)]
             self._event_counts[code] += 1
-            self.trace.update(trace.row(self.now, node.index, code, content & _MASK63))
+            self.trace.update(trace.encode_event(self.now, node.index, code, content & _MASK63))
             for effect in node.engine.handle(event):
                 handlers[type(effect)](node, effect)
-            turns += 1
-            if self.due:
-                event, content = self.due.pop(0)
+            handled += 1
+            if self.released_votes:
+                event, content = self.released_votes.pop(0)
             elif self._adopted:
                 self._adopted = False
                 if not node.chain.has_pending(node.chain.head):
@@ -235,48 +244,51 @@ class EngineLoop:
                 event, content = Pending(EPOCH + self.now), 0
             else:
                 return
-            if turns > EVENTS_PER_TURN_MAX:
+            if handled > EVENTS_PER_TURN_MAX:
                 raise InvariantBroken(f"the {node.engine.name} engine loops without advancing time at {self.now} ns")
 
     # --- starts, workload and crashes -----------------------------------------------------------------------------
 
     def _start(self, node: Node) -> None:
-        self.tell(node, Started(EPOCH + self.now))
+        self.dispatch(node, Started(EPOCH + self.now))
 
-    def _bring_work(self, number: int) -> None:
-        """Announce batch `number` (all work, if `work.pace` is 0) to the nodes whose chains have all earlier work."""
-        work = self.register.work
+    def _announce_batch(self, number: int) -> None:
+        """Send `Pending` for batch `number` of the work to the nodes that had nothing pending before it.
+
+        Batches arrive every `work.pace` ns, or all at once if that is 0.
+        """
+        work = self.registry.work
         earlier_items = work.arrived(self.now - 1) if self.now else 0
         if work.pace and number < work.blocks:
-            self.schedule(self.now + work.pace, place(Kind.CLIENT, 0), number, 0, self._bring_work, number + 1)
+            self.schedule(self.now + work.pace, place(Kind.CLIENT, 0), number, 0, self._announce_batch, number + 1)
         for node in self.nodes:
-            if node.alive and self.register.taken[node.chain.head.hash] >= earlier_items:
-                self.tell(node, Pending(EPOCH + self.now))
+            if node.alive and self.registry.items_included[node.chain.head.hash] >= earlier_items:
+                self.dispatch(node, Pending(EPOCH + self.now))
 
     def _crash(self, down: Downtime) -> None:
         node = self.nodes[down.node]
-        self.trace.update(trace.row(self.now, node.index, -1, 0))
+        self.trace.update(trace.encode_event(self.now, node.index, _CRASH_CODE, 0))
         node.alive = False
         node.crashes += 1
         node.timers.clear()
         node.searching = 0
         node.asked.clear()
-        self.delivery.forget(node.index)
+        self.delivery.on_crash(node.index)
 
     def _restart(self, down: Downtime) -> None:
         node = self.nodes[down.node]
-        self.trace.update(trace.row(self.now, node.index, -2, 0))
+        self.trace.update(trace.encode_event(self.now, node.index, _RESTART_CODE, 0))
         if down.wipe:
             node.records.clear()
-            node.chain = WorkChain(self.register, node.chain.chain_id)
+            node.chain = WorkChain(self.registry, node.chain.chain_id)
         else:
             node.chain = node.chain.durable_copy()
-        node.run(self._make_engine(node.index, node.chain, dict(node.records)))
+        node.install(self._make_engine(node.index, node.chain, dict(node.records)))
         node.alive = True
-        self.delivery.revive(node.index)
-        self.tell(node, Started(EPOCH + self.now))
+        self.delivery.on_restart(node.index)
+        self.dispatch(node, Started(EPOCH + self.now))
         if node.chain.has_pending(node.chain.head):
-            self.tell(node, Pending(EPOCH + self.now))
+            self.dispatch(node, Pending(EPOCH + self.now))
 
     # --- effects: disk, clocks, chain -----------------------------------------------------------------------------
 
@@ -303,7 +315,7 @@ class EngineLoop:
         node.timers.pop(effect.name, None)
 
     def _check_timer(self, argument: tuple[Node, str, int]) -> None:
-        """Fire a timer, or queue it again if it was postponed, as most are with every block."""
+        """Fire a timer, or queue it again if it was postponed. Engines postpone most timers with every block."""
         node, name, number = argument
         if node.queued.get(name) != self.now:  # an earlier entry has replaced this one
             return
@@ -317,11 +329,11 @@ class EngineLoop:
     def _fire(self, node: Node, name: str, number: int) -> None:
         """Fire a timer, after delivering the votes that were held back for the node."""
         del node.timers[name]
-        self.pace.fired(self.now, node.index, name)
-        waiting = self.delivery.flush(node.index)
-        if waiting is not None:
-            self.tell(node, *waiting)
-        self.tell(node, TimerFired(EPOCH + self.now, name), number)
+        self._runaway_timers.fired(self.now, node.index, name)
+        held_votes = self.delivery.flush(node.index)
+        if held_votes is not None:
+            self.dispatch(node, *held_votes)
+        self.dispatch(node, TimerFired(EPOCH + self.now, name), number)
 
     def _adopt(self, node: Node, effect: Adopt) -> None:
         node.chain.adopt(effect.block_hash)
@@ -350,17 +362,17 @@ class EngineLoop:
             times = self.settled[header.hash] = [-1] * len(self.nodes)
         if times[node.index] < 0:
             times[node.index] = self.now
-        if not node.is_done and self.register.taken[header.hash] >= self._total_items:
+        if not node.is_done and self.registry.items_included[header.hash] >= self._total_items:
             node.is_done = True
-            self.undone -= 1
+            self.unfinished_nodes -= 1
 
     def _accuse(self, node: Node, effect: Accuse) -> None:
         self.accusations.append(Accusation(self.now, node.index, effect.peer, effect.reason, effect.evidence))
 
     # --- effects: mining ------------------------------------------------------------------------------------------
 
-    def _search(self, node: Node, effect: Seal) -> None:
-        """Draw when the search ends: exponential, as long as 2**256 / target hashes take."""
+    def _start_search(self, node: Node, effect: Seal) -> None:
+        """Start a nonce search. Its duration is an exponential draw with a mean of 2**256 / target hashes."""
         node.searching = 0
         if node.hash_power <= 0:
             return
@@ -379,7 +391,7 @@ class EngineLoop:
         node, header, number = argument
         if node.searching == number:
             node.searching = 0
-            self.tell(node, Sealed(EPOCH + self.now, self._seal.seal(header)), number)
+            self.dispatch(node, Sealed(EPOCH + self.now, self._seal.seal(header)), number)
 
     # --- effects: messages ----------------------------------------------------------------------------------------
 
@@ -390,26 +402,26 @@ class EngineLoop:
         self.delivery.publish(node, effect.message)
 
     def _send(self, node: Node, effect: Send) -> None:
-        receiver = self.numbers.get(effect.peer)
+        receiver = self.index_by_id.get(effect.peer)
         if receiver is not None and receiver != node.index:
             self.delivery.send(node, receiver, effect.message)
 
     def _fetch(self, node: Node, effect: Fetch) -> None:
-        receiver = self.numbers.get(effect.peer, node.index)
-        self.delivery.ask(node, receiver, effect.block_hash)
+        receiver = self.index_by_id.get(effect.peer, node.index)
+        self.delivery.request_block(node, receiver, effect.block_hash)
 
     # --- deliveries -----------------------------------------------------------------------------------------------
 
-    def deliver(self, receiver: int, envelope: Envelope, giver: int | None = None) -> None:
-        """Deliver a message to one engine, as coming from the neighbour `giver`, or else from its original sender."""
+    def deliver(self, receiver: int, envelope: Envelope, last_hop: int | None = None) -> None:
+        """Deliver a message to one engine, as coming from the neighbour `last_hop`, or from its original sender."""
         sender_id, message = envelope.pair
-        if giver is not None:
-            sender_id = self.nodes[giver].node_id
-        self.tell(self.nodes[receiver], Received(EPOCH + self.now, sender_id, message), envelope.content)
+        if last_hop is not None:
+            sender_id = self.nodes[last_hop].node_id
+        self.dispatch(self.nodes[receiver], Received(EPOCH + self.now, sender_id, message), envelope.content)
 
     def deliver_block(self, receiver: int, event: BlockReceived) -> None:
         """Deliver a fetched block."""
-        self.tell(self.nodes[receiver], event, int.from_bytes(event.block.hash[:8], "big"))
+        self.dispatch(self.nodes[receiver], event, int.from_bytes(event.block.hash[:8], "big"))
 
 
 __all__ = ["EPOCH", "Accusation", "EngineLoop", "Node"]

@@ -95,6 +95,7 @@ def product3(a: Number, b: Number, c: Number, shift: Number) -> Number:
 
 def _fixed_quotient(a: Number, b: Number) -> Number:
     """Return (a << 48) // b by long division, for a < 2**37 and b < 2**49."""
+    # Shift in three steps (26 + 11 + 11 bits), so that no intermediate value exceeds 63 bits.
     a <<= 26
     quotient = a // b
     for _ in range(2):
@@ -132,7 +133,7 @@ def exact_delay(law: Words, u: Number, table: Words) -> Number:
         return law[LAW_SCALE]
     exponent = surprisal(u, table) * law[LAW_DENOMINATOR] // law[LAW_NUMERATOR]
     whole = exponent >> FRACTION
-    if whole >= 27:  # at least 1 ms times 2**27: longer than a day
+    if whole >= 27:  # the scale is at least 1 ms, so the delay would exceed a day
         return DELAY_MAX_NS
     # The delay is scale * 2**exponent, where 2**fraction is a table entry times the Taylor series of e**rest.
     fraction = exponent & (_ONE - 1)
@@ -163,7 +164,7 @@ def unit_exponential_least(u: Number) -> Number:
 
 @compiled
 def draw_ahead(out: Words, seed: Number, first: Number, last: Number, drawn: Number, table: Words) -> None:
-    """Fill the rows of nodes `first` up to `last` with their draws after the first `drawn`."""
+    """Fill `out[first:last]` with each node's next exponential draws, given that it has used `drawn` so far."""
     for node in range(first, last):
         for column in range(out.shape[1]):
             out[node, column] = unit_exponential(search_uniform(seed, node, drawn + column + 1), table)

@@ -2,11 +2,11 @@
 
 A node announces a block (INV), and a neighbour requests it (GETDATA). The block reaches the neighbour's receiving port
 (PORT), arrives (BLOCK) and is validated (READY). RETRY is a timeout, and LINK the end of a *cut*, a link's outage. In
-the *pushed* relay, nodes send blocks unasked. A push is carried out one *look-ahead* (the shortest delay) late.
+the *pushed* relay, nodes send blocks unasked. A push's event is queued one *look-ahead* (the shortest delay of a
+message) after its real time, and `step` subtracts that again.
 
 A block's *slot* is its serial number. Until all nodes have the block, it also has a *row* of per-node state, which is
-then reused. An event is (time, code); the *code* packs kind, slot, receiver and sender. A node's *place* is its region.
-Times are in ns, and `w` is the run's `RelayArrays`, also called its *wires*.
+then reused. An event is (time, code); the *code* packs kind, slot, receiver and sender. Times are in ns.
 """
 
 from fractions import Fraction
@@ -52,20 +52,37 @@ from raclette.sim.relay_network import (
 
 Ints = npt.NDArray[Any]
 
-# Indices of `RelayArrays.meta`, the run's variables. META is their number.
-# - SIZE, OUT, TRACED, SLOTS: the entries in use of `heap`, `out`, `trace` and `slots`.
+# Indices of `RelayArrays.meta`, the run's variables. META_LENGTH is their number.
+# - HEAP_SIZE, OUT_COUNT, TRACED, SLOT_COUNT: the entries in use of `heap`, `out`, `trace` and `slots`.
 # - NOW: the time of the last event. LIMIT: the time before which the current batch of events ends.
-# - EVENTS, SKIPPED, LOST, INCOMPLETE: the counters of `relay_network.RelayKernel`.
+# - EVENTS, SKIPPED, LOST, INCOMPLETE: the numbers of events, redundant announcements, lost messages, and blocks that
+#   some node still lacks.
 # - DONE_SLOT, DONE_ROW: a block that has just reached all nodes, whose row the caller must free.
-SIZE, NOW, EVENTS, SKIPPED, LOST, INCOMPLETE, SLOTS, LIMIT, OUT, TRACED, DONE_SLOT, DONE_ROW, META = range(13)
-# Indices of `RelayArrays.const`, the run's settings, mostly from `RelayNetwork`. CONST is their number.
+(
+    HEAP_SIZE,
+    NOW,
+    EVENTS,
+    SKIPPED,
+    LOST,
+    INCOMPLETE,
+    SLOT_COUNT,
+    LIMIT,
+    OUT_COUNT,
+    TRACED,
+    DONE_SLOT,
+    DONE_ROW,
+    META_LENGTH,
+) = range(13)
+# Indices of `RelayArrays.const`, the run's settings, mostly from `RelayNetwork`. CONST_LENGTH is their number.
+# - OVERHEAD: a fixed delay per message. PROCESSING: a block's validation time. PRUNE: skip redundant announcements.
+# - STOP_AND_WAIT: a sender's uplink is busy until its block has arrived.
 # - IMPAIRED: messages can be lost. CLEAN: they are neither lost nor duplicated.
-# - LEAD: the network's look-ahead. LOOKAHEAD: how far a batch may run beyond its first delivery.
-# - RESERVE: the free heap entries to keep for one event.
-# - PATIENT: a node repeats no request while the block is under way.
-# - CHECKING: the validation time that is added to an arrival; 0 if blocks queue for validation instead (SERIAL).
-OVERHEAD, PROCESSING, SERIAL, PRUNE, IMPAIRED, CLEAN, RETRY_AFTER, LOOKAHEAD, RESERVE, STOP_AND_WAIT = range(10)
-PUSHED, LEAD, PATIENT, CHECKING, CONST = range(10, 15)
+# - PUSH_OFFSET: the network's look-ahead. LOOKAHEAD: how far a batch may run beyond its first delivery.
+# - HEAP_RESERVE: the free heap entries to keep for one event.
+# - DEFER_RETRY: a node repeats no request while the block is under way.
+# - INLINE_VALIDATION: the validation time added to an arrival; 0 if blocks queue for validation instead (SERIAL).
+OVERHEAD, PROCESSING, SERIAL, PRUNE, IMPAIRED, CLEAN, RETRY_AFTER, LOOKAHEAD, HEAP_RESERVE, STOP_AND_WAIT = range(10)
+PUSHED, PUSH_OFFSET, DEFER_RETRY, INLINE_VALIDATION, CONST_LENGTH = range(10, 15)
 # Rows of `RelayArrays.clocks`: when a node's uplink, processor and receiving port are free.
 UPLINK_FREE, CPU_FREE, PORT_FREE = range(3)
 # Indices of `RelayArrays.transmit[a, b]`: a block's time at the sender, at the receiving port, and on an idle path.
@@ -84,7 +101,7 @@ TRACE_TIME, TRACE_CODE = range(2)
 
 _GOLDEN, _SALT_DUPLICATE, _SALT_LATE = U64(GOLDEN), U64(SALT_DUPLICATE), U64(SALT_LATE)
 _LATE_SHIFT = U64(LATE_SHIFT)
-_INV = INV << KIND_SHIFT
+_INV_BITS = INV << KIND_SHIFT
 TRACE_ROWS = 1 << 16
 BATCH_ROWS = 1 << 12
 
@@ -97,13 +114,13 @@ class RelayArrays(NamedTuple):
     keys: Ints
     heap: Ints  # the queued events
     offsets: Ints  # by node: where its neighbours begin in `edges`
-    edges: Ints  # the neighbour's place << NODE_BITS | the neighbour
-    places: Ints  # by node
-    transmit: Ints  # by the places of sender and receiver
-    kinds: Ints  # by the places of sender and receiver: the index into `laws` and `quantiles`
+    edges: Ints  # the neighbour's region << NODE_BITS | the neighbour
+    places: Ints  # by node: its region
+    transmit: Ints  # by the regions of sender and receiver
+    kinds: Ints  # by the regions of sender and receiver: the index into `laws` and `quantiles`
     laws: Ints  # the distinct distributions of delays (`arithmetic.LAW`)
     quantiles: Ints
-    tables: Ints
+    tables: Ints  # logarithms and powers, for `exact_delay`
     clocks: Ints
     state: Ints  # by row and node: UNKNOWN < REQUESTED < RECEIVED < HELD < KEPT (mined here, not announced yet)
     # By row and node: since when it has the block. Before that, when an announcement or the block is due, or NEVER.
@@ -115,18 +132,18 @@ class RelayArrays(NamedTuple):
     trace: Ints  # the events that are not yet hashed into the run's digest
 
 
-def make_wires(wiring: RelayNetwork, lookahead: int, rows: int = 4) -> RelayArrays:
+def make_arrays(wiring: RelayNetwork, lookahead: int, rows: int = 4) -> RelayArrays:
     """Allocate the arrays for `wiring`."""
     nodes = wiring.nodes
     degrees = np.fromiter(map(len, wiring.graph), dtype=np.int64, count=nodes)
     offsets = np.concatenate((np.zeros(1, dtype=np.int64), np.cumsum(degrees)))
-    places = np.array(wiring.places, dtype=np.uint8)
+    regions = np.array(wiring.places, dtype=np.uint8)
     peers = np.fromiter(chain.from_iterable(wiring.graph), dtype=np.int32, count=int(offsets[-1]))
     laws = sorted({delay for row in wiring.delays for delay in row})
     reserve = 2 * int(degrees.max(initial=0)) + 8 + len(wiring.cuts)
     clean = not (wiring.is_impaired or wiring.duplicate_ppm)
-    const = np.zeros(CONST, dtype=np.int64)
-    const[:] = (
+    const = np.zeros(CONST_LENGTH, dtype=np.int64)
+    const[:] = (  # in the order of the indices OVERHEAD to INLINE_VALIDATION
         wiring.overhead,
         wiring.processing,
         wiring.serial,
@@ -143,7 +160,7 @@ def make_wires(wiring: RelayNetwork, lookahead: int, rows: int = 4) -> RelayArra
         0 if wiring.serial else wiring.processing,
     )
     arrays = RelayArrays(
-        meta=np.zeros(META, dtype=np.int64),
+        meta=np.zeros(META_LENGTH, dtype=np.int64),
         const=const,
         keys=np.array(
             [
@@ -156,11 +173,11 @@ def make_wires(wiring: RelayNetwork, lookahead: int, rows: int = 4) -> RelayArra
         ),
         heap=make_heap(2 * reserve + 4 * nodes),
         offsets=offsets,
-        edges=peers | (places[peers].astype(np.int32) << NODE_BITS),
-        places=places,
+        edges=peers | (regions[peers].astype(np.int32) << NODE_BITS),
+        places=regions,
         transmit=np.array(wiring.transfers(), dtype=np.int64),
         kinds=np.array([[laws.index(delay) for delay in row] for row in wiring.delays], dtype=np.int64),
-        laws=np.array([_law(delay) for delay in laws], dtype=np.int64).reshape(len(laws), LAW),
+        laws=np.array([_pareto_parameters(delay) for delay in laws], dtype=np.int64).reshape(len(laws), LAW),
         quantiles=np.array([delay.quantiles() for delay in laws], dtype=np.int64),
         tables=tables(),
         clocks=np.zeros((3, nodes), dtype=np.int64),
@@ -168,24 +185,24 @@ def make_wires(wiring: RelayNetwork, lookahead: int, rows: int = 4) -> RelayArra
         times=np.zeros((rows, nodes), dtype=np.int64),
         who=np.zeros((rows, 2, nodes if wiring.is_impaired else 1), dtype=np.int32),
         slots=np.full((128, 2), NO_ROW, dtype=np.int64),
-        cuts=_cuts(wiring),
+        cuts=_cut_rows(wiring),
         out=np.zeros((BATCH_ROWS, 4), dtype=np.int64),
         trace=np.zeros((TRACE_ROWS, 2), dtype=np.int64),
     )
-    arrays.meta[SLOTS] = 1  # slot 0 is genesis
+    arrays.meta[SLOT_COUNT] = 1  # slot 0 is genesis
     for cut in wiring.cuts:
         code = pack(LINK, 0, min(cut.a, cut.b), max(cut.a, cut.b))
-        arrays.meta[SIZE] = push(arrays.heap, int(arrays.meta[SIZE]), wiring.link_time(cut), code)
+        arrays.meta[HEAP_SIZE] = push(arrays.heap, int(arrays.meta[HEAP_SIZE]), wiring.link_time(cut), code)
     return arrays
 
 
-def _law(delay: Delay) -> tuple[int, int, int]:
+def _pareto_parameters(delay: Delay) -> tuple[int, int, int]:
     """Return the scale of a Pareto delay, and its shape, `mean_ms` / 5, as numerator and denominator."""
     shape = Fraction(delay.mean_ms)
     return delay.scale, shape.numerator, 5 * shape.denominator
 
 
-def _cuts(wiring: RelayNetwork) -> Ints:
+def _cut_rows(wiring: RelayNetwork) -> Ints:
     """Return rows (link, start, end), sorted by link."""
     rows = sorted((min(cut.a, cut.b) << NODE_BITS | max(cut.a, cut.b), cut.start, cut.end) for cut in wiring.cuts)
     return np.array(rows, dtype=np.int64).reshape(len(rows), 3)
@@ -194,33 +211,33 @@ def _cuts(wiring: RelayNetwork) -> Ints:
 # Draws
 
 
-def delay_of(w: RelayArrays, code: Number, sender_place: Number, receiver_place: Number) -> Number:
+def delay_of(net: RelayArrays, code: Number, from_region: Number, to_region: Number) -> Number:
     """Return the delay of the message with this code."""
-    uniform = draw(w.keys[DELAY_KEY], U64(code))
-    law = w.kinds[sender_place, receiver_place]
+    uniform = draw(net.keys[DELAY_KEY], U64(code))
+    law = net.kinds[from_region, to_region]
     quantile = uniform >> TAIL_SHIFT
     if quantile:
-        return w.quantiles[law, quantile]
-    return exact_delay(w.laws[law], uniform, w.tables)  # the tail is not tabulated
+        return net.quantiles[law, quantile]
+    return exact_delay(net.laws[law], uniform, net.tables)  # the tail is not tabulated
 
 
-def _fate(w: RelayArrays, time: Number, code: Number) -> Number:
+def _loss_draw(net: RelayArrays, time: Number, code: Number) -> Number:
     """Return the draw that decides whether a message sent at `time` is lost or duplicated."""
-    return mix(draw(w.keys[FATE_KEY], U64(code)) + U64(time) * _GOLDEN)
+    return mix(draw(net.keys[FATE_KEY], U64(code)) + U64(time) * _GOLDEN)
 
 
-def _is_cut(w: RelayArrays, a: Number, b: Number, start: Number, end: Number) -> Number:
+def _is_cut(net: RelayArrays, a: Number, b: Number, start: Number, end: Number) -> Number:
     """Return whether the link is down at any moment from `start` to `end`."""
     link = min(a, b) << NODE_BITS | max(a, b)
-    low, high = 0, len(w.cuts)
+    low, high = 0, len(net.cuts)
     while low < high:
         middle = (low + high) >> 1
-        if w.cuts[middle, CUT_LINK] < link:
+        if net.cuts[middle, CUT_LINK] < link:
             low = middle + 1
         else:
             high = middle
-    while low < len(w.cuts) and w.cuts[low, CUT_LINK] == link:
-        if w.cuts[low, CUT_START] <= end and start < w.cuts[low, CUT_END]:
+    while low < len(net.cuts) and net.cuts[low, CUT_LINK] == link:
+        if net.cuts[low, CUT_START] <= end and start < net.cuts[low, CUT_END]:
             return True
         low += 1
     return False
@@ -229,316 +246,327 @@ def _is_cut(w: RelayArrays, a: Number, b: Number, start: Number, end: Number) ->
 # Sending
 
 
-def note(w: RelayArrays, time: Number, code: Number) -> None:
+def _trace_event(net: RelayArrays, time: Number, code: Number) -> None:
     """Add an event to the trace."""
-    index = w.meta[TRACED]
-    w.trace[index, TRACE_TIME] = time
-    w.trace[index, TRACE_CODE] = code
-    w.meta[TRACED] = index + 1
+    index = net.meta[TRACED]
+    net.trace[index, TRACE_TIME] = time
+    net.trace[index, TRACE_CODE] = code
+    net.meta[TRACED] = index + 1
 
 
-def _queue(w: RelayArrays, time: Number, code: Number) -> None:
-    w.meta[SIZE] = push(w.heap, w.meta[SIZE], time, code)
+def _queue(net: RelayArrays, time: Number, code: Number) -> None:
+    net.meta[HEAP_SIZE] = push(net.heap, net.meta[HEAP_SIZE], time, code)
 
 
 @compiled
-def announce(w: RelayArrays, time: Number, slot: Number, node: Number) -> None:
-    """Announce a block to the node's neighbours. The heap must have room for `RESERVE` events."""
-    first, last = w.offsets[node], w.offsets[node + 1]
-    w.meta[EVENTS] += last - first
-    row = w.slots[slot, ROW]
+def announce(net: RelayArrays, time: Number, slot: Number, node: Number) -> None:
+    """Announce a block to the node's neighbours. The heap must have room for `HEAP_RESERVE` events."""
+    first, last = net.offsets[node], net.offsets[node + 1]
+    net.meta[EVENTS] += last - first
+    row = net.slots[slot, ROW]
     if row == NO_ROW:
-        w.meta[SKIPPED] += last - first
+        net.meta[SKIPPED] += last - first
         return
-    w.state[row, node] = HELD
-    if w.const[PUSHED]:
-        _queue(w, time + w.const[LEAD], _INV | slot << SLOT_SHIFT | node)
+    net.state[row, node] = HELD
+    if net.const[PUSHED]:
+        _queue(net, time + net.const[PUSH_OFFSET], _INV_BITS | slot << SLOT_SHIFT | node)
         return
-    if w.const[PRUNE]:
-        _announce_pruned(w, time + w.const[OVERHEAD], slot, row, node)
+    if net.const[PRUNE]:
+        _announce_pruned(net, time + net.const[OVERHEAD], slot, row, node)
         return
     for edge in range(first, last):
-        _tell(w, time, slot, w.edges[edge] & NODE_MASK, node)
+        _send_inv(net, time, slot, net.edges[edge] & NODE_MASK, node)
 
 
-def _announce_pruned(w: RelayArrays, time: Number, slot: Number, row: Number, node: Number) -> None:
+def _announce_pruned(net: RelayArrays, time: Number, slot: Number, row: Number, node: Number) -> None:
     """Announce a block, except to neighbours that know of it or will get an earlier announcement."""
-    base = _INV | slot << SLOT_SHIFT | node
-    place = w.places[node]
-    state, earliest = w.state[row], w.times[row]
+    base = _INV_BITS | slot << SLOT_SHIFT | node
+    region = net.places[node]
+    state, earliest = net.state[row], net.times[row]
     skipped = 0
-    for position in range(w.offsets[node], w.offsets[node + 1]):
-        edge = np.int64(w.edges[position])
+    for position in range(net.offsets[node], net.offsets[node + 1]):
+        edge = np.int64(net.edges[position])
         peer = edge & NODE_MASK
         if state[peer] != UNKNOWN:
             skipped += 1
             continue
         code = base | peer << NODE_BITS
-        arrival = time + delay_of(w, code, place, edge >> NODE_BITS)
+        arrival = time + delay_of(net, code, region, edge >> NODE_BITS)
         if arrival > earliest[peer]:
             skipped += 1
             continue
         earliest[peer] = arrival
-        _queue(w, arrival, code)
-    w.meta[SKIPPED] += skipped
+        _queue(net, arrival, code)
+    net.meta[SKIPPED] += skipped
 
 
-def _tell(w: RelayArrays, time: Number, slot: Number, peer: Number, node: Number) -> None:
+def _send_inv(net: RelayArrays, time: Number, slot: Number, peer: Number, node: Number) -> None:
     """Send one announcement without pruning; the caller counts it."""
-    code = _INV | slot << SLOT_SHIFT | peer << NODE_BITS | node
-    arrival = time + w.const[OVERHEAD] + delay_of(w, code, w.places[node], w.places[peer])
-    if w.const[IMPAIRED]:
-        fate = _fate(w, time, code)
-        while fate < w.keys[LOSS]:  # a lost announcement is repeated until it gets through
-            fate = mix(fate + _GOLDEN)
-            arrival += w.const[RETRY_AFTER]
-            w.meta[LOST] += 1
-        if _is_cut(w, peer, node, time, arrival):
-            w.meta[LOST] += 1
+    code = _INV_BITS | slot << SLOT_SHIFT | peer << NODE_BITS | node
+    arrival = time + net.const[OVERHEAD] + delay_of(net, code, net.places[node], net.places[peer])
+    if net.const[IMPAIRED]:
+        loss_draw = _loss_draw(net, time, code)
+        while loss_draw < net.keys[LOSS]:  # a lost announcement is repeated until it gets through
+            loss_draw = mix(loss_draw + _GOLDEN)
+            arrival += net.const[RETRY_AFTER]
+            net.meta[LOST] += 1
+        if _is_cut(net, peer, node, time, arrival):
+            net.meta[LOST] += 1
             return
-    _queue(w, arrival, code)
+    _queue(net, arrival, code)
 
 
-def _send(w: RelayArrays, start: Number, arrival: Number, code: Number, early: Number) -> Number:
+def _send(net: RelayArrays, start: Number, arrival: Number, code: Number, port_lead_ns: Number) -> Number:
     """Send a request or a block that travels from `start` to `arrival`; return False if it is lost.
 
-    With `early`, the block reaches a receiving port that long before `arrival`.
+    If `port_lead_ns` is not 0, a PORT event is queued that long before `arrival`, in place of the event `code`.
     """
     # PORT has all bits of the kind set, so the OR replaces the kind.
-    event = code | PORT << KIND_SHIFT if early else code
-    if w.const[CLEAN]:
-        _queue(w, arrival - early, event)
+    event = code | PORT << KIND_SHIFT if port_lead_ns else code
+    if net.const[CLEAN]:
+        _queue(net, arrival - port_lead_ns, event)
         return True
-    fate = _fate(w, start, code)
-    if fate < w.keys[LOSS] or _is_cut(w, code >> NODE_BITS & NODE_MASK, code & NODE_MASK, start, arrival):
-        w.meta[LOST] += 1
+    loss_draw = _loss_draw(net, start, code)
+    if loss_draw < net.keys[LOSS] or _is_cut(net, code >> NODE_BITS & NODE_MASK, code & NODE_MASK, start, arrival):
+        net.meta[LOST] += 1
         return False
-    _queue(w, arrival - early, event)
-    if mix(fate ^ _SALT_DUPLICATE) < w.keys[DUPLICATE]:
-        _queue(w, arrival - early + 1 + np.int64(mix(fate ^ _SALT_LATE) >> _LATE_SHIFT), event)
+    _queue(net, arrival - port_lead_ns, event)
+    if mix(loss_draw ^ _SALT_DUPLICATE) < net.keys[DUPLICATE]:
+        _queue(net, arrival - port_lead_ns + 1 + np.int64(mix(loss_draw ^ _SALT_LATE) >> _LATE_SHIFT), event)
     return True
 
 
-def _ask(w: RelayArrays, time: Number, slot: Number, row: Number, node: Number, peer: Number) -> None:
+def _send_getdata(net: RelayArrays, time: Number, slot: Number, row: Number, node: Number, peer: Number) -> None:
     """Request the block from `peer`, and schedule a retry if messages can be lost."""
     code = GETDATA << KIND_SHIFT | slot << SLOT_SHIFT | peer << NODE_BITS | node
-    _send(w, time, time + w.const[OVERHEAD] + delay_of(w, code, w.places[node], w.places[peer]), code, 0)
-    if w.const[IMPAIRED]:
-        w.who[row, ASKED_PEER, node] = peer
+    _send(net, time, time + net.const[OVERHEAD] + delay_of(net, code, net.places[node], net.places[peer]), code, 0)
+    if net.const[IMPAIRED]:
+        net.who[row, ASKED_PEER, node] = peer
         retry = RETRY << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer
-        _queue(w, time + w.const[RETRY_AFTER], retry)
+        _queue(net, time + net.const[RETRY_AFTER], retry)
 
 
-# Receiving. `node` is an event's receiver and `peer` its sender. `_on_…` returns, if anything, whether it had an
-# effect.
+# Receiving. `node` is an event's receiver and `peer` its sender. A handler that returns a Boolean reports whether the
+# event had an effect; `step` traces it only then.
 
 
-def _on_inv(w: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> Number:
+def _on_inv(net: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> Number:
     """Request an unknown block, or remember a second source for one that is already requested."""
-    row = w.slots[slot, ROW]
+    row = net.slots[slot, ROW]
     if row == NO_ROW:
         return False
-    if w.state[row, node] == UNKNOWN:
-        w.state[row, node] = REQUESTED
-        _ask(w, time, slot, row, node, peer)
+    if net.state[row, node] == UNKNOWN:
+        net.state[row, node] = REQUESTED
+        _send_getdata(net, time, slot, row, node, peer)
         return True
-    if not w.const[IMPAIRED] or w.state[row, node] != REQUESTED:
+    if not net.const[IMPAIRED] or net.state[row, node] != REQUESTED:
         return False
-    if w.who[row, OTHER_PEER, node] < 0 and w.who[row, ASKED_PEER, node] != peer:
-        w.who[row, OTHER_PEER, node] = peer
+    if net.who[row, OTHER_PEER, node] < 0 and net.who[row, ASKED_PEER, node] != peer:
+        net.who[row, OTHER_PEER, node] = peer
         return True
     return False
 
 
-def _on_getdata(w: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> None:
-    start = max(time, w.clocks[UPLINK_FREE, node])
-    arrival = _arrival(w, start, slot, node, peer)
-    _expect(w, slot, peer, arrival)
-    _transfer(w, start, arrival, slot, node, peer)
+def _on_getdata(net: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> None:
+    start = max(time, net.clocks[UPLINK_FREE, node])
+    arrival = _arrival_time(net, start, slot, node, peer)
+    _postpone_retry(net, slot, peer, arrival)
+    _transfer(net, start, arrival, slot, node, peer)
 
 
-def _arrival(w: RelayArrays, start: Number, slot: Number, node: Number, peer: Number) -> Number:
+def _arrival_time(net: RelayArrays, start: Number, slot: Number, node: Number, peer: Number) -> Number:
     """Return when `peer` has a block that begins to leave `node` at `start`, if its receiving port is idle."""
-    here, there = w.places[node], w.places[peer]
+    sender_region, receiver_region = net.places[node], net.places[peer]
     code = BLOCK << KIND_SHIFT | slot << SLOT_SHIFT | peer << NODE_BITS | node
-    arrival = start + w.transmit[here, there, PATH] + delay_of(w, code, here, there) + w.const[CHECKING]
-    return arrival if w.const[STOP_AND_WAIT] else arrival + w.const[OVERHEAD]
+    arrival = (
+        start
+        + net.transmit[sender_region, receiver_region, PATH]
+        + delay_of(net, code, sender_region, receiver_region)
+        + net.const[INLINE_VALIDATION]
+    )
+    return arrival if net.const[STOP_AND_WAIT] else arrival + net.const[OVERHEAD]
 
 
-def _transfer(w: RelayArrays, start: Number, arrival: Number, slot: Number, node: Number, peer: Number) -> Number:
+def _transfer(net: RelayArrays, start: Number, arrival: Number, slot: Number, node: Number, peer: Number) -> Number:
     """Occupy the uplink of `node` with a block for `peer`; return whether the block will arrive."""
-    here, there = w.places[node], w.places[peer]
-    w.clocks[UPLINK_FREE, node] = arrival if w.const[STOP_AND_WAIT] else start + w.transmit[here, there, SENDING]
-    early = w.transmit[here, there, RECEIVING]
-    if early:
-        early += w.const[CHECKING]
-    return _send(w, start, arrival, BLOCK << KIND_SHIFT | slot << SLOT_SHIFT | peer << NODE_BITS | node, early)
+    sender_region, receiver_region = net.places[node], net.places[peer]
+    net.clocks[UPLINK_FREE, node] = (
+        arrival if net.const[STOP_AND_WAIT] else start + net.transmit[sender_region, receiver_region, SENDING]
+    )
+    port_lead_ns = net.transmit[sender_region, receiver_region, RECEIVING]
+    if port_lead_ns:
+        port_lead_ns += net.const[INLINE_VALIDATION]
+    return _send(net, start, arrival, BLOCK << KIND_SHIFT | slot << SLOT_SHIFT | peer << NODE_BITS | node, port_lead_ns)
 
 
-def _on_port(w: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> None:
+def _on_port(net: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> None:
     """Queue a block at the receiving port of `node`."""
-    free = max(time, w.clocks[PORT_FREE, node]) + w.transmit[w.places[peer], w.places[node], RECEIVING]
-    w.clocks[PORT_FREE, node] = free
-    _expect(w, slot, node, free + w.const[CHECKING])
-    _queue(w, free + w.const[CHECKING], BLOCK << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer)
+    free_at = max(time, net.clocks[PORT_FREE, node]) + net.transmit[net.places[peer], net.places[node], RECEIVING]
+    net.clocks[PORT_FREE, node] = free_at
+    _postpone_retry(net, slot, node, free_at + net.const[INLINE_VALIDATION])
+    _queue(
+        net, free_at + net.const[INLINE_VALIDATION], BLOCK << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer
+    )
 
 
-def _expect(w: RelayArrays, slot: Number, node: Number, arrival: Number) -> None:
+def _postpone_retry(net: RelayArrays, slot: Number, node: Number, arrival: Number) -> None:
     """Postpone the node's next request for a block until `arrival`."""
-    if w.const[PATIENT]:
-        row = w.slots[slot, ROW]
-        if row != NO_ROW and w.state[row, node] == REQUESTED:
-            w.times[row, node] = arrival
+    if net.const[DEFER_RETRY]:
+        row = net.slots[slot, ROW]
+        if row != NO_ROW and net.state[row, node] == REQUESTED:
+            net.times[row, node] = arrival
 
 
-def _push(w: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> Number:
+def _push(net: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> Number:
     """Send the block unless `peer` has it or gets it sooner; return whether it was sent."""
-    row = w.slots[slot, ROW]
-    if row == NO_ROW or w.state[row, peer] != UNKNOWN:
+    row = net.slots[slot, ROW]
+    if row == NO_ROW or net.state[row, peer] != UNKNOWN:
         return False
-    start = max(time, w.clocks[UPLINK_FREE, node])
-    arrival = _arrival(w, start, slot, node, peer)
-    if arrival >= w.times[row, peer]:
+    start = max(time, net.clocks[UPLINK_FREE, node])
+    arrival = _arrival_time(net, start, slot, node, peer)
+    if arrival >= net.times[row, peer]:
         return False
-    if _is_cut(w, node, peer, start, start):
-        w.meta[LOST] += 1
-    elif _transfer(w, start, arrival, slot, node, peer):
-        w.times[row, peer] = arrival
+    if _is_cut(net, node, peer, start, start):
+        net.meta[LOST] += 1
+    elif _transfer(net, start, arrival, slot, node, peer):
+        net.times[row, peer] = arrival
     else:
-        again = max(start + w.const[RETRY_AFTER], arrival)
-        _queue(w, again + w.const[LEAD], RETRY << KIND_SHIFT | slot << SLOT_SHIFT | peer << NODE_BITS | node)
+        retry_at = max(start + net.const[RETRY_AFTER], arrival)
+        _queue(
+            net, retry_at + net.const[PUSH_OFFSET], RETRY << KIND_SHIFT | slot << SLOT_SHIFT | peer << NODE_BITS | node
+        )
     return True
 
 
-def _push_round(w: RelayArrays, time: Number, slot: Number, node: Number, first: Number) -> None:
+def _push_round(net: RelayArrays, time: Number, slot: Number, node: Number, first: Number) -> None:
     """Push to the neighbours from position `first` on; continue later when the uplink is busy."""
-    row, base = w.slots[slot, ROW], w.offsets[node]
-    for position in range(first, w.offsets[node + 1] - base):
-        peer = np.int64(w.edges[base + position]) & NODE_MASK
-        free = w.clocks[UPLINK_FREE, node]
-        if row != NO_ROW and w.state[row, peer] == UNKNOWN and free > time:
-            _queue(w, free + w.const[LEAD], _INV | slot << SLOT_SHIFT | position << NODE_BITS | node)
+    row, base = net.slots[slot, ROW], net.offsets[node]
+    for position in range(first, net.offsets[node + 1] - base):
+        peer = np.int64(net.edges[base + position]) & NODE_MASK
+        free_at = net.clocks[UPLINK_FREE, node]
+        if row != NO_ROW and net.state[row, peer] == UNKNOWN and free_at > time:
+            _queue(net, free_at + net.const[PUSH_OFFSET], _INV_BITS | slot << SLOT_SHIFT | position << NODE_BITS | node)
             return
-        if not _push(w, time, slot, node, peer):
-            w.meta[SKIPPED] += 1
+        if not _push(net, time, slot, node, peer):
+            net.meta[SKIPPED] += 1
 
 
-def _on_push(w: RelayArrays, time: Number, kind: Number, slot: Number, node: Number, peer: Number) -> None:
+def _on_push(net: RelayArrays, time: Number, kind: Number, slot: Number, node: Number, peer: Number) -> None:
     """Carry out an INV, RETRY or LINK event of the pushed relay; `time` is one look-ahead before the event."""
     if kind == INV:
-        _push_round(w, time, slot, peer, node)  # the receiver's field holds a position among the sender's neighbours
+        _push_round(net, time, slot, peer, node)  # the receiver's field holds a position among the sender's neighbours
     elif kind == RETRY:
-        _push(w, time, slot, peer, node)
-    else:
-        for each_slot in range(1, w.meta[SLOTS]):
-            row = w.slots[each_slot, ROW]
+        _push(net, time, slot, peer, node)
+    else:  # LINK: both ends push the blocks that they hold
+        for each_slot in range(1, net.meta[SLOT_COUNT]):
+            row = net.slots[each_slot, ROW]
             if row == NO_ROW:
                 continue
-            if w.state[row, node] == HELD and w.times[row, node] <= time:
-                _push(w, time, each_slot, node, peer)
-            if w.state[row, peer] == HELD and w.times[row, peer] <= time:
-                _push(w, time, each_slot, peer, node)
+            if net.state[row, node] == HELD and net.times[row, node] <= time:
+                _push(net, time, each_slot, node, peer)
+            if net.state[row, peer] == HELD and net.times[row, peer] <= time:
+                _push(net, time, each_slot, peer, node)
 
 
-def _on_body(w: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> Number:
+def _on_block(net: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> Number:
     """Queue an arrived block for validation."""
-    row = w.slots[slot, ROW]
-    if row == NO_ROW or w.state[row, node] >= RECEIVED:
+    row = net.slots[slot, ROW]
+    if row == NO_ROW or net.state[row, node] >= RECEIVED:
         return False
-    w.state[row, node] = RECEIVED
-    ready = max(time, w.clocks[CPU_FREE, node]) + w.const[PROCESSING]
-    w.clocks[CPU_FREE, node] = ready
-    _queue(w, ready, READY << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer)
+    net.state[row, node] = RECEIVED
+    ready = max(time, net.clocks[CPU_FREE, node]) + net.const[PROCESSING]
+    net.clocks[CPU_FREE, node] = ready
+    _queue(net, ready, READY << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer)
     return True
 
 
-def _on_ready(w: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> Number:
+def _on_ready(net: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> Number:
     """Announce a validated block and output it for the engine."""
-    row = w.slots[slot, ROW]
-    if row == NO_ROW or w.state[row, node] >= HELD:
+    row = net.slots[slot, ROW]
+    if row == NO_ROW or net.state[row, node] >= HELD:
         return False
-    hold(w, time, slot, row, node, HELD)
-    announce(w, time, slot, node)
-    index = w.meta[OUT]
-    w.out[index, OUT_TIME] = time
-    w.out[index, OUT_NODE] = node
-    w.out[index, OUT_PEER] = peer
-    w.out[index, OUT_SLOT] = slot
-    w.meta[OUT] = index + 1
-    w.meta[LIMIT] = min(w.meta[LIMIT], time + w.const[LOOKAHEAD])
+    mark_held(net, time, slot, row, node, HELD)
+    announce(net, time, slot, node)
+    index = net.meta[OUT_COUNT]
+    net.out[index, OUT_TIME] = time
+    net.out[index, OUT_NODE] = node
+    net.out[index, OUT_PEER] = peer
+    net.out[index, OUT_SLOT] = slot
+    net.meta[OUT_COUNT] = index + 1
+    net.meta[LIMIT] = min(net.meta[LIMIT], time + net.const[LOOKAHEAD])
     return True
 
 
 @compiled
-def hold(w: RelayArrays, time: Number, slot: Number, row: Number, node: Number, state: Number) -> None:
+def mark_held(net: RelayArrays, time: Number, slot: Number, row: Number, node: Number, state: Number) -> None:
     """Record that `node` has the block; after the last node, set `DONE_ROW`."""
-    w.state[row, node] = state
-    w.times[row, node] = time
-    w.slots[slot, HELD_BY] += 1
-    if w.slots[slot, HELD_BY] == len(w.places):
-        w.meta[INCOMPLETE] -= 1
-        w.meta[DONE_SLOT] = slot
-        w.meta[DONE_ROW] = row
-        w.slots[slot, ROW] = NO_ROW
+    net.state[row, node] = state
+    net.times[row, node] = time
+    net.slots[slot, HELD_BY] += 1
+    if net.slots[slot, HELD_BY] == len(net.places):
+        net.meta[INCOMPLETE] -= 1
+        net.meta[DONE_SLOT] = slot
+        net.meta[DONE_ROW] = row
+        net.slots[slot, ROW] = NO_ROW
 
 
-def _on_retry(w: RelayArrays, time: Number, slot: Number, node: Number) -> Number:
+def _on_retry(net: RelayArrays, time: Number, slot: Number, node: Number) -> Number:
     """Repeat an unanswered request, alternating between two sources if there are two."""
-    row = w.slots[slot, ROW]
-    if row == NO_ROW or w.state[row, node] != REQUESTED:
+    row = net.slots[slot, ROW]
+    if row == NO_ROW or net.state[row, node] != REQUESTED:
         return False
-    peer = w.who[row, ASKED_PEER, node]
-    if time < w.times[row, node] < NEVER:  # the block is under way, so wait for it
-        _queue(w, w.times[row, node], RETRY << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer)
+    peer = net.who[row, ASKED_PEER, node]
+    if time < net.times[row, node] < NEVER:  # the block is under way, so wait for it
+        _queue(net, net.times[row, node], RETRY << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer)
         return False
-    if w.who[row, OTHER_PEER, node] >= 0:
-        peer = w.who[row, OTHER_PEER, node]
-        w.who[row, OTHER_PEER, node] = w.who[row, ASKED_PEER, node]
-    _ask(w, time, slot, row, node, peer)
+    if net.who[row, OTHER_PEER, node] >= 0:
+        peer = net.who[row, OTHER_PEER, node]
+        net.who[row, OTHER_PEER, node] = net.who[row, ASKED_PEER, node]
+    _send_getdata(net, time, slot, row, node, peer)
     return True
 
 
-def _on_link(w: RelayArrays, time: Number, node: Number, peer: Number) -> None:
+def _on_link(net: RelayArrays, time: Number, node: Number, peer: Number) -> None:
     """Let both ends of a restored link announce their blocks to each other."""
-    for slot in range(1, w.meta[SLOTS]):
-        row = w.slots[slot, ROW]
+    for slot in range(1, net.meta[SLOT_COUNT]):
+        row = net.slots[slot, ROW]
         if row == NO_ROW:
             continue
-        if w.state[row, node] == HELD:
-            w.meta[EVENTS] += 1
-            _tell(w, time, slot, peer, node)
-        if w.state[row, peer] == HELD:
-            w.meta[EVENTS] += 1
-            _tell(w, time, slot, node, peer)
+        if net.state[row, node] == HELD:
+            net.meta[EVENTS] += 1
+            _send_inv(net, time, slot, peer, node)
+        if net.state[row, peer] == HELD:
+            net.meta[EVENTS] += 1
+            _send_inv(net, time, slot, node, peer)
 
 
-def step(w: RelayArrays, time: Number, code: Number) -> None:
+def step(net: RelayArrays, time: Number, code: Number) -> None:
     """Carry out one event, already taken from the queue."""
     kind = code >> KIND_SHIFT
     slot = code >> SLOT_SHIFT & SLOT_MASK
     node = code >> NODE_BITS & NODE_MASK
     peer = code & NODE_MASK
-    w.meta[NOW] = time
+    net.meta[NOW] = time
     is_traced = True
     if kind == PORT:
-        _on_port(w, time, slot, node, peer)
+        _on_port(net, time, slot, node, peer)
         is_traced = False
-    elif w.const[PUSHED] and kind != BLOCK and kind != READY:
-        _on_push(w, time - w.const[LEAD], kind, slot, node, peer)
+    elif net.const[PUSHED] and kind != BLOCK and kind != READY:
+        _on_push(net, time - net.const[PUSH_OFFSET], kind, slot, node, peer)
         is_traced = False
     elif kind == INV:
-        is_traced = _on_inv(w, time, slot, node, peer)
-        w.meta[EVENTS] -= is_traced  # an announcement was counted when it was made
+        is_traced = _on_inv(net, time, slot, node, peer)
+        net.meta[EVENTS] -= is_traced  # an announcement was counted when it was made
     elif kind == GETDATA:
-        _on_getdata(w, time, slot, node, peer)
-    elif kind == BLOCK and w.const[SERIAL]:
-        is_traced = _on_body(w, time, slot, node, peer)
+        _on_getdata(net, time, slot, node, peer)
+    elif kind == BLOCK and net.const[SERIAL]:
+        is_traced = _on_block(net, time, slot, node, peer)
     elif kind == RETRY:
-        is_traced = _on_retry(w, time, slot, node)
+        is_traced = _on_retry(net, time, slot, node)
     elif kind == LINK:
-        _on_link(w, time, node, peer)
-    else:
-        is_traced = _on_ready(w, time, slot, node, peer)
+        _on_link(net, time, node, peer)
+    else:  # READY, or a BLOCK whose arrival time includes its validation
+        is_traced = _on_ready(net, time, slot, node, peer)
     if is_traced:
-        note(w, time, code)
-        w.meta[EVENTS] += 1
+        _trace_event(net, time, code)
+        net.meta[EVENTS] += 1

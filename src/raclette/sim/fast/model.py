@@ -7,8 +7,7 @@ same seed, the model gives the same events and digest as that protocol's state m
 It leaves out headers and their timestamps, difficulty rules (every block weighs the same), finality, and the bounds on
 what a node keeps (orphans, window of the tree).
 
-A block is identified by its *slot*, a serial number; genesis has 0. An *orphan* waits for its parent. `w` holds the
-network's arrays (`block_relay`) and `m` the miners'. Times are in ns.
+A block is identified by its *slot*, a serial number; genesis has 0. An *orphan* waits for its parent. Times are in ns.
 """
 
 from collections.abc import Callable
@@ -29,10 +28,10 @@ from raclette.sim.fast.block_relay import (
     OUT_TIME,
     ROW,
     SKIPPED,
-    SLOTS,
+    SLOT_COUNT,
     RelayArrays,
     announce,
-    hold,
+    mark_held,
 )
 from raclette.sim.fast.heap import grown
 from raclette.sim.fast.pending import (
@@ -41,50 +40,50 @@ from raclette.sim.fast.pending import (
     FIRED,
     FIRST_END,
     HEAD,
-    MEAN,
+    MEAN_SEARCH,
     MESSAGE,
     NOTHING,
     SEARCH_ENDS,
-    SHARED,
+    SHARED_META,
     SHARED_REASONS,
     SHARED_ROWS,
-    Fired,
-    coming,
-    deliver,
+    FiredDigest,
+    allocate_shared,
     end_search,
-    idle,
-    lacking,
+    handle_message,
     make_room,
+    peek_next_event,
+    room_needed,
     set_timer,
     start_search,
     stop_search,
     take_timer,
 )
-from raclette.sim.fast.relay import Rows
+from raclette.sim.fast.relay import RelayStorage
 from raclette.sim.miners import TIME_REFRESH_MS
 from raclette.sim.relay_network import KEPT, RelayNetwork
 
 Ints = npt.NDArray[Any]
-Heard: TypeAlias = Callable[[int], object]
+ProgressCallback: TypeAlias = Callable[[int], object]
 
-# Timers by number, in the order in which the engine first sets them. REFRESH restarts a search; MINE starts one.
-REFRESH, MINE = 0, 1
+# Timers by number, in the order in which the engine first sets them. One restarts a search, the other starts one.
+REFRESH_TIMER, MINE_TIMER = 0, 1
 REFRESH_NS = TIME_REFRESH_MS * MILLISECOND
 # Indices of `Miners.meta` after those of `pending`: the slot allocated for the next block (0: none), and the first
-# unused entry of `waiting`. META is the array's length.
-SPARE, WAITING, META = range(SHARED, SHARED + 3)
+# unused entry of `waiting`. META_LENGTH is the array's length.
+NEXT_SLOT, NEXT_FREE_ENTRY, META_LENGTH = range(SHARED_META, SHARED_META + 3)
 # Rows of `Miners.nodes` after those of `pending`: the first and last entry of the node's list of orphans (0: none).
-FIRST_WAIT, LAST_WAIT, NODE_ROWS = range(SHARED_ROWS, SHARED_ROWS + 3)
+FIRST_ORPHAN, LAST_ORPHAN, NODE_ROWS = range(SHARED_ROWS, SHARED_ROWS + 3)
 # Columns of `Miners.blocks`.
 PARENT, HEIGHT, MINER, TIME = range(4)
 # Columns of `Miners.waiting`.
 ORPHAN, NEXT_ENTRY = range(2)
 # Why `mine` returned, besides the reasons of `pending`: the next block needs a slot, or `waiting` is full.
-ROW_WANTED, WAITING_FULL = range(SHARED_REASONS, SHARED_REASONS + 2)
+SLOT_NEEDED, ORPHANS_FULL = range(SHARED_REASONS, SHARED_REASONS + 2)
 
 
 class Miners(NamedTuple):
-    """Per-node arrays; `pending` describes the shared ones.
+    """The miners' state. The module `pending` describes the fields from `meta` to `sizes`, and `trace`.
 
     `known[slot, node]` marks blocks in the node's tree. `waiting` holds linked lists of orphans: (block, next entry).
     """
@@ -103,17 +102,17 @@ class Miners(NamedTuple):
 
 
 def make_miners(seed: int, means: list[int], blocks: int) -> Miners:
-    """Allocate nodes with mean search times of `means` ns that are to mine `blocks`."""
+    """Allocate the arrays for a run that mines `blocks` blocks. `means` has each node's mean search time."""
     count = len(means)
     miners = Miners(
-        **idle(seed, count, NODE_ROWS, 2, blocks, META),
+        **allocate_shared(seed, count, NODE_ROWS, timers=2, blocks=blocks, meta_length=META_LENGTH),
         blocks=np.zeros((blocks + 1, 4), dtype=np.int64),
         known=np.zeros((blocks + 1, count), dtype=np.uint8),
         waiting=np.zeros((1024, 2), dtype=np.int64),
         branch=np.zeros(blocks + 1, dtype=np.int64),
     )
-    miners.nodes[MEAN] = means
-    miners.meta[WAITING] = 1  # entry 0 means none
+    miners.nodes[MEAN_SEARCH] = means
+    miners.meta[NEXT_FREE_ENTRY] = 1  # entry 0 means none
     miners.known[0] = 1  # every node has genesis
     return miners
 
@@ -121,143 +120,143 @@ def make_miners(seed: int, means: list[int], blocks: int) -> Miners:
 # Searches
 
 
-def _search(w: RelayArrays, m: Miners, time: Number, node: Number) -> None:
+def _start_mining(net: RelayArrays, miners: Miners, time: Number, node: Number) -> None:
     """Start a search on the head, to be renewed in an hour."""
-    start_search(w, m, time, node)
-    set_timer(m, REFRESH, node, time + REFRESH_NS)
+    start_search(net, miners, time, node)
+    set_timer(miners, REFRESH_TIMER, node, time + REFRESH_NS)
 
 
 # The tree
 
 
-def _connect(m: Miners, node: Number, slot: Number) -> Number:
+def _connect(miners: Miners, node: Number, slot: Number) -> Number:
     """Add a block and its waiting descendants to the node's tree; return the best block."""
-    best = m.nodes[HEAD, node]
-    m.branch[0] = slot
+    best = miners.nodes[HEAD, node]
+    miners.branch[0] = slot
     count = 1
     position = 0
     while position < count:
-        block = m.branch[position]
+        block = miners.branch[position]
         position += 1
-        m.known[block, node] = 1
-        if m.blocks[block, HEIGHT] > m.blocks[best, HEIGHT]:
+        miners.known[block, node] = 1
+        if miners.blocks[block, HEIGHT] > miners.blocks[best, HEIGHT]:
             best = block
         # Move the block's children from the node's list of orphans to the queue.
-        entry, previous = m.nodes[FIRST_WAIT, node], 0
+        entry, previous = miners.nodes[FIRST_ORPHAN, node], 0
         while entry != 0:
-            following = m.waiting[entry, NEXT_ENTRY]
-            if m.blocks[m.waiting[entry, ORPHAN], PARENT] == block:
-                m.branch[count] = m.waiting[entry, ORPHAN]
+            following = miners.waiting[entry, NEXT_ENTRY]
+            if miners.blocks[miners.waiting[entry, ORPHAN], PARENT] == block:
+                miners.branch[count] = miners.waiting[entry, ORPHAN]
                 count += 1
                 if previous == 0:
-                    m.nodes[FIRST_WAIT, node] = following
+                    miners.nodes[FIRST_ORPHAN, node] = following
                 else:
-                    m.waiting[previous, NEXT_ENTRY] = following
+                    miners.waiting[previous, NEXT_ENTRY] = following
                 if following == 0:
-                    m.nodes[LAST_WAIT, node] = previous
+                    miners.nodes[LAST_ORPHAN, node] = previous
             else:
                 previous = entry
             entry = following
     return best
 
 
-def _add_block(w: RelayArrays, m: Miners, time: Number, node: Number, slot: Number) -> None:
+def _add_block(net: RelayArrays, miners: Miners, time: Number, node: Number, slot: Number) -> None:
     """Add a block to the node's tree or its orphans, and switch to a better head."""
-    if m.known[m.blocks[slot, PARENT], node] == 0:
-        entry = m.meta[WAITING]
-        m.meta[WAITING] = entry + 1
-        m.waiting[entry, ORPHAN] = slot
-        m.waiting[entry, NEXT_ENTRY] = 0
-        last = m.nodes[LAST_WAIT, node]
+    if miners.known[miners.blocks[slot, PARENT], node] == 0:
+        entry = miners.meta[NEXT_FREE_ENTRY]
+        miners.meta[NEXT_FREE_ENTRY] = entry + 1
+        miners.waiting[entry, ORPHAN] = slot
+        miners.waiting[entry, NEXT_ENTRY] = 0
+        last = miners.nodes[LAST_ORPHAN, node]
         if last == 0:
-            m.nodes[FIRST_WAIT, node] = entry
+            miners.nodes[FIRST_ORPHAN, node] = entry
         else:
-            m.waiting[last, NEXT_ENTRY] = entry
-        m.nodes[LAST_WAIT, node] = entry
+            miners.waiting[last, NEXT_ENTRY] = entry
+        miners.nodes[LAST_ORPHAN, node] = entry
         return
-    best = _connect(m, node, slot)
-    if best != m.nodes[HEAD, node]:
-        m.nodes[HEAD, node] = best
-        stop_search(w, m, node)
-        m.timers[REFRESH, DUE_AT, node] = 0  # cancels the timer
-        set_timer(m, MINE, node, time + SETTLE_NS)
+    best = _connect(miners, node, slot)
+    if best != miners.nodes[HEAD, node]:
+        miners.nodes[HEAD, node] = best
+        stop_search(net, miners, node)
+        miners.timers[REFRESH_TIMER, DUE_AT, node] = 0  # cancels the timer
+        set_timer(miners, MINE_TIMER, node, time + SETTLE_NS)
 
 
-def _seal(w: RelayArrays, m: Miners) -> None:
+def _create_block(net: RelayArrays, miners: Miners) -> None:
     """Create the block of the search that ends first."""
-    time = m.meta[FIRST_END]
-    node = end_search(w, m)
-    slot = m.meta[SPARE]
-    parent = m.nodes[HEAD, node]
-    m.blocks[slot, PARENT] = parent
-    m.blocks[slot, HEIGHT] = m.blocks[parent, HEIGHT] + 1
-    m.blocks[slot, MINER] = node
-    m.blocks[slot, TIME] = time
-    m.meta[SPARE] = 0
-    hold(w, time, slot, w.slots[slot, ROW], node, KEPT)
-    _add_block(w, m, time, node, slot)
-    announce(w, time, slot, node)
+    time = miners.meta[FIRST_END]
+    node = end_search(net, miners)
+    slot = miners.meta[NEXT_SLOT]
+    parent = miners.nodes[HEAD, node]
+    miners.blocks[slot, PARENT] = parent
+    miners.blocks[slot, HEIGHT] = miners.blocks[parent, HEIGHT] + 1
+    miners.blocks[slot, MINER] = node
+    miners.blocks[slot, TIME] = time
+    miners.meta[NEXT_SLOT] = 0
+    mark_held(net, time, slot, net.slots[slot, ROW], node, KEPT)  # KEPT: not announced yet
+    _add_block(net, miners, time, node, slot)
+    announce(net, time, slot, node)
 
 
 # The run
 
 
 @compiled
-def begin(w: RelayArrays, m: Miners) -> None:
+def start_all(net: RelayArrays, miners: Miners) -> None:
     """Start the search of every node."""
-    for node in range(m.nodes.shape[1]):
-        _search(w, m, 0, node)
+    for node in range(miners.nodes.shape[1]):
+        _start_mining(net, miners, 0, node)
 
 
 @compiled
-def mine(w: RelayArrays, m: Miners) -> Number:
+def mine(net: RelayArrays, miners: Miners) -> Number:
     """Run until the end or until Python must grow an array; return the reason."""
     while True:
-        reason = lacking(w, m)
-        if reason != FINISHED:
+        reason = room_needed(net, miners)
+        if reason != FINISHED:  # here FINISHED only means that all arrays have room
             return reason
-        if m.meta[WAITING] == len(m.waiting):
-            return WAITING_FULL
-        kind, timer, due = coming(w, m)
+        if miners.meta[NEXT_FREE_ENTRY] == len(miners.waiting):
+            return ORPHANS_FULL
+        kind, timer, due = peek_next_event(net, miners)
         if kind == MESSAGE:
-            if deliver(w, m):
-                _add_block(w, m, w.out[0, OUT_TIME], w.out[0, OUT_NODE], w.out[0, OUT_SLOT])
+            if handle_message(net, miners):  # True if a block arrived; `out[0]` describes it
+                _add_block(net, miners, net.out[0, OUT_TIME], net.out[0, OUT_NODE], net.out[0, OUT_SLOT])
         elif kind == NOTHING:
             return FINISHED
         elif kind == SEARCH_ENDS:
-            if m.meta[SPARE] == 0:
-                return ROW_WANTED
-            _seal(w, m)
-        else:
-            node = take_timer(m, timer)
-            if node >= 0:
-                _search(w, m, due, node)
+            if miners.meta[NEXT_SLOT] == 0:
+                return SLOT_NEEDED
+            _create_block(net, miners)
+        else:  # a timer is due
+            node = take_timer(miners, timer)
+            if node >= 0:  # -1: the queue entry was outdated
+                _start_mining(net, miners, due, node)
 
 
 class Model:
-    """A run of the model: `run` it once."""
+    """One run of the model. Call `run` once, then read the results."""
 
     def __init__(self, wiring: RelayNetwork, means: list[int], blocks: int) -> None:
         """Set up a run; `means` are the nodes' mean search times from `hash_rates.packed_search`."""
-        self.rows = Rows(wiring, wiring.lookahead)
+        self.rows = RelayStorage(wiring, wiring.lookahead)
         self._miners = make_miners(wiring.seed, means, blocks)
-        self._fired = Fired()
+        self._fired = FiredDigest()
 
-    def run(self, heard: Heard | None = None) -> None:
-        """Run to the end, periodically passing the number of block arrivals so far to `heard`."""
-        rows = self.rows
-        begin(rows.wires, self._miners)
-        while (reason := mine(rows.wires, self._miners)) != FINISHED:
-            if reason == ROW_WANTED:
-                self._miners.meta[SPARE] = rows.open()
-            elif reason == WAITING_FULL:
+    def run(self, on_progress: ProgressCallback | None = None) -> None:
+        """Run to the end, periodically passing the number of block arrivals so far to `on_progress`."""
+        storage = self.rows
+        start_all(storage.net, self._miners)
+        while (reason := mine(storage.net, self._miners)) != FINISHED:
+            if reason == SLOT_NEEDED:
+                self._miners.meta[NEXT_SLOT] = storage.allocate_slot()
+            elif reason == ORPHANS_FULL:
                 waiting = self._miners.waiting
                 self._miners = self._miners._replace(waiting=grown(waiting, 2 * len(waiting)))
             else:
-                self._miners = make_room(reason, rows, self._miners, self._fired)
-                if heard is not None:
-                    heard(int(rows.wires.slots[1 : rows.wires.meta[SLOTS], HELD_BY].sum()))
-        self._fired.fold(self._miners)
+                self._miners = make_room(reason, storage, self._miners, self._fired)
+                if on_progress is not None:
+                    on_progress(int(storage.net.slots[1 : storage.net.meta[SLOT_COUNT], HELD_BY].sum()))
+        self._fired.flush_trace(self._miners)
 
     def trace_digest(self) -> str:
         """Return the hex digest of the fired timers and finished searches."""
@@ -281,14 +280,14 @@ class Model:
     @property
     def events(self) -> int:
         """The number of events: all announcements, even skipped ones, and all other events that had an effect."""
-        return int(self.rows.wires.meta[EVENTS] + self._miners.meta[FIRED])
+        return int(self.rows.net.meta[EVENTS] + self._miners.meta[FIRED])
 
     @property
     def skipped(self) -> int:
         """The number of redundant announcements, which were counted but not queued."""
-        return int(self.rows.wires.meta[SKIPPED])
+        return int(self.rows.net.meta[SKIPPED])
 
     @property
     def lost(self) -> int:
         """Messages sent and not received."""
-        return int(self.rows.wires.meta[LOST])
+        return int(self.rows.net.meta[LOST])

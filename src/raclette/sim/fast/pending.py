@@ -2,13 +2,13 @@
 
 The loops of `model` and `reactions` share this code. A *search* is a node's mining of one block: its duration is drawn,
 and at its end the block is *sealed*. Times are in ns. A queue entry is (time, code), where the *code* packs the event's
-kind, timer and node. Compiled code cannot allocate, so a loop returns to Python for that (`lacking`, `make_room`).
+kind, timer and node. Compiled code cannot allocate, so a loop returns to Python for that (`make_room`).
 
-`w` holds the network's arrays (`block_relay`). `m` is any named tuple with these arrays:
+`net` holds the network's arrays (`block_relay`). `miners` is any named tuple with these arrays:
 
-- `meta`: the run's scalars, the first `SHARED` of them defined here;
+- `meta`: the run's scalars, the first `SHARED_META` of them defined here;
 - `seed`: the seed of the draws;
-- `nodes`: a row per node attribute, the first five of them `MEAN` to `BEGAN`;
+- `nodes`: a row per node attribute, of which the first five are defined here;
 - `timers[t, DUE_AT, node]`: when timer t is due; `timers[t, QUEUED_AT, node]`: the time of its queue entry (0: none);
 - `queues[t]`, `sizes[t]`: the entries of timer t, and how many;
 - `trace`: fired events that are not hashed yet.
@@ -30,13 +30,13 @@ from raclette.sim.fast.arithmetic import (
 )
 from raclette.sim.fast.block_relay import (
     DONE_ROW,
+    HEAP_RESERVE,
+    HEAP_SIZE,
     INCOMPLETE,
     NO_ROW,
     NOW,
-    OUT,
-    RESERVE,
-    SIZE,
-    SLOTS,
+    OUT_COUNT,
+    SLOT_COUNT,
     TRACE_CODE,
     TRACE_ROWS,
     TRACE_TIME,
@@ -45,89 +45,94 @@ from raclette.sim.fast.block_relay import (
     step,
 )
 from raclette.sim.fast.heap import PAYLOAD, WHEN, drop_first, make_heap, push
-from raclette.sim.fast.relay import Rows
+from raclette.sim.fast.relay import RelayStorage
 from raclette.sim.hash_rates import LONG_SEARCH_BITS
 from raclette.sim.relay_network import KIND_SHIFT, LOOKAHEAD_MAX_NS, NEVER, NODE_BITS, NODE_MASK, SLOT_SHIFT
 from raclette.sim.timers import SEAL, TIMER
 
 Ints = npt.NDArray[Any]
 # The arrays of a run, see above.
-Pending = Any
+MinerArrays = Any
 Arrays = TypeVar("Arrays", bound=Any)
 
-# Indices of `meta`. A loop's own indices begin at SHARED.
-# - WANTED, SEALED: the blocks to mine, and those mined. LAST: when a block was last delivered or sealed.
-# - FIRED: the number of fired timers and ended searches. NOTED: the rows in use of `trace`.
-# - FIRST_END, FIRST_NODE: the search that ends first. TIMERS: the number of timers in use.
-WANTED, SEALED, LAST, FIRED, NOTED, FIRST_END, FIRST_NODE, TIMERS, SHARED = range(9)
+# Indices of `meta`. A loop's own indices begin at SHARED_META.
+# - BLOCKS_WANTED, BLOCKS_MINED: how many to mine, and how many are mined.
+# - LAST_BLOCK_AT: when a block was last delivered or sealed.
+# - FIRED: the number of fired timers and ended searches. TRACE_USED: the rows in use of `trace`.
+# - FIRST_END, FIRST_NODE: the search that ends first. TIMER_COUNT: the number of timers in use.
+BLOCKS_WANTED, BLOCKS_MINED, LAST_BLOCK_AT, FIRED, TRACE_USED, FIRST_END, FIRST_NODE, TIMER_COUNT, SHARED_META = range(
+    9
+)
 # Rows of `nodes`: the mean search time, the number of searches drawn, the current search's end, the head block, and the
-# search's start. END is only a lower bound until it is computed exactly; BEGAN is then set to KNOWN.
-MEAN, DRAWN, END, HEAD, BEGAN, SHARED_ROWS = range(6)
-KNOWN = -1
+# search's start. SEARCH_END is only a lower bound until it is computed; SEARCH_START is then set to END_IS_EXACT.
+MEAN_SEARCH, SEARCHES_DRAWN, SEARCH_END, HEAD, SEARCH_START, SHARED_ROWS = range(6)
+END_IS_EXACT = -1
 # Second index of `timers`.
 DUE_AT, QUEUED_AT = range(2)
 # Room in a queue of timers for what one event may add.
 QUEUE_RESERVE = 32
 # Why a loop returned to Python: the run is over; the message heap or a trace is full; a block has reached all nodes, so
 # its row can be freed; a timer queue is full. A loop's own reasons begin at SHARED_REASONS.
-FINISHED, GROW, TRACE_FULL, ROW_DONE, QUEUE_FULL, SHARED_REASONS = range(6)
+FINISHED, HEAP_FULL, TRACE_FULL, ROW_DONE, QUEUE_FULL, SHARED_REASONS = range(6)
 
 
-def idle(seed: int, nodes: int, rows: int, timers: int, blocks: int, meta: int) -> dict[str, Ints]:
-    """Allocate the shared arrays for idle `nodes`, with `rows` attributes and `meta` scalars, to mine `blocks`."""
+def allocate_shared(
+    seed: int, nodes: int, node_rows: int, timers: int, blocks: int, meta_length: int
+) -> dict[str, Ints]:
+    """Allocate the arrays that all loops share, with no timer set and no search running, to mine `blocks`."""
     arrays: dict[str, Ints] = {
-        "meta": np.zeros(meta, dtype=np.int64),
+        "meta": np.zeros(meta_length, dtype=np.int64),
         "seed": np.array([seed & (1 << 64) - 1], dtype=np.uint64),
-        "nodes": np.zeros((rows, nodes), dtype=np.int64),
+        "nodes": np.zeros((node_rows, nodes), dtype=np.int64),
         "timers": np.zeros((timers, 2, nodes), dtype=np.int64),
         "queues": np.stack([make_heap(nodes + 2 * QUEUE_RESERVE)] * timers),
         "sizes": np.zeros(timers, dtype=np.int64),
         "trace": np.zeros((TRACE_ROWS, 2), dtype=np.int64),
     }
-    arrays["nodes"][END] = NEVER
-    arrays["nodes"][BEGAN] = KNOWN
-    arrays["meta"][WANTED] = blocks
+    arrays["nodes"][SEARCH_END] = NEVER
+    arrays["nodes"][SEARCH_START] = END_IS_EXACT
+    arrays["meta"][BLOCKS_WANTED] = blocks
     arrays["meta"][FIRST_END] = NEVER
-    arrays["meta"][TIMERS] = timers
+    arrays["meta"][TIMER_COUNT] = timers
     return arrays
 
 
-def set_timer(m: Pending, timer: Number, node: Number, time: Number) -> None:
-    """Set a timer; an earlier queue entry stays and is moved when it is due."""
-    m.timers[timer, DUE_AT, node] = time
-    queued = m.timers[timer, QUEUED_AT, node]
+def set_timer(miners: MinerArrays, timer: Number, node: Number, time: Number) -> None:
+    """Set a timer. If it has an earlier queue entry, that stays, and `take_timer` queues the timer again then."""
+    miners.timers[timer, DUE_AT, node] = time
+    queued = miners.timers[timer, QUEUED_AT, node]
     if queued == 0 or time < queued:
-        m.timers[timer, QUEUED_AT, node] = time
+        miners.timers[timer, QUEUED_AT, node] = time
         code = TIMER << KIND_SHIFT | timer << SLOT_SHIFT | node << NODE_BITS
-        m.sizes[timer] = push(m.queues[timer], m.sizes[timer], time, code)
+        miners.sizes[timer] = push(miners.queues[timer], miners.sizes[timer], time, code)
 
 
-def take_timer(m: Pending, timer: Number) -> Number:
+def take_timer(miners: MinerArrays, timer: Number) -> Number:
     """Pop the timer's first queue entry; return the node at which the timer fires, or -1 if the entry is outdated."""
-    time = m.queues[timer, 0, WHEN]
-    code = m.queues[timer, 0, PAYLOAD]
+    time = miners.queues[timer, 0, WHEN]
+    code = miners.queues[timer, 0, PAYLOAD]
     node = code >> NODE_BITS & NODE_MASK
-    m.sizes[timer] = drop_first(m.queues[timer], m.sizes[timer])
-    if m.timers[timer, QUEUED_AT, node] != time:  # an earlier entry has replaced this one
+    miners.sizes[timer] = drop_first(miners.queues[timer], miners.sizes[timer])
+    if miners.timers[timer, QUEUED_AT, node] != time:  # an earlier entry has replaced this one
         return -1
-    due = m.timers[timer, DUE_AT, node]
-    m.timers[timer, QUEUED_AT, node] = 0
+    due = miners.timers[timer, DUE_AT, node]
+    miners.timers[timer, QUEUED_AT, node] = 0
     if due == time:
-        m.timers[timer, DUE_AT, node] = 0
-        note_fired(m, time, TIMER << KIND_SHIFT | timer << SLOT_SHIFT | node << NODE_BITS)
+        miners.timers[timer, DUE_AT, node] = 0
+        _trace_fired(miners, time, TIMER << KIND_SHIFT | timer << SLOT_SHIFT | node << NODE_BITS)
         return node
     if due != 0:  # postponed, not cancelled
-        m.timers[timer, QUEUED_AT, node] = due
-        m.sizes[timer] = push(m.queues[timer], m.sizes[timer], due, code)
+        miners.timers[timer, QUEUED_AT, node] = due
+        miners.sizes[timer] = push(miners.queues[timer], miners.sizes[timer], due, code)
     return -1
 
 
-def first_timer(m: Pending) -> Number:
-    """Return the timer with the earliest entry; of equals the lower."""
+def first_timer(miners: MinerArrays) -> Number:
+    """Return the timer with the earliest queue entry. In a tie the lowest timer number wins."""
     first, soonest = 0, NEVER
-    for timer in range(m.meta[TIMERS]):
-        if m.sizes[timer] > 0 and m.queues[timer, 0, WHEN] < soonest:
-            first, soonest = timer, m.queues[timer, 0, WHEN]
+    for timer in range(miners.meta[TIMER_COUNT]):
+        if miners.sizes[timer] > 0 and miners.queues[timer, 0, WHEN] < soonest:
+            first, soonest = timer, miners.queues[timer, 0, WHEN]
     return first
 
 
@@ -135,26 +140,28 @@ def first_timer(m: Pending) -> Number:
 # end, which costs a logarithm, is computed only if a cheap lower bound leaves open that the search ends first.
 
 
-def _end(m: Pending, node: Number, began: Number, length: Number) -> Number:
+def _end(miners: MinerArrays, node: Number, began: Number, length: Number) -> Number:
     """Return the end of a search of `length` (in units of 2**-48 of the node's mean)."""
-    mean = m.nodes[MEAN, node]  # if negative, in units of 2**LONG_SEARCH_BITS ns (`hash_rates.packed_search`)
+    mean = miners.nodes[
+        MEAN_SEARCH, node
+    ]  # if negative, in units of 2**LONG_SEARCH_BITS ns (`hash_rates.packed_search`)
     if mean < 0:
         return min(began + 1 + product3(-mean, length, 1, FRACTION - LONG_SEARCH_BITS), NEVER)
     return min(began + 1 + product3(mean, length, 1, FRACTION), NEVER)
 
 
-def _work_out_end(w: RelayArrays, m: Pending, node: Number) -> Number:
+def _compute_exact_end(net: RelayArrays, miners: MinerArrays, node: Number) -> Number:
     """Compute the exact end of a search of which only a bound was known."""
-    uniform = search_uniform(m.seed[0], node, m.nodes[DRAWN, node])
-    end = _end(m, node, m.nodes[BEGAN, node], unit_exponential(uniform, w.tables))
-    m.nodes[END, node] = end
-    m.nodes[BEGAN, node] = KNOWN
+    uniform = search_uniform(miners.seed[0], node, miners.nodes[SEARCHES_DRAWN, node])
+    end = _end(miners, node, miners.nodes[SEARCH_START, node], unit_exponential(uniform, net.tables))
+    miners.nodes[SEARCH_END, node] = end
+    miners.nodes[SEARCH_START, node] = END_IS_EXACT
     return end
 
 
-def _first_end(m: Pending) -> Number:
-    """Return the node with the earliest end or bound; of equals the lowest."""
-    ends = m.nodes[END]
+def _earliest_searcher(miners: MinerArrays) -> Number:
+    """Return the node with the earliest search end, exact or a lower bound. In a tie the lowest node wins."""
+    ends = miners.nodes[SEARCH_END]
     soonest = NEVER
     for node in range(len(ends)):
         soonest = min(soonest, ends[node])
@@ -164,134 +171,134 @@ def _first_end(m: Pending) -> Number:
     return node
 
 
-def stop_search(w: RelayArrays, m: Pending, node: Number) -> None:
+def stop_search(net: RelayArrays, miners: MinerArrays, node: Number) -> None:
     """Stop the search of `node`. If it was to end first, find the search that now does."""
-    m.nodes[END, node] = NEVER
-    m.nodes[BEGAN, node] = KNOWN
-    if m.meta[FIRST_NODE] == node:
-        first = _first_end(m)
-        while m.nodes[BEGAN, first] != KNOWN:
-            _work_out_end(w, m, first)
-            first = _first_end(m)
-        m.meta[FIRST_NODE] = first
-        m.meta[FIRST_END] = m.nodes[END, first]
+    miners.nodes[SEARCH_END, node] = NEVER
+    miners.nodes[SEARCH_START, node] = END_IS_EXACT
+    if miners.meta[FIRST_NODE] == node:
+        first = _earliest_searcher(miners)
+        while miners.nodes[SEARCH_START, first] != END_IS_EXACT:
+            _compute_exact_end(net, miners, first)
+            first = _earliest_searcher(miners)
+        miners.meta[FIRST_NODE] = first
+        miners.meta[FIRST_END] = miners.nodes[SEARCH_END, first]
 
 
-def start_search(w: RelayArrays, m: Pending, time: Number, node: Number) -> None:
+def start_search(net: RelayArrays, miners: MinerArrays, time: Number, node: Number) -> None:
     """Start a new search and draw its end."""
-    stop_search(w, m, node)
-    m.nodes[DRAWN, node] += 1
-    uniform = search_uniform(m.seed[0], node, m.nodes[DRAWN, node])
-    m.nodes[BEGAN, node] = time
-    m.nodes[END, node] = _end(m, node, time, unit_exponential_least(uniform))
-    if m.nodes[END, node] > m.meta[FIRST_END]:
+    stop_search(net, miners, node)
+    miners.nodes[SEARCHES_DRAWN, node] += 1
+    uniform = search_uniform(miners.seed[0], node, miners.nodes[SEARCHES_DRAWN, node])
+    miners.nodes[SEARCH_START, node] = time
+    miners.nodes[SEARCH_END, node] = _end(miners, node, time, unit_exponential_least(uniform))
+    if miners.nodes[SEARCH_END, node] > miners.meta[FIRST_END]:
         return
-    end = _work_out_end(w, m, node)
-    if end < m.meta[FIRST_END] or (end == m.meta[FIRST_END] and node < m.meta[FIRST_NODE]):
-        m.meta[FIRST_END] = end
-        m.meta[FIRST_NODE] = node
+    end = _compute_exact_end(net, miners, node)
+    if end < miners.meta[FIRST_END] or (end == miners.meta[FIRST_END] and node < miners.meta[FIRST_NODE]):
+        miners.meta[FIRST_END] = end
+        miners.meta[FIRST_NODE] = node
 
 
-def end_search(w: RelayArrays, m: Pending) -> Number:
-    """End the first search; return its node."""
-    time, node = m.meta[FIRST_END], m.meta[FIRST_NODE]
-    note_fired(m, time, SEAL << KIND_SHIFT | node << NODE_BITS)
-    stop_search(w, m, node)
-    m.meta[SEALED] += 1
-    m.meta[LAST] = time
+def end_search(net: RelayArrays, miners: MinerArrays) -> Number:
+    """End the search that is due first; return its node."""
+    time, node = miners.meta[FIRST_END], miners.meta[FIRST_NODE]
+    _trace_fired(miners, time, SEAL << KIND_SHIFT | node << NODE_BITS)
+    stop_search(net, miners, node)
+    miners.meta[BLOCKS_MINED] += 1
+    miners.meta[LAST_BLOCK_AT] = time
     return node
 
 
-def note_fired(m: Pending, time: Number, code: Number) -> None:
+def _trace_fired(miners: MinerArrays, time: Number, code: Number) -> None:
     """Add an event to the trace."""
-    index = m.meta[NOTED]
-    m.trace[index, TRACE_TIME] = time
-    m.trace[index, TRACE_CODE] = code
-    m.meta[NOTED] = index + 1
-    m.meta[FIRED] += 1
+    index = miners.meta[TRACE_USED]
+    miners.trace[index, TRACE_TIME] = time
+    miners.trace[index, TRACE_CODE] = code
+    miners.meta[TRACE_USED] = index + 1
+    miners.meta[FIRED] += 1
 
 
-def end_of_run(w: RelayArrays, m: Pending) -> Number:
+def end_of_run(net: RelayArrays, miners: MinerArrays) -> Number:
     """Return the time after which no timer fires, or NEVER while blocks are mined or relayed (`sim.relay.Relay`)."""
-    if m.meta[SEALED] < m.meta[WANTED]:
+    if miners.meta[BLOCKS_MINED] < miners.meta[BLOCKS_WANTED]:
         return NEVER
-    if w.meta[INCOMPLETE] == 0:
-        return m.meta[LAST] + LOOKAHEAD_MAX_NS
-    return NEVER if w.meta[SIZE] > 0 else w.meta[NOW] + LOOKAHEAD_MAX_NS
+    if net.meta[INCOMPLETE] == 0:
+        return miners.meta[LAST_BLOCK_AT] + LOOKAHEAD_MAX_NS
+    return NEVER if net.meta[HEAP_SIZE] > 0 else net.meta[NOW] + LOOKAHEAD_MAX_NS
 
 
-# The kinds of event that `coming` returns.
+# The kinds of event that `peek_next_event` returns.
 NOTHING, MESSAGE, TIMER_DUE, SEARCH_ENDS = range(4)
 
 
-def coming(w: RelayArrays, m: Pending) -> tuple[Number, Number, Number]:
+def peek_next_event(net: RelayArrays, miners: MinerArrays) -> tuple[Number, Number, Number]:
     """Return (kind, timer, time) of the next event; the kind is NOTHING if the run is over.
 
     At equal times messages come first, then timers. A message's time is in its queue, not in the result.
     """
-    timer = first_timer(m)
-    due = m.queues[timer, 0, WHEN] if m.sizes[timer] > 0 else NEVER
+    timer = first_timer(miners)
+    due = miners.queues[timer, 0, WHEN] if miners.sizes[timer] > 0 else NEVER
     kind = TIMER_DUE
-    if m.meta[SEALED] < m.meta[WANTED] and m.meta[FIRST_END] < due:
-        kind, due = SEARCH_ENDS, m.meta[FIRST_END]
-    is_over = due > end_of_run(w, m)
-    if w.meta[SIZE] > 0 and (is_over or w.heap[0, WHEN] <= due):
+    if miners.meta[BLOCKS_MINED] < miners.meta[BLOCKS_WANTED] and miners.meta[FIRST_END] < due:
+        kind, due = SEARCH_ENDS, miners.meta[FIRST_END]
+    is_over = due > end_of_run(net, miners)
+    if net.meta[HEAP_SIZE] > 0 and (is_over or net.heap[0, WHEN] <= due):
         return MESSAGE, timer, due
     if is_over or due == NEVER:
         return NOTHING, timer, due
     return kind, timer, due
 
 
-def deliver(w: RelayArrays, m: Pending) -> Number:
+def handle_message(net: RelayArrays, miners: MinerArrays) -> Number:
     """Handle the first message; return True if it delivered a block, which is then in `RelayArrays.out[0]`."""
-    time, code = w.heap[0, WHEN], w.heap[0, PAYLOAD]
-    w.meta[SIZE] = drop_first(w.heap, w.meta[SIZE])
-    step(w, time, code)
-    if w.meta[OUT] == 0:
+    time, code = net.heap[0, WHEN], net.heap[0, PAYLOAD]
+    net.meta[HEAP_SIZE] = drop_first(net.heap, net.meta[HEAP_SIZE])
+    step(net, time, code)
+    if net.meta[OUT_COUNT] == 0:
         return False
-    w.meta[OUT] = 0
-    m.meta[LAST] = time
+    net.meta[OUT_COUNT] = 0
+    miners.meta[LAST_BLOCK_AT] = time
     return True
 
 
-def lacking(w: RelayArrays, m: Pending) -> Number:
-    """Return which array needs room before the next event, or FINISHED if none does."""
+def room_needed(net: RelayArrays, miners: MinerArrays) -> Number:
+    """Return what `make_room` must do before the next event. Here FINISHED means that nothing is needed."""
     # A restored link can add two announcements for each block.
-    if w.meta[SIZE] + w.const[RESERVE] + 2 * w.meta[SLOTS] > len(w.heap):
-        return GROW
-    if w.meta[TRACED] == TRACE_ROWS or m.meta[NOTED] == TRACE_ROWS:
+    if net.meta[HEAP_SIZE] + net.const[HEAP_RESERVE] + 2 * net.meta[SLOT_COUNT] > len(net.heap):
+        return HEAP_FULL
+    if net.meta[TRACED] == TRACE_ROWS or miners.meta[TRACE_USED] == TRACE_ROWS:
         return TRACE_FULL
-    for timer in range(m.meta[TIMERS]):
-        if m.sizes[timer] + QUEUE_RESERVE > m.queues.shape[1]:
+    for timer in range(miners.meta[TIMER_COUNT]):
+        if miners.sizes[timer] + QUEUE_RESERVE > miners.queues.shape[1]:
             return QUEUE_FULL
-    return ROW_DONE if w.meta[DONE_ROW] != NO_ROW else FINISHED
+    return ROW_DONE if net.meta[DONE_ROW] != NO_ROW else FINISHED
 
 
-class Fired:
+class FiredDigest:
     """A rolling hash over the fired timers and ended searches, by which runs are compared."""
 
     def __init__(self) -> None:
         self._hash = blake2b(digest_size=32)
 
-    def fold(self, m: Pending) -> None:
+    def flush_trace(self, miners: MinerArrays) -> None:
         """Add the events in `m.trace` to the hash, and empty the trace."""
-        self._hash.update(m.trace[: m.meta[NOTED]].astype("<i8", copy=False).data)
-        m.meta[NOTED] = 0
+        self._hash.update(miners.trace[: miners.meta[TRACE_USED]].astype("<i8", copy=False).data)
+        miners.meta[TRACE_USED] = 0
 
     def hexdigest(self) -> str:
         """Return the hex digest of the folded events."""
         return self._hash.hexdigest()
 
 
-def make_room(why: int, rows: Rows, m: Arrays, fired: Fired) -> Arrays:
+def make_room(reason: int, storage: RelayStorage, miners: Arrays, fired: FiredDigest) -> Arrays:
     """Handle a loop's reason for returning; return the arrays to continue with."""
-    if why == GROW:
-        rows.grow()
-    elif why == TRACE_FULL:
-        rows.fold()
-        fired.fold(m)
-    elif why == ROW_DONE:
-        rows.close()
-    elif why == QUEUE_FULL:
-        m = m._replace(queues=np.concatenate((m.queues, np.empty_like(m.queues)), axis=1))
-    return m
+    if reason == HEAP_FULL:
+        storage.grow_heap()
+    elif reason == TRACE_FULL:
+        storage.flush_trace()
+        fired.flush_trace(miners)
+    elif reason == ROW_DONE:
+        storage.free_finished_row()
+    elif reason == QUEUE_FULL:
+        miners = miners._replace(queues=np.concatenate((miners.queues, np.empty_like(miners.queues)), axis=1))
+    return miners

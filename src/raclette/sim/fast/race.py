@@ -5,7 +5,7 @@ attacking *pool*, 1 the honest miners that receive the pool's block first in a t
 each block the pool makes a *move*: it waits, *shows* (publishes) withheld blocks, or adopts the public branch.
 
 The loop knows no strategy. Moves come from a table that `sim.attacks.compiled_race` fills: `run` returns when it needs
-one that is missing. The pool is *paying* while a double-spend attempt is under way.
+one that is missing.
 """
 
 from typing import NamedTuple
@@ -18,11 +18,11 @@ from raclette.sim.fast.arithmetic import FRACTION, Words, draw, product3, surpri
 from raclette.sim.fixed_point import LN2
 
 # Indices of `Race.at`, the race's variables. PLACES is their number.
-# - FOUND: the latest block. SECONDS, NANOSECONDS: the clock. ASKED: 1 while that block awaits the pool's move.
+# - FOUND: the latest block. SECONDS, NANOSECONDS: the clock. MOVE_PENDING: 1 until the pool has reacted to it.
 # - TIP: the block on which the pool mines. THEIRS: the public branch's tip. HEADS + g: the head of honest group g.
 # - FORK: the height of both tips' common ancestor. PUBLIC: the height up to which the pool's chain is published.
 # - COUNTS: the first of three counters of double spends.
-FOUND, SECONDS, NANOSECONDS, TIP, THEIRS, FORK, PUBLIC, ASKED, COUNTS = range(9)
+FOUND, SECONDS, NANOSECONDS, TIP, THEIRS, FORK, PUBLIC, MOVE_PENDING, COUNTS = range(9)
 HEADS = COUNTS + 3
 PLACES = HEADS + 3
 # Offsets from COUNTS, which itself holds the attempts.
@@ -32,7 +32,7 @@ MOVE_KIND, MOVE_BEYOND, MOVE_COUNTS = range(3)
 UNKNOWN, ADOPT, WAIT, SHOW_ALL, SHOW = range(5)  # the kinds; UNKNOWN marks a row that is not filled yet
 MOVE = 5  # the length of a row
 # Moves in the table for each pair of lengths, by three bits: the last block is honest (1), the public branch is not
-# empty and the pool has published at least as many blocks (2), and the pool is paying (4).
+# empty and the pool has published at least as many blocks (2), and a double-spend attempt is under way (4).
 CASES = 8
 
 
@@ -51,108 +51,114 @@ class Race(NamedTuple):
 
 
 @compiled
-def run(race: Race, key: Number, mean: Number, blocks: Number, most: Number, width: Number, clips: Number) -> Number:
-    """Mine up to `blocks` blocks, or `most` while the pool is paying. Return -1, or the row whose move is missing.
+def run(
+    race: Race, key: Number, mean_ns: Number, blocks: Number, block_limit: Number, width: Number, clips: Number
+) -> Number:
+    """Mine `blocks` blocks. Return -1 at the end, or the index of a table row that the caller must fill first.
 
-    `key` is the random key, and `mean` the mean block interval (ns). The table covers leads and public branches of up
+    A double-spend attempt that is under way may extend the race up to `block_limit` blocks.
+    `key` is the random key, and `mean_ns` the mean block interval. The table covers leads and public branches of up
     to `width` blocks. With `clips`, longer ones use the moves of that length.
     """
-    at = race.at
+    state = race.at
     while True:
-        paying = at[COUNTS] > at[COUNTS + SUCCESSES] + at[COUNTS + FAILURES]
-        if not at[ASKED]:
-            if at[FOUND] >= (most if paying else blocks):
+        is_double_spending = state[COUNTS] > state[COUNTS + SUCCESSES] + state[COUNTS + FAILURES]
+        if not state[MOVE_PENDING]:
+            if state[FOUND] >= (block_limit if is_double_spending else blocks):
                 return -1
-            _mine_block(race, key, mean)
-            at[ASKED] = 1
-        public_length = race.heights[at[THEIRS]] - at[FORK]
-        lead = race.heights[at[TIP]] - race.heights[at[THEIRS]]
+            _mine_block(race, key, mean_ns)
+            state[MOVE_PENDING] = 1
+        public_length = race.heights[state[THEIRS]] - state[FORK]
+        lead = race.heights[state[TIP]] - race.heights[state[THEIRS]]
         row = 0
+        # After row 0, the table is a flattened array [public length][lead + width][case].
         if clips or (public_length <= width and -width <= lead <= width):
             row = 1 + (min(public_length, width) * (2 * width + 1) + width + max(-width, min(lead, width))) * CASES
-            row += 1 if race.finders[at[FOUND]] else 0
-            row += 2 if 0 < public_length <= at[PUBLIC] - at[FORK] else 0
-            row += 4 if paying else 0
+            row += 1 if race.finders[state[FOUND]] else 0
+            row += 2 if 0 < public_length <= state[PUBLIC] - state[FORK] else 0
+            row += 4 if is_double_spending else 0
         if race.moves[row, MOVE_KIND] == UNKNOWN:
             return row
         _play_move(race, race.moves[row])
-        race.moves[0, MOVE_KIND] = UNKNOWN
-        at[ASKED] = 0
+        race.moves[0, MOVE_KIND] = UNKNOWN  # the move in row 0 is used only once
+        state[MOVE_PENDING] = 0
 
 
-def _mine_block(race: Race, key: Number, mean: Number) -> None:
+def _mine_block(race: Race, key: Number, mean_ns: Number) -> None:
     """Advance the clock, draw the finder, and add its block to the pool's view."""
-    at = race.at
-    block = at[FOUND] + 1
-    at[FOUND] = block
+    state = race.at
+    block = state[FOUND] + 1
+    state[FOUND] = block
     # Each block takes two draws: an exponential waiting time, and a uniform pick below the total rate.
-    elapsed_ns = product3(mean, surprisal(draw(key, np.uint64(2 * block - 1)), race.logarithms), LN2, 2 * FRACTION)
-    elapsed_ns += at[NANOSECONDS] + 1
-    at[SECONDS] += elapsed_ns // SECOND
-    at[NANOSECONDS] = elapsed_ns % SECOND
+    # `product3(a, b, c, s)` is a * b * c >> s, and `surprisal` is -log2 of a draw, in fixed point.
+    elapsed_ns = product3(mean_ns, surprisal(draw(key, np.uint64(2 * block - 1)), race.logarithms), LN2, 2 * FRACTION)
+    elapsed_ns += state[NANOSECONDS] + 1
+    state[SECONDS] += elapsed_ns // SECOND
+    state[NANOSECONDS] = elapsed_ns % SECOND
     pick = product3(draw(key, np.uint64(2 * block)), race.rates[2], 1, 64)
     group = 0
     while pick >= race.rates[group]:
         group += 1
-    parent = at[HEADS + group] if group else at[TIP]
+    parent = state[HEADS + group] if group else state[TIP]
     race.parents[block] = parent
     race.heights[block] = race.heights[parent] + 1
     race.finders[block] = group
-    if not group:
-        at[TIP] = block
+    if not group:  # the pool
+        state[TIP] = block
         race.chain[race.heights[block]] = block
         return
-    if parent != at[THEIRS]:  # the public tip changes branch, so find the new fork
-        while race.heights[parent] > race.heights[at[TIP]] or race.chain[race.heights[parent]] != parent:
+    if parent != state[THEIRS]:  # the public tip changes branch, so find the new fork
+        while race.heights[parent] > race.heights[state[TIP]] or race.chain[race.heights[parent]] != parent:
             parent = race.parents[parent]
-        at[FORK] = race.heights[parent]
-    at[THEIRS] = block
+        state[FORK] = race.heights[parent]
+    state[THEIRS] = block
 
 
 def _play_move(race: Race, move: Words) -> None:
-    """Play the pool's move; group 1 receives its blocks before an honest one, group 2 after."""
-    at = race.at
+    """Play the pool's move. Group 1 receives the pool's blocks before a new honest block, and group 2 after it."""
+    state = race.at
     for count in range(3):
-        at[COUNTS + count] += move[MOVE_COUNTS + count]
-    their_height = race.heights[at[THEIRS]]
+        state[COUNTS + count] += move[MOVE_COUNTS + count]
+    public_height = race.heights[state[THEIRS]]
     if move[MOVE_KIND] == ADOPT:
-        block = at[THEIRS]
-        while race.heights[block] > at[FORK]:
+        block = state[THEIRS]
+        while race.heights[block] > state[FORK]:
             race.chain[race.heights[block]] = block
             block = race.parents[block]
-        at[TIP] = at[THEIRS]
-        at[FORK] = their_height
-        at[PUBLIC] = their_height
-    shown_height = at[PUBLIC]
-    if move[MOVE_KIND] >= SHOW_ALL:
-        shown_height = max(
-            shown_height, race.heights[at[TIP]] if move[MOVE_KIND] == SHOW_ALL else their_height + move[MOVE_BEYOND]
+        state[TIP] = state[THEIRS]
+        state[FORK] = public_height
+        state[PUBLIC] = public_height
+    published_height = state[PUBLIC]
+    if move[MOVE_KIND] >= SHOW_ALL:  # SHOW_ALL or SHOW
+        published_height = max(
+            published_height,
+            race.heights[state[TIP]] if move[MOVE_KIND] == SHOW_ALL else public_height + move[MOVE_BEYOND],
         )
     # If the pool found the last block, genesis stands in: delivering it changes nothing.
-    honest_block = at[FOUND] if race.finders[at[FOUND]] else 0
+    honest_block = state[FOUND] if race.finders[state[FOUND]] else 0
     _deliver(race, 2, honest_block)
-    if shown_height > at[PUBLIC]:
-        at[PUBLIC] = shown_height
-        _deliver(race, 1, race.chain[shown_height])
-        _deliver(race, 2, race.chain[shown_height])
-        if shown_height > their_height:
-            at[THEIRS] = race.chain[shown_height]
-            at[FORK] = shown_height
+    if published_height > state[PUBLIC]:
+        state[PUBLIC] = published_height
+        _deliver(race, 1, race.chain[published_height])
+        _deliver(race, 2, race.chain[published_height])
+        if published_height > public_height:
+            state[THEIRS] = race.chain[published_height]
+            state[FORK] = published_height
     _deliver(race, 1, honest_block)
 
 
 def _deliver(race: Race, group: Number, block: Number) -> None:
     """Make the block the group's head if it is higher, and count the reorganisation. Skip a group that cannot mine."""
-    old = race.at[HEADS + group]
-    if race.rates[group] == race.rates[group - 1] or race.heights[block] <= race.heights[old]:
+    old_head = race.at[HEADS + group]
+    if race.rates[group] == race.rates[group - 1] or race.heights[block] <= race.heights[old_head]:
         return
     race.at[HEADS + group] = block
-    while race.heights[block] > race.heights[old]:
+    while race.heights[block] > race.heights[old_head]:
         block = race.parents[block]
     depth = 0
-    while block != old:
+    while block != old_head:
         block = race.parents[block]
-        old = race.parents[old]
+        old_head = race.parents[old_head]
         depth += 1
     race.depths[depth] += 1
 

@@ -3,7 +3,7 @@
 The relay simulates the network between consensus engines. It delivers blocks in batches, running ahead of the engines
 by at most the *look-ahead*, the shortest delay of a message; `sim.block_relay` explains why that is safe.
 
-The *wiring* describes the network, and the *wires* (`w`) are the arrays of a run. A block's *slot* is its serial
+The *wiring* describes the network. `block_relay.RelayArrays` documents the arrays. A block's *slot* is its serial
 number. Until all nodes have the block, it also has a *row* of per-node state. Times are in ns.
 """
 
@@ -20,23 +20,23 @@ from raclette.sim.fast.block_relay import (
     DONE_ROW,
     DONE_SLOT,
     EVENTS,
+    HEAP_RESERVE,
+    HEAP_SIZE,
     INCOMPLETE,
     LIMIT,
     LOST,
     NO_ROW,
     NOW,
-    OUT,
-    RESERVE,
+    OUT_COUNT,
     ROW,
-    SIZE,
     SKIPPED,
-    SLOTS,
+    SLOT_COUNT,
     TRACE_ROWS,
     TRACED,
     RelayArrays,
     announce,
-    hold,
-    make_wires,
+    make_arrays,
+    mark_held,
     step,
 )
 from raclette.sim.fast.heap import PAYLOAD, WHEN, drop_first, grown
@@ -52,90 +52,90 @@ from raclette.sim.relay_network import (
     RelayNetwork,
 )
 
-# Search durations that are drawn at once for a node: a call from Python costs as much as a few draws.
+# A node's mining times are drawn in batches of this size, because a call from Python costs as much as a few draws.
 DRAWS_AHEAD = 16
 # Why `advance` returned: no event is left before the limit; the heap, the trace or the batch of deliveries is full; or
 # a block has reached all nodes, so its row can be freed.
-LIMIT_REACHED, GROW, TRACE_FULL, BATCH_FULL, ROW_DONE = range(5)
+LIMIT_REACHED, HEAP_FULL, TRACE_FULL, BATCH_FULL, ROW_DONE = range(5)
 
 
 @compiled
-def advance(w: RelayArrays) -> int:
-    """Run up to `meta[LIMIT]`, which deliveries lower; return the reason for stopping."""
-    meta = w.meta
-    while meta[SIZE] > 0 and w.heap[0, WHEN] < meta[LIMIT]:
+def advance(net: RelayArrays) -> int:
+    """Run the events before the time `meta[LIMIT]`, and return why it stopped. Each delivery may lower the limit."""
+    meta = net.meta
+    while meta[HEAP_SIZE] > 0 and net.heap[0, WHEN] < meta[LIMIT]:
         # A restored link can add two announcements for each block.
-        if meta[SIZE] + w.const[RESERVE] + 2 * meta[SLOTS] > len(w.heap):
-            return GROW
+        if meta[HEAP_SIZE] + net.const[HEAP_RESERVE] + 2 * meta[SLOT_COUNT] > len(net.heap):
+            return HEAP_FULL
         if meta[TRACED] == TRACE_ROWS:
             return TRACE_FULL
-        if meta[OUT] == BATCH_ROWS:
+        if meta[OUT_COUNT] == BATCH_ROWS:
             return BATCH_FULL
-        time, code = w.heap[0, WHEN], w.heap[0, PAYLOAD]
-        meta[SIZE] = drop_first(w.heap, meta[SIZE])
-        step(w, time, code)
+        time, code = net.heap[0, WHEN], net.heap[0, PAYLOAD]
+        meta[HEAP_SIZE] = drop_first(net.heap, meta[HEAP_SIZE])
+        step(net, time, code)
         if meta[DONE_ROW] != NO_ROW:
             return ROW_DONE
     return LIMIT_REACHED
 
 
-class Rows:
+class RelayStorage:
     """Owner of a run's arrays, which it grows and recycles for `advance`."""
 
     def __init__(self, wiring: RelayNetwork, lookahead: int) -> None:
-        self.wires = make_wires(wiring, lookahead)
-        self.wires.meta[DONE_ROW] = NO_ROW
-        self._free_rows = list(range(len(self.wires.state)))[::-1]
+        self.net = make_arrays(wiring, lookahead)
+        self.net.meta[DONE_ROW] = NO_ROW
+        self._free_rows = list(range(len(self.net.state)))[::-1]
         self._arrivals_by_slot: dict[int, npt.NDArray[np.int64]] = {}  # of blocks that all nodes have
         self._hash = blake2b(digest_size=32)
 
-    def open(self) -> int:
+    def allocate_slot(self) -> int:
         """Allocate a slot and its row; return the slot."""
-        w = self.wires
-        slot = int(w.meta[SLOTS])
+        net = self.net
+        slot = int(net.meta[SLOT_COUNT])
         if slot > SLOT_MASK:
             raise Misuse(f"at most {SLOT_MASK} blocks in a run")
-        if slot == len(w.slots):
-            self.wires = w = w._replace(slots=grown(w.slots, 2 * slot))
+        if slot == len(net.slots):
+            self.net = net = net._replace(slots=grown(net.slots, 2 * slot))
         if not self._free_rows:
-            row_count = len(w.state)
+            row_count = len(net.state)
             self._free_rows = list(range(row_count, 2 * row_count))[::-1]
-            self.wires = w = w._replace(
-                state=grown(w.state, 2 * row_count),
-                times=grown(w.times, 2 * row_count),
-                who=grown(w.who, 2 * row_count),
+            self.net = net = net._replace(
+                state=grown(net.state, 2 * row_count),
+                times=grown(net.times, 2 * row_count),
+                who=grown(net.who, 2 * row_count),
             )
         row = self._free_rows.pop()
-        w.state[row] = UNKNOWN
-        w.times[row] = NEVER
-        w.who[row] = -1
-        w.slots[slot] = row, 0  # no node has the block yet
-        w.meta[SLOTS] += 1
-        w.meta[INCOMPLETE] += 1
+        net.state[row] = UNKNOWN
+        net.times[row] = NEVER
+        net.who[row] = -1  # no peer has been asked for the block
+        net.slots[slot] = row, 0  # no node has the block yet
+        net.meta[SLOT_COUNT] += 1
+        net.meta[INCOMPLETE] += 1
         return slot
 
-    def close(self) -> None:
+    def free_finished_row(self) -> None:
         """Save the arrival times and free the row of a block that all nodes have, if there is one."""
-        w = self.wires
-        row = int(w.meta[DONE_ROW])
+        net = self.net
+        row = int(net.meta[DONE_ROW])
         if row != NO_ROW:
-            self._arrivals_by_slot[int(w.meta[DONE_SLOT])] = w.times[row].copy()
+            self._arrivals_by_slot[int(net.meta[DONE_SLOT])] = net.times[row].copy()
             self._free_rows.append(row)
-            w.meta[DONE_ROW] = NO_ROW
+            net.meta[DONE_ROW] = NO_ROW
 
-    def grow(self) -> None:
+    def grow_heap(self) -> None:
         """Double the event heap."""
-        self.wires = self.wires._replace(heap=grown(self.wires.heap, 2 * len(self.wires.heap)))
+        self.net = self.net._replace(heap=grown(self.net.heap, 2 * len(self.net.heap)))
 
-    def fold(self) -> None:
+    def flush_trace(self) -> None:
         """Add the traced events to the run's digest, and empty the trace."""
-        w = self.wires
-        self._hash.update(w.trace[: w.meta[TRACED]].astype("<i8", copy=False).data)
-        w.meta[TRACED] = 0
+        net = self.net
+        self._hash.update(net.trace[: net.meta[TRACED]].astype("<i8", copy=False).data)
+        net.meta[TRACED] = 0
 
     def digest(self) -> str:
         """Return the hex digest so far."""
-        self.fold()
+        self.flush_trace()
         return self._hash.hexdigest()
 
     def arrivals(self, slot: int) -> npt.NDArray[np.int64]:
@@ -143,12 +143,12 @@ class Rows:
         finished = self._arrivals_by_slot.get(slot)
         if finished is not None:
             return finished
-        row = int(self.wires.slots[slot, ROW])
-        return np.where(self.wires.state[row] >= HELD, self.wires.times[row], -1)
+        row = int(self.net.slots[slot, ROW])
+        return np.where(self.net.state[row] >= HELD, self.net.times[row], -1)
 
 
 class FastRelay:
-    """`sim.block_relay.ReferenceRelay`, compiled. The first one in a process loads or compiles the code.
+    """`sim.block_relay.ReferenceRelay`, compiled. The first instance in a process loads or compiles the code.
 
     `relay_network.RelayKernel` documents the members.
     """
@@ -158,73 +158,73 @@ class FastRelay:
     def __init__(self, wiring: RelayNetwork, lookahead: int | None = None) -> None:
         self.nodes = wiring.nodes
         self.lookahead = min(wiring.lookahead, LOOKAHEAD_MAX_NS, lookahead or NEVER)
-        self.rows = Rows(wiring, self.lookahead)
+        self.rows = RelayStorage(wiring, self.lookahead)
 
     @property
     def now(self) -> int:
-        return int(self.rows.wires.meta[NOW])
+        return int(self.rows.net.meta[NOW])
 
     @property
     def events(self) -> int:
-        return int(self.rows.wires.meta[EVENTS])
+        return int(self.rows.net.meta[EVENTS])
 
     @property
     def skipped(self) -> int:
-        return int(self.rows.wires.meta[SKIPPED])
+        return int(self.rows.net.meta[SKIPPED])
 
     @property
     def lost(self) -> int:
-        return int(self.rows.wires.meta[LOST])
+        return int(self.rows.net.meta[LOST])
 
     @property
     def incomplete(self) -> int:
-        return int(self.rows.wires.meta[INCOMPLETE])
+        return int(self.rows.net.meta[INCOMPLETE])
 
     @property
     def pending(self) -> bool:
-        return bool(self.rows.wires.meta[SIZE])
+        return bool(self.rows.net.meta[HEAP_SIZE])
 
     def add(self, time: int, node: int) -> int:
-        rows = self.rows
-        slot = rows.open()
-        hold(rows.wires, time, slot, int(rows.wires.slots[slot, ROW]), node, KEPT)
-        rows.close()
+        storage = self.rows
+        slot = storage.allocate_slot()
+        mark_held(storage.net, time, slot, int(storage.net.slots[slot, ROW]), node, KEPT)  # KEPT: not announced yet
+        storage.free_finished_row()
         return slot
 
     def announce(self, time: int, slot: int, node: int) -> None:
-        rows = self.rows
-        while rows.wires.meta[SIZE] + rows.wires.const[RESERVE] > len(rows.wires.heap):
-            rows.grow()
-        announce(rows.wires, time, slot, node)
+        storage = self.rows
+        while storage.net.meta[HEAP_SIZE] + storage.net.const[HEAP_RESERVE] > len(storage.net.heap):
+            storage.grow_heap()
+        announce(storage.net, time, slot, node)
 
     def run(self, due: int) -> Batch:
-        rows = self.rows
-        meta = rows.wires.meta
+        storage = self.rows
+        meta = storage.net.meta
         meta[LIMIT] = due + self.lookahead
-        meta[OUT] = 0
+        meta[OUT_COUNT] = 0
         limit = None
-        while (reason := advance(rows.wires)) != LIMIT_REACHED:
+        while (reason := advance(storage.net)) != LIMIT_REACHED:
             if reason == BATCH_FULL:
-                limit = int(rows.wires.heap[0, WHEN])  # the batch ends before the next event
+                limit = int(storage.net.heap[0, WHEN])  # the batch ends before the next event
                 break
             self._make_room(reason)
-        columns = rows.wires.out[: meta[OUT]].T.tolist()
+        columns = storage.net.out[: meta[OUT_COUNT]].T.tolist()
         return Batch(int(meta[LIMIT]) if limit is None else limit, zip(*columns, strict=True))
 
     def finish(self) -> None:
-        rows = self.rows
+        storage = self.rows
         while self.pending:
-            rows.wires.meta[LIMIT] = NEVER  # each delivery brings the limit nearer
-            rows.wires.meta[OUT] = 0
-            self._make_room(advance(rows.wires))
+            storage.net.meta[LIMIT] = NEVER  # each delivery brings the limit nearer
+            storage.net.meta[OUT_COUNT] = 0
+            self._make_room(advance(storage.net))
 
     def _make_room(self, reason: int) -> None:
-        if reason == GROW:
-            self.rows.grow()
+        if reason == HEAP_FULL:
+            self.rows.grow_heap()
         elif reason == TRACE_FULL:
-            self.rows.fold()
+            self.rows.flush_trace()
         elif reason == ROW_DONE:
-            self.rows.close()
+            self.rows.free_finished_row()
 
     def arrivals(self, slot: int) -> list[int]:
         times: list[int] = self.rows.arrivals(slot).tolist()

@@ -31,19 +31,19 @@ from raclette.engine.message import carries_block
 from raclette.primitives.errors import InvariantBroken, Misuse
 from raclette.protocols.nakamoto.forkchoice import WINDOW
 from raclette.protocols.nakamoto.seal import IdealSeal
-from raclette.sim.fast import reactions as r
-from raclette.sim.fast.block_relay import RESERVE, SIZE
+from raclette.sim.fast import reactions
+from raclette.sim.fast.block_relay import HEAP_RESERVE, HEAP_SIZE
 from raclette.sim.fast.heap import grown
 from raclette.sim.fast.pending import (
+    BLOCKS_MINED,
+    BLOCKS_WANTED,
     FINISHED,
     FIRED,
     FIRST_END,
     FIRST_NODE,
     HEAD,
-    SEALED,
-    TIMERS,
-    WANTED,
-    Fired,
+    TIMER_COUNT,
+    FiredDigest,
     make_room,
 )
 from raclette.sim.fast.relay import FastRelay
@@ -52,12 +52,12 @@ from raclette.sim.light import BlockRegistry, LightChain
 from raclette.sim.relay import Relayed, gc_disabled, reject_unsupported, search_work
 from raclette.sim.relay_network import NODE_MASK
 
-_EVENT_MASK = (1 << r.EVENT_BITS) - 1
-# Events after which an engine is worth a copy. A copy takes as long as twenty events, and one more for each block of
-# the engine's tree.
-COPIED_AFTER = 20
+_EVENT_MASK = (1 << reactions.EVENT_BITS) - 1
+# An engine is copied as the spare only after a replay of more events than this. Copying costs as much as twenty events,
+# plus one for each block in the engine's tree.
+COPY_AFTER_EVENTS = 20
 # An encoded effect: (kind, operand, delay).
-Row = tuple[int, int, int]
+EncodedEffect = tuple[int, int, int]
 
 
 @runtime_checkable
@@ -88,42 +88,42 @@ class SharedRelay(Relayed):
         epoch: int,
     ) -> None:
         super().__init__(wires, register, seal, hash_power=hash_power, epoch=epoch)
-        self._rows = wires.rows
-        self._arrays = r.make_engines(seed, wires.nodes, 0)
-        self._trace = Fired()
+        self._storage = wires.rows
+        self._arrays = reactions.make_engines(seed, wires.nodes, blocks=0)  # `run` sets the number of blocks
+        self._trace = FiredDigest()
         self._full_logs: list[npt.NDArray[np.int64]] = []
         # The engine classes that are `Comparable`, cached because that test is slow.
         self._comparable: frozenset[type] = frozenset()
         self._states: dict[Hashable, int] = {}  # (engine class, chain contents, likeness) -> state
         self._move_count = self._effect_count = 0  # rows in use of the arrays `moves` and `effects`
-        self._list_numbers: dict[tuple[Row, ...], int] = {}
+        self._list_numbers: dict[tuple[EncodedEffect, ...], int] = {}
         # The copy of an engine with its chain, the state that it is in, and how often it was asked.
         self._spare: tuple[Engine, LightChain] | None = None
-        self._spare_state = r.ALONE
+        self._spare_state = reactions.UNSHARED
         self.spare_calls = 0
-        # The value of `calls` from which the next copy may be made: copying takes no longer than the calls do.
+        # No copy is made until `calls` (engine calls so far) reaches this, so copies never cost more than the calls.
         self._next_copy = 0
         self._timers: list[str] = []
         self._targets: dict[int, int] = {}  # proof-of-work target -> row of the array `means`
 
     def run(self, blocks: int) -> None:
-        self._arrays.meta[WANTED] = blocks
+        self._arrays.meta[BLOCKS_WANTED] = blocks
         with gc_disabled():
             kinds = {type(engine) for engine in self._engines}
             self._comparable = frozenset(kind for kind in kinds if issubclass(kind, Comparable))
             for node, (engine, chain) in enumerate(zip(self._engines, self._chains, strict=True)):
-                self._arrays.nodes[r.STATE, node] = self._state_of(engine, chain)
-            while (reason := r.drive(self._rows.wires, self._arrays)) != FINISHED:
-                if reason == r.ASK:
-                    self._ask(int(self._arrays.meta[r.ASKED]))
-                elif reason == r.FOUND:
+                self._arrays.nodes[reactions.STATE, node] = self._state_of(engine, chain)
+            while (reason := reactions.drive(self._storage.net, self._arrays)) != FINISHED:
+                if reason == reactions.MEMO_MISS:
+                    self._handle_memo_miss(int(self._arrays.meta[reactions.CURRENT_NODE]))
+                elif reason == reactions.BLOCK_FOUND:
                     self._finish_search()
-                elif reason == r.LOG_FULL:
+                elif reason == reactions.LOG_FULL:
                     self._new_log()
                 else:
-                    self._arrays = make_room(reason, self._rows, self._arrays, self._trace)
-            self._trace.fold(self._arrays)
-        self.now = int(self._arrays.meta[r.CLOCK])
+                    self._arrays = make_room(reason, self._storage, self._arrays, self._trace)
+            self._trace.flush_trace(self._arrays)
+        self.now = int(self._arrays.meta[reactions.CLOCK])
         self._fired = int(self._arrays.meta[FIRED])
 
     def fired(self) -> str:
@@ -132,7 +132,7 @@ class SharedRelay(Relayed):
     @property
     def happened(self) -> int:
         meta = self._arrays.meta
-        return int(meta[r.LOGGED_BEFORE] + meta[r.LOGGED] + meta[SEALED])
+        return int(meta[reactions.LOGGED_BEFORE] + meta[reactions.LOGGED] + meta[BLOCKS_MINED])
 
     def heads(self) -> list[Header]:
         blocks = self.register.blocks
@@ -148,11 +148,11 @@ class SharedRelay(Relayed):
 
     # Engines
 
-    def _ask(self, node: int) -> None:
+    def _handle_memo_miss(self, node: int) -> None:
         """Call an engine for an event that has no memoised result in its state."""
-        state = int(self._arrays.nodes[r.STATE, node])
-        if self._spare is not None and state == self._spare_state != r.ALONE:
-            event, effects = self._ask_spare(node, *self._spare)
+        state = int(self._arrays.nodes[reactions.STATE, node])
+        if self._spare is not None and state == self._spare_state != reactions.UNSHARED:
+            event, effects = self._call_spare(node, *self._spare)
             list_number = self._queue_effects(effects)
             next_state = self._spare_state = self._state_of(*self._spare)
         else:
@@ -160,119 +160,127 @@ class SharedRelay(Relayed):
             event, effects = self._replay_missed(node)
             list_number = self._queue_effects(effects)
             next_state = self._state_of(self._engines[node], self._chains[node])
-            if self.calls - calls_before > COPIED_AFTER and self.calls >= self._next_copy:
-                self._copy(node, next_state)
-        self._arrays.nodes[r.STATE, node] = next_state
+            if self.calls - calls_before > COPY_AFTER_EVENTS and self.calls >= self._next_copy:
+                self._make_spare(node, next_state)
+        self._arrays.nodes[reactions.STATE, node] = next_state
         # Results that publish a block are not shared.
-        if state != r.ALONE and next_state != r.ALONE and not any(kind == r.PUBLISH for kind, _, _ in effects):
-            self._remember(state, event, list_number, next_state)
+        if (
+            state != reactions.UNSHARED
+            and next_state != reactions.UNSHARED
+            and not any(kind == reactions.PUBLISH for kind, _, _ in effects)
+        ):
+            self._memoise(state, event, list_number, next_state)
 
-    def _ask_spare(self, node: int, engine: Engine, chain: LightChain) -> tuple[int, tuple[Row, ...]]:
+    def _call_spare(self, node: int, engine: Engine, chain: LightChain) -> tuple[int, tuple[EncodedEffect, ...]]:
         """Return the node's latest event and the spare's effects for it."""
-        log, index = self._logged(int(self._arrays.nodes[r.LATEST, node]))
-        time, word, _ = log[index].tolist()
-        event = (word >> r.EVENT_SHIFT & _EVENT_MASK) - r.TIMERS_MAX
+        log, index = self._locate_log_row(int(self._arrays.nodes[reactions.LAST_LOG_ROW, node]))
+        time, packed, _ = log[index].tolist()
+        event = (packed >> reactions.EVENT_SHIFT & _EVENT_MASK) - reactions.TIMERS_MAX
         self.spare_calls += 1
-        answer = self._call_engine(node, self._decode_event(time, event, word & NODE_MASK), engine, chain)
-        log[index, r.WORD] = self._list_number(answer) << r.LIST_SHIFT | word
+        answer = self._call_engine(node, self._decode_event(time, event, packed & NODE_MASK), engine, chain)
+        log[index, reactions.PACKED] = self._intern_effects(answer) << reactions.LIST_SHIFT | packed
         return event, answer
 
-    def _copy(self, node: int, state: int) -> None:
+    def _make_spare(self, node: int, state: int) -> None:
         """Make a copy of the node's engine the spare, unless it is nested too deeply for `deepcopy`."""
-        self._spare = None  # the chain's new twin takes the place of the last one
+        self._spare = None  # `twin` copies the chain, and invalidates the previous copy
+        # The minimum estimates the number of blocks in the engine's tree, and so the cost of this copy.
         self._next_copy = self.calls + min(len(self.register.blocks), 2 * WINDOW)
         chain = self._chains[node].twin()
         memo = {id(self._chains[node]): chain, id(self._seal): self._seal}
         with suppress(RecursionError):
             self._spare, self._spare_state = (deepcopy(self._engines[node], memo), chain), state
 
-    def _logged(self, row: int) -> tuple[npt.NDArray[np.int64], int]:
-        """Return the array and index of a log row."""
-        chunk, index = divmod(row - 1, r.LOG_ROWS)
+    def _locate_log_row(self, row: int) -> tuple[npt.NDArray[np.int64], int]:
+        """Return the array that holds log row `row` (counted from 1), and the row's index in it."""
+        chunk, index = divmod(row - 1, reactions.LOG_ROWS)
         return self._full_logs[chunk] if chunk < len(self._full_logs) else self._arrays.log, index
 
     def _finish_search(self) -> None:
         """Handle the search that ends first."""
-        arrays, rows = self._arrays, self._rows
+        arrays, storage = self._arrays, self._storage
         time, node = int(arrays.meta[FIRST_END]), int(arrays.meta[FIRST_NODE])
         self._replay_missed(node)
         header, slot = self._make_block(time, node)
-        if slot != rows.open():
+        if slot != storage.allocate_slot():
             raise Misuse("the block registry and the relay kernel number blocks differently")
-        r.seal(rows.wires, arrays, slot)
-        rows.close()
+        reactions.seal(storage.net, arrays, slot)
+        storage.free_finished_row()
         self._queue_effects(
             self._call_engine(node, Sealed(self._epoch + time, header), self._engines[node], self._chains[node])
         )
-        arrays.nodes[r.STATE, node] = self._state_of(self._engines[node], self._chains[node])
+        arrays.nodes[reactions.STATE, node] = self._state_of(self._engines[node], self._chains[node])
 
-    def _replay_missed(self, node: int) -> tuple[int, tuple[Row, ...]]:
+    def _replay_missed(self, node: int) -> tuple[int, tuple[EncodedEffect, ...]]:
         """Replay an engine's skipped events; return the last event and its effects.
 
         The effects are checked against the log, except for the last event, which may have no memoised result.
         """
         missed: list[tuple[int, int]] = []
-        row = int(self._arrays.nodes[r.LATEST, node])
-        self._arrays.nodes[r.LATEST, node] = 0
+        row = int(self._arrays.nodes[reactions.LAST_LOG_ROW, node])
+        self._arrays.nodes[reactions.LAST_LOG_ROW, node] = 0
+        # A node's log rows form a linked list, newest first. `packed` has the effects' number, the event and the peer.
         while row:
-            log, index = self._logged(row)
-            time, word, row = log[index].tolist()
-            missed.append((time, word))
-        event = r.START
-        answer: tuple[Row, ...] = ()
-        for index, (time, word) in enumerate(reversed(missed), 1):
-            event = (word >> r.EVENT_SHIFT & _EVENT_MASK) - r.TIMERS_MAX
-            decoded = self._decode_event(time, event, word & NODE_MASK)
+            log, index = self._locate_log_row(row)
+            time, packed, row = log[index].tolist()
+            missed.append((time, packed))
+        event = reactions.START
+        answer: tuple[EncodedEffect, ...] = ()
+        for index, (time, packed) in enumerate(reversed(missed), 1):
+            event = (packed >> reactions.EVENT_SHIFT & _EVENT_MASK) - reactions.TIMERS_MAX
+            decoded = self._decode_event(time, event, packed & NODE_MASK)
             answer = self._call_engine(node, decoded, self._engines[node], self._chains[node])
-            if index < len(missed) and self._list_numbers.get(answer) != word >> r.LIST_SHIFT:
+            if index < len(missed) and self._list_numbers.get(answer) != packed >> reactions.LIST_SHIFT:
                 raise InvariantBroken(f"node {node} answers differently from engines with the same likeness")
         return event, answer
 
     def _decode_event(self, time: int, event: int, peer: int) -> Event:
         now = self._epoch + time
-        if event == r.START:
+        if event == reactions.START:
             return Started(now)
-        if event < 0:
+        if event < 0:  # timer t is encoded as -1 - t; a positive event is a block's slot
             return TimerFired(now, self._timers[-1 - event])
         return BlockReceived(now, self._ids[peer], self.register.blocks[event], b"")
 
-    def _call_engine(self, node: int, event: Event, engine: Engine, chain: LightChain) -> tuple[Row, ...]:
+    def _call_engine(self, node: int, event: Event, engine: Engine, chain: LightChain) -> tuple[EncodedEffect, ...]:
         """Call the engine, update its head and candidate, and return the encoded effects."""
         self.calls += 1
         encoded = [self._encode_effect(node, chain, effect) for effect in engine.handle(event)]
         return tuple([row for row in encoded if row is not None])
 
-    def _encode_effect(self, node: int, chain: LightChain, effect: Effect) -> Row | None:
+    def _encode_effect(self, node: int, chain: LightChain, effect: Effect) -> EncodedEffect | None:
         """Encode an effect; return None if it needs no action."""
         if isinstance(effect, Adopt):
             slot = self.register.slots[effect.block_hash]
             chain.head = self.register.blocks[slot].header
-            return r.ADOPT, slot, 0
+            return reactions.ADOPT, slot, 0
         if isinstance(effect, SetTimer):
-            return r.SET, self._timer(effect.name), effect.delay
+            return reactions.SET_TIMER, self._timer_number(effect.name), effect.delay
         if isinstance(effect, CancelTimer):
-            return r.CANCEL, self._timer(effect.name), 0
+            return reactions.CANCEL_TIMER, self._timer_number(effect.name), 0
         if isinstance(effect, Seal):
             self._candidates[node] = effect.header
-            return r.SEAL, self._target(effect.target), 0
+            return reactions.START_SEARCH, self._target_number(effect.target), 0
         if isinstance(effect, StopSealing):
-            return r.STOP, 0, 0
+            return reactions.STOP_SEARCH, 0, 0
         if isinstance(effect, Publish):
             message = effect.message
-            return (r.PUBLISH, self.register.slots[message.header.hash], 0) if carries_block(message) else None
+            return (reactions.PUBLISH, self.register.slots[message.header.hash], 0) if carries_block(message) else None
         reject_unsupported(effect)
         return None
 
-    def _timer(self, name: str) -> int:
+    def _timer_number(self, name: str) -> int:
         """Return a timer's number, in order of first use as in `sim.timers`. Raises Misuse for too many."""
         if name not in self._timers:
-            if len(self._timers) == r.TIMERS_MAX:
-                raise Misuse(f"at most {r.TIMERS_MAX} timers at engine fidelity on the fast kernel, and {name} besides")
+            if len(self._timers) == reactions.TIMERS_MAX:
+                raise Misuse(
+                    f"at most {reactions.TIMERS_MAX} timers at engine fidelity on the fast kernel, and {name} besides"
+                )
             self._timers.append(name)
-            self._arrays.meta[TIMERS] = len(self._timers)
+            self._arrays.meta[TIMER_COUNT] = len(self._timers)
         return self._timers.index(name)
 
-    def _target(self, target: int) -> int:
+    def _target_number(self, target: int) -> int:
         """Return a target's number; compute the nodes' mean search times if it is new."""
         number = self._targets.get(target)
         if number is None:
@@ -285,25 +293,25 @@ class SharedRelay(Relayed):
 
     # Arrays
 
-    def _queue_effects(self, effects: tuple[Row, ...]) -> int:
+    def _queue_effects(self, effects: tuple[EncodedEffect, ...]) -> int:
         """Queue effects for the current node; return the number of their list."""
-        rows = self._rows
-        published = sum(kind == r.PUBLISH for kind, _, _ in effects)
-        while rows.wires.meta[SIZE] + (1 + published) * rows.wires.const[RESERVE] > len(rows.wires.heap):
-            rows.grow()
-        number = self._list_number(effects)
-        self._arrays.meta[r.ANSWER] = number
+        storage = self._storage
+        published = sum(kind == reactions.PUBLISH for kind, _, _ in effects)
+        while storage.net.meta[HEAP_SIZE] + (1 + published) * storage.net.const[HEAP_RESERVE] > len(storage.net.heap):
+            storage.grow_heap()
+        number = self._intern_effects(effects)
+        self._arrays.meta[reactions.PENDING_EFFECTS] = number
         return number
 
-    def _list_number(self, effects: tuple[Row, ...]) -> int:
+    def _intern_effects(self, effects: tuple[EncodedEffect, ...]) -> int:
         """Return the number of this list of effects; store the list if it is new. Raises Misuse for too many."""
         number = self._list_numbers.get(effects)
         if number is None:
             number = self._list_numbers[effects] = len(self._list_numbers)
-            if number == r.LIST_MAX:
+            if number == reactions.LIST_MAX:
                 raise Misuse(
-                    f"engines gave over {r.LIST_MAX:,} different answers in {len(self.register.blocks):,} blocks, the "
-                    "limit of the fast kernel; use fewer blocks or the reference kernel"
+                    f"engines gave over {reactions.LIST_MAX:,} different answers in {len(self.register.blocks):,} "
+                    "blocks, the limit of the fast kernel; use fewer blocks or the reference kernel"
                 )
             arrays, first, last = self._arrays, self._effect_count, self._effect_count + len(effects)
             while last > len(arrays.effects):
@@ -316,11 +324,11 @@ class SharedRelay(Relayed):
         return number
 
     def _state_of(self, engine: Engine, chain: LightChain) -> int:
-        """Return the number that all equivalent engines share, or ALONE for an engine without a likeness."""
+        """Return the number that all equivalent engines share, or UNSHARED for an engine without a likeness."""
         kind = type(engine)
         likeness = cast(Comparable, engine).likeness() if kind in self._comparable else None
         if likeness is None:
-            return r.ALONE
+            return reactions.UNSHARED
         number = self._states.setdefault((kind, chain.contents, likeness), len(self._states))
         if number == len(self._arrays.first):
             first = grown(self._arrays.first, 2 * number)
@@ -328,17 +336,18 @@ class SharedRelay(Relayed):
             self._arrays = self._arrays._replace(first=first)
         return number
 
-    def _remember(self, state: int, event: int, list_number: int, next_state: int) -> None:
+    def _memoise(self, state: int, event: int, list_number: int, next_state: int) -> None:
         """Memoise the effects and next state for a state and event."""
         self._move_count += 1
         if self._move_count == len(self._arrays.moves):
             self._arrays = self._arrays._replace(moves=grown(self._arrays.moves, 2 * self._move_count))
+        # Prepend the result to the state's linked list. Row 0 of `moves` is unused, since 0 ends a list.
         self._arrays.moves[self._move_count] = event, list_number, next_state, self._arrays.first[state]
         self._arrays.first[state] = self._move_count
 
     def _new_log(self) -> None:
         meta = self._arrays.meta
         self._full_logs.append(self._arrays.log)
-        meta[r.LOGGED_BEFORE] += meta[r.LOGGED]
-        meta[r.LOGGED] = 0
+        meta[reactions.LOGGED_BEFORE] += meta[reactions.LOGGED]
+        meta[reactions.LOGGED] = 0
         self._arrays = self._arrays._replace(log=np.empty_like(self._arrays.log))
