@@ -83,12 +83,15 @@ def make_plan(faults: Sequence[Fault], nodes: int, loss_ppm: int = 0, duplicate_
             blocked.append(BlockedLinks(fault.at, end, tuple(pairs)))
         elif isinstance(fault, Impair):
             if fault.involved:
-                raise ConfigError(f"faults.{number}: engine fidelity impairs every link or none")
+                raise ConfigError(
+                    f"faults.{number}: engine fidelity can only impair all links together; "
+                    "do not limit this fault to certain nodes, or use full fidelity"
+                )
             noise.append(LinkNoise(fault.at, end, fault.loss_ppm, fault.duplicate_ppm, fault.reorder_ppm))
         else:
             raise ConfigError(
-                f"faults.{number}: engine fidelity has no {type(fault).__name__}; "
-                "accepted are Crash, Partition, CutLink, Impair"
+                f"faults.{number}: engine fidelity has no {type(fault).__name__} fault; "
+                "use Crash, Partition, CutLink or Impair, or use full fidelity"
             )
     _check_overlap(down)
     return FaultPlan(tuple(blocked), tuple(noise), tuple(down))

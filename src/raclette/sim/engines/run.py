@@ -326,7 +326,9 @@ def read_policy(policy: str | Mapping[str, str]) -> tuple[Policy, dict[str, Poli
     if not isinstance(policy, str):
         return Policy.EVERY, {kind: _parse_policy(f"policy.{kind}", name) for kind, name in sorted(policy.items())}
     if policy not in (Policy.EVERY.value, Policy.QUORUM.value):
-        raise ConfigError(f"policy: {policy!r} is unknown; accepted are every, quorum, or a mapping by kind")
+        raise ConfigError(
+            f"policy: {policy!r} is unknown; accepted are every, quorum, or a mapping from message kinds to policies"
+        )
     return Policy(policy), {}
 
 

@@ -94,7 +94,7 @@ class RelayStorage:
         net = self.net
         slot = int(net.meta[SLOT_COUNT])
         if slot > SLOT_MASK:
-            raise Misuse(f"at most {SLOT_MASK} blocks in a run")
+            raise Misuse(f"a run can have at most {SLOT_MASK} blocks; simulate fewer blocks")
         if slot == len(net.slots):
             self.net = net = net._replace(slots=grown(net.slots, 2 * slot))
         if not self._free_rows:

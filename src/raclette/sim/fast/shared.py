@@ -274,7 +274,8 @@ class SharedRelay(Relayed):
         if name not in self._timers:
             if len(self._timers) == reactions.TIMERS_MAX:
                 raise Misuse(
-                    f"at most {reactions.TIMERS_MAX} timers at engine fidelity on the fast kernel, and {name} besides"
+                    f"the fast kernel supports at most {reactions.TIMERS_MAX} timers, and {name!r} would be one more; "
+                    "use fewer timer names or the reference kernel"
                 )
             self._timers.append(name)
             self._arrays.meta[TIMER_COUNT] = len(self._timers)

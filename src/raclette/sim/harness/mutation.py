@@ -41,7 +41,7 @@ def mutate_field(message: M, known: Mapping[str, Sequence[Any]], random: Random)
     `known` maps the eligible fields to their alternative values.
     """
     if not is_dataclass(message) or isinstance(message, type):
-        raise TypeError(f"{message!r} is no dataclass")
+        raise TypeError(f"{message!r} is not a dataclass instance")
     names = [field.name for field in fields(message) if field.name in known]
     random.shuffle(names)
     for name in names:
