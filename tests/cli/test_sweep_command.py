@@ -60,7 +60,9 @@ def test_sweep_refuses_an_invalid_value_before_running(shell: Shell, tmp_path: P
 @pytest.mark.slow
 def test_sweep_needs_beyond_for_a_majority_attacker(shell: Shell, tmp_path: Path) -> None:
     words = ("sweep", "selfish-race", "--over", "attacker.share=0.4,0.55", "--seeds", "1", *SMALL)
-    assert "accepted is less than half" in shell.refusal(2, *words, "--out", str(tmp_path / "a"))
+    assert "of the hash power: nakamoto tolerates less than half" in shell.refusal(
+        2, *words, "--out", str(tmp_path / "a")
+    )
     assert shell(*words, "--out", str(tmp_path / "b"), "--beyond", "--json").json["runs"] == 2
 
 

@@ -234,7 +234,11 @@ def test_the_example_of_the_page_is_as_it_expects() -> None:
         (race("share = -0.1"), "attacker.share: -0.1; accepted is a share of at least 0 and less than 1"),
         (race("gamma = 1.5"), "mine.toml:5: attacker.gamma: 1.5; accepted is a share from 0 to 1"),
         (race("gamma = -0.5"), "attacker.gamma: -0.5; accepted is a share from 0 to 1"),
-        (race("share = 0.55"), "mine.toml:5: attacker.share: 55% of the hash power lies; accepted is less than half"),
+        (
+            race("share = 0.55"),
+            "mine.toml:5: attacker.share: Byzantine nodes have 55% of the hash power: "
+            "nakamoto tolerates less than half",
+        ),
         (race("blocks = 0"), "mine.toml:5: attacker.blocks: 0; accepted is 1 and more"),
         (race('strategy = "bribe"'), "attacker.strategy: 'bribe'; accepted are 'honest', 'selfish'"),
         (race("confirmations = 3"), "mine.toml:5: attacker.confirmations: does not apply with strategy = 'selfish'"),

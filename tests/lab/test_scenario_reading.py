@@ -472,14 +472,16 @@ def test_more_liars_than_claimed_are_allowed_beyond_and_said_so() -> None:
 def test_liars_that_are_drawn_are_judged_under_every_seed() -> None:
     text = 'protocol = "nakamoto"\nnodes = 5\nhash-power = { kind = "list", values = [8, 1, 1, 1, 1] }\n'
     text += 'seeds = { first = 1, count = 20 }\n[[liars]]\nkind = "silent"\nnodes = 1\n'
-    assert "66.67% of the hash power lies" in complaint(text)
+    assert "Byzantine nodes have 66.67% of the hash power" in complaint(text)
     assert "under seed" in complaint(text)
 
 
 def test_half_of_the_hash_power_is_beyond_proof_of_work() -> None:
     text = 'protocol = "nakamoto"\n[[liars]]\nkind = "selfish"\nnodes = [0]\npower = "{}"\n'
     assert resolve(read(text.format("49.9%")), 1).beyond == ""
-    assert "50% of the hash power lies; accepted is less than half" in complaint(text.format("50%"))
+    assert "Byzantine nodes have 50% of the hash power: nakamoto tolerates less than half" in complaint(
+        text.format("50%")
+    )
 
 
 def test_every_protocol_declares_its_fault_bound() -> None:

@@ -2,8 +2,7 @@
 
 Miners propose *candidate* blocks, each with a *claimed time* of creation, and stakeholders elect one by weighted vote.
 Voters are the nodes with stake on the *roll*, the chain's validator registry. Voting version 1 gives them one of three
-weights (*bands*) by their rank in stake, and measures turnout by their number (*heads*). BAL-n are rules of
-spec/ballot.md.
+weights by their rank in stake, and measures turnout by their number. BAL-n are rules of spec/ballot.md.
 """
 
 import re
@@ -39,23 +38,23 @@ class Parameters(ProtocolParameters):
     Attributes:
         initial_difficulty: hashes that all miners together are expected to make in `block_interval_s`.
         block_interval_s: the period, in seconds, that `initial_difficulty` refers to.
-        candidates: how many candidates that work gives: one costs initial_difficulty / candidates hashes.
+        candidates: candidate blocks expected in `block_interval_s`; each costs initial_difficulty / candidates hashes.
         window_ms: time for candidates to be found and to spread before voters vote.
         claim_bound_ms: a candidate counts as created at most this long before its arrival, whatever time it claims.
         future_limit_ms: how far a claimed time may be ahead of the local clock.
         time_refresh_ms: time after which a miner's candidate gets a new claimed time and transactions.
-        quorum: part of the stake that must have voted (of the voters, with voting_version 1); from 1/2 on also part of
-            the weight that the elected candidate must have; from 2/3 on what is elected is final.
-        faults: part of the weight that may be Byzantine in later rounds; empty: (2 quorum - 1) / 3.
+        quorum: more than this fraction of the stake must vote (of the voters, with voting_version 1). If it is 1/2 or
+            more, the winner must also exceed this fraction of the weight. If it is 2/3 or more, elections are final.
+        faults: fraction of the weight that may be Byzantine in later rounds; if empty, (2 quorum - 1) / 3.
         round_ms: timeout before votes are repeated and a next round may open; doubles each time it expires.
         round_cap_ms: upper limit of the doubled `round_ms`.
         transactions_max: most transactions of a block.
-        sample: how many waiting transactions a miner draws to keep the best of; 0: no lottery, the best of all.
+        sample: a miner draws this many pending transactions at random and keeps the best; 0: it chooses among all.
         reward: paid to the beneficiary of an elected block, in the ledger's smallest unit.
         mine_empty: seal candidates without transactions too.
-        voting_version: 2: votes and turnout weigh by stake, the hardest candidate is chosen, and from a quorum of 1/2
-            on a choice is confirmed before it elects; 1: weights in bands, turnout by heads, the earliest candidate,
-            one phase.
+        voting_version: 2: votes weigh by stake, voters prefer the hardest candidate, and with a quorum of 1/2 or more a
+            second vote confirms the choice; 1: votes weigh by rank in stake, turnout counts voters, voters prefer the
+            earliest candidate, and there is no confirmation.
     """
 
     # The base class warns if this timeout is very short.
@@ -92,11 +91,16 @@ class Parameters(ProtocolParameters):
     @model_validator(mode="after")
     def _check_consistency(self) -> "Parameters":
         if not self.quorum:
-            raise ValueError("quorum is empty")
+            raise ValueError("quorum is empty; give a fraction such as '2/3'")
         if self.sample and self.sample < self.transactions_max:
-            raise ValueError("sample is below transactions_max: a lottery keeps no more than it draws")
+            raise ValueError(
+                f"sample is below transactions_max ({self.sample} < {self.transactions_max}), so no block could be "
+                "full; raise sample, or set it to 0 to choose among all pending transactions"
+            )
         if self.round_cap_ms < self.round_ms:
-            raise ValueError("round_cap_ms is below round_ms")
+            raise ValueError(
+                f"round_cap_ms is below round_ms ({self.round_cap_ms} < {self.round_ms}); raise round_cap_ms"
+            )
         part, whole = self.quorum_fraction
         # Two quorums overlap in 2 * quorum - 1 of the weight, so at most that much may be Byzantine. Two-phase voting
         # tolerates a third of that.
@@ -139,14 +143,14 @@ class Parameters(ProtocolParameters):
         """Warn of a quorum that allows forks, and of voting version 1. spec/ballot.md explains both risks."""
         if not self.quorum_fraction.is_at_least(1, 2):
             yield (
-                f"quorum {self.quorum}: blocks are never final and a partition can fork the chain, for good after some "
-                "hundred blocks; quorum 2/3 is safe while at most a ninth of the stake lies, but halts unless more "
-                "than two thirds of the stake are online"
+                f"quorum {self.quorum}: blocks are never final, and a partition can fork the chain, permanently after "
+                "a few hundred blocks; quorum 2/3 is safe while at most a ninth of the stake is Byzantine, but the "
+                "chain then halts unless more than two thirds of the stake are online"
             )
         if self.voting_version == 1:
             yield (
-                "voting_version 1: accounts with almost no money that enter the roll and never vote can halt the "
-                "chain, and a miner with a false clock wins most blocks; 2 is safe"
+                "voting_version 1: accounts with almost no money can halt the chain by registering as voters and never "
+                "voting, and a miner with a false clock wins most blocks; voting_version 2 prevents both"
             )
 
     @property

@@ -34,7 +34,7 @@ def _check_power(liars: Collection[int], voters: int, power: Sequence[int], para
     """
     faulty, total = sum(power[node] for node in liars), sum(power)
     percent = 100 * faulty / max(1, total)
-    return f"{percent:.4g}% of the hash power lies; accepted is less than half" if liars and 2 * faulty >= total else ""
+    return f"Byzantine nodes have {percent:.4g}% of the hash power" if liars and 2 * faulty >= total else ""
 
 
 def _draft(parameters: Values, chain: ChainView, parent: Header, node_id: bytes, now_s: int) -> Draft:

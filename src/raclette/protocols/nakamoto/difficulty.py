@@ -74,7 +74,7 @@ def aserti3_2d(anchor_target: int, behind: int, half_life: int, limit: int) -> i
 def cube_root(value: int) -> int:
     """Return the largest r with r**3 <= value (integer Newton method). Raises ValueError if negative."""
     if value < 0:
-        raise ValueError(f"no cube root of {value} here")
+        raise ValueError(f"cube_root needs a number of at least 0, not {value}")
     if value == 0:
         return 0
     root = 1 << -(-value.bit_length() // 3)  # 2**ceil(bits / 3), which is above the root

@@ -37,8 +37,8 @@ def cautions_of_difficulty(rule: str) -> Iterator[str]:
     """Warn of rules whose schedule counts from genesis."""
     if rule in ("asert", "rising"):
         yield (
-            f"difficulty_rule {rule}: after a pause without miners blocks come up to {SCHEDULED_PARTS} times too fast, "
-            "until as many have come as if there had been no pause; ema is safe"
+            f"difficulty_rule {rule}: after a pause in mining, blocks come up to {SCHEDULED_PARTS} times too "
+            "fast until the chain has made up for all missed blocks; difficulty_rule ema prevents this"
         )
 
 
@@ -87,7 +87,10 @@ class Parameters(ProtocolParameters):
     @model_validator(mode="after")
     def _minimum_is_lower(self) -> "Parameters":
         if self.minimum_difficulty > self.initial_difficulty:
-            raise ValueError("minimum_difficulty is above initial_difficulty")
+            raise ValueError(
+                f"minimum_difficulty is above initial_difficulty ({self.minimum_difficulty} > "
+                f"{self.initial_difficulty}); lower minimum_difficulty"
+            )
         return self
 
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:
@@ -103,13 +106,13 @@ class Parameters(ProtocolParameters):
             chance = by_reorganisation(ATTACKER_SHARE / (ATTACKER_SHARE + honest), self.finality_depth + 1)
             yield (
                 f"finality_depth {self.finality_depth}: a tenth of the hash power can replace one final block in "
-                f"{round(1 / chance):,}, and so split the chain; {FINALITY_DEPTH} is safe if blocks reach all miners "
-                "within a tenth of an interval, and 0 makes none final"
+                f"{round(1 / chance):,}, and so split the chain; a depth of {FINALITY_DEPTH} is safe if blocks reach "
+                "all miners within a tenth of the block interval, and finality_depth 0 turns finality off"
             )
         if self.finality_depth and not self.mine_empty:
             yield (
                 "mine_empty false: while other miners wait for transactions, any miner can replace final blocks and so "
-                "split the chain, as can a partition; true is safe, and finality_depth 0 makes none final"
+                "split the chain, as can a partition; mine_empty true is safe, and finality_depth 0 turns finality off"
             )
         yield from cautions_of_difficulty(self.difficulty_rule)
 

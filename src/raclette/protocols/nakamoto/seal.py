@@ -28,7 +28,7 @@ DIFFICULTY_MAX = 1 << 255
 def target_of(difficulty: int) -> int:
     """Return the largest valid hash for `difficulty` expected hashes (NAK-15). Raises Misuse outside 1..2**255."""
     if not 1 <= difficulty <= DIFFICULTY_MAX:
-        raise Misuse(f"difficulty {difficulty} is not within 1 and 2**255")
+        raise Misuse(f"difficulty {difficulty} is not between 1 and 2**255")
     return HASH_SPACE // difficulty - 1
 
 

@@ -35,7 +35,7 @@ def run(settings: Settings, progress: Progress) -> Result:
     """Return the rows for every quorum."""
     nodes, liars = settings.whole("nodes"), settings.whole("liars")  # `whole` reads an integer setting
     if 3 * liars > nodes:
-        raise ConfigError(f"liars: {liars} of {nodes} nodes; accepted are at most a third")
+        raise ConfigError(f"liars: {liars} of {nodes} nodes is more than a third; set liars to at most {nodes // 3}")
     quorums = [Fraction(quorum).limit_denominator(DENOMINATOR_MAX) for quorum in settings.numbers("quorum")]
     rows: list[Row] = []
     below_half: list[RunResult] = []
@@ -228,13 +228,15 @@ EXPERIMENT = Experiment(
     papers=(SAFETY,),
     parameters=(
         # Name, meaning, default, minimum and maximum. `quick` replaces the default in a quick run.
-        Parameter("quorum", "part that must agree", (1 / 3, 0.4, 0.5, 0.6, 2 / 3, 0.7), 0, 0.9, quick=(1 / 3, 2 / 3)),
-        Parameter("nodes", "voters, each with another stake", 12, 4, 100, whole=True),
-        Parameter("liars", "of them, who vote twice and pay twice", 1, 1, 33, whole=True),
+        Parameter(
+            "quorum", "fraction that must agree", (1 / 3, 0.4, 0.5, 0.6, 2 / 3, 0.7), 0, 0.9, quick=(1 / 3, 2 / 3)
+        ),
+        Parameter("nodes", "voters, each with a different stake", 12, 4, 100, whole=True),
+        Parameter("liars", "voters that vote twice and pay twice", 1, 1, 33, whole=True),
         Parameter("blocks", "length of each chain", 110, 5, 10_000, quick=40, whole=True),
-        Parameter("confirmations", "after which a merchant delivers", (1, 3), 1, 50, whole=True),
+        Parameter("confirmations", "blocks that a merchant waits for", (1, 3), 1, 50, whole=True),
         Parameter("runs", "chains for each quorum", 1, 1, 100, whole=True),
-        Parameter("voting_version", "2 is that of a new network", 2, 1, 2, whole=True),
+        Parameter("voting_version", "voting rules; new networks use version 2", 2, 1, 2, whole=True),
     ),
     run=run,
 )
