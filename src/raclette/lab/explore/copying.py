@@ -33,11 +33,11 @@ T = TypeVar("T")
 # What was copied already, by the id of the original.
 Memo: TypeAlias = dict[int, Any]
 # The function that copies the values of one type.
-_Plan: TypeAlias = Callable[[Any, Memo], Any]
+_CopyFunction: TypeAlias = Callable[[Any, Memo], Any]
 
 # CPython's Py_TPFLAGS_HEAPTYPE: the type was made by a class statement.
-_MADE_BY_PYTHON = 1 << 9
-_PLAIN = (int, str, bytes, bool, float, NoneType, Fraction, range, ModuleType, type)
+_HEAP_TYPE_FLAG = 1 << 9
+_ATOMIC_TYPES = (int, str, bytes, bool, float, NoneType, Fraction, range, ModuleType, type)
 # Frozen classes of this package are not inspected, for speed; a test checks those of all protocols.
 TRUSTED = "raclette."
 
@@ -54,13 +54,13 @@ def cannot_change(kind: type) -> bool:
     """Return whether all objects of a type are immutable."""
     if is_frozen(kind) and kind.__module__.startswith(TRUSTED):
         return True
-    return issubclass(kind, (*_PLAIN, Enum, Immutable)) and not issubclass(kind, tuple)
+    return issubclass(kind, (*_ATOMIC_TYPES, Enum, Immutable)) and not issubclass(kind, tuple)
 
 
 def is_constant(value: Any) -> bool:
     """Return whether a value and all that it holds are immutable, apart from cached properties."""
     kind = type(value)
-    if kind in _PLAIN or cannot_change(kind):
+    if kind in _ATOMIC_TYPES or cannot_change(kind):
         return True
     if isinstance(value, tuple | frozenset):
         return all(map(is_constant, value))
@@ -77,7 +77,7 @@ def is_constant(value: Any) -> bool:
 def is_opaque(kind: type) -> bool:
     """Return whether a type keeps state outside its attributes, as a type written in C and its subclasses do."""
     return any(
-        not base.__flags__ & _MADE_BY_PYTHON or isinstance(vars(base).get("__new__"), BuiltinFunctionType)
+        not base.__flags__ & _HEAP_TYPE_FLAG or isinstance(vars(base).get("__new__"), BuiltinFunctionType)
         for base in kind.__mro__
         if base not in (object, Generic)
     )
@@ -104,12 +104,12 @@ class Copier:
     """Deep copier of object graphs. Objects of the types in `shared` are not copied."""
 
     def __init__(self, shared: Iterable[type] = ()) -> None:
-        self._constant: set[type] = {*_PLAIN, *shared}  # types whose objects are shared with the copy
-        self._plans: dict[type, _Plan] = {
+        self._shared_types: set[type] = {*_ATOMIC_TYPES, *shared}  # types whose objects are shared with the copy
+        self._copy_functions: dict[type, _CopyFunction] = {
             dict: self._dict,
             list: self._list,
             set: self._set,
-            deque: lambda value, memo: deque((self._copy(held, memo) for held in value), value.maxlen),
+            deque: lambda value, memo: deque((self._copy(item, memo) for item in value), value.maxlen),
             tuple: self._tuple,
             frozenset: self._frozenset,
             defaultdict: self._defaultdict,
@@ -129,33 +129,35 @@ class Copier:
 
     def _copy(self, value: Any, memo: Memo) -> Any:
         kind = type(value)
-        if kind in self._constant:
+        if kind in self._shared_types:
             return value
-        known = memo.get(id(value))
-        if known is not None:
-            return known
-        plan = self._plans.get(kind)
-        if plan is None:
+        existing_clone = memo.get(id(value))
+        if existing_clone is not None:
+            return existing_clone
+        copy_function = self._copy_functions.get(kind)
+        if copy_function is None:
             if cannot_change(kind):
-                self._constant.add(kind)
+                self._shared_types.add(kind)
                 return value
-            plan = self._plans[kind] = self._plan_for(kind)
-        return plan(value, memo)
+            copy_function = self._copy_functions[kind] = self._choose_copy_function(kind)
+        return copy_function(value, memo)
 
-    def _plan_for(self, kind: type) -> _Plan:
+    def _choose_copy_function(self, kind: type) -> _CopyFunction:
         """Choose how to copy a type: by attributes, or by `deepcopy` if it has hidden state or its own copy hooks."""
         if issubclass(kind, tuple):
             return self._tuple
-        plain = kind.__reduce_ex__ is object.__reduce_ex__ and not hasattr(kind, "__deepcopy__")
-        plan = self._planned(slots_of(kind)) if plain and not is_opaque(kind) else _deep_copy
+        has_no_copy_hooks = kind.__reduce_ex__ is object.__reduce_ex__ and not hasattr(kind, "__deepcopy__")
+        copy_function = (
+            self._attribute_copier(slots_of(kind)) if has_no_copy_hooks and not is_opaque(kind) else _deep_copy
+        )
         if is_frozen(kind):
-            return lambda value, memo: value if is_constant(value) else plan(value, memo)
-        return plan
+            return lambda value, memo: value if is_constant(value) else copy_function(value, memo)
+        return copy_function
 
     def _frozenset(self, value: frozenset[Any], memo: Memo) -> frozenset[Any]:
-        if self._constant.issuperset(map(type, value)):
+        if self._shared_types.issuperset(map(type, value)):
             return value
-        return frozenset(self._copy(held, memo) for held in value)
+        return frozenset(self._copy(item, memo) for item in value)
 
     def _defaultdict(self, value: defaultdict[Any, Any], memo: Memo) -> defaultdict[Any, Any]:
         clone = memo[id(value)] = defaultdict[Any, Any]()
@@ -164,22 +166,22 @@ class Copier:
         return clone
 
     def _dict(self, value: dict[Any, Any], memo: Memo) -> dict[Any, Any]:
-        constant = self._constant
-        if constant.issuperset(map(type, value.values())) and constant.issuperset(map(type, value)):
+        shared_types = self._shared_types
+        if shared_types.issuperset(map(type, value.values())) and shared_types.issuperset(map(type, value)):
             clone = memo[id(value)] = value.copy()
             return clone
         clone = memo[id(value)] = {}
         for key, item in value.items():
-            key = key if type(key) in constant else self._copy(key, memo)
-            clone[key] = item if type(item) in constant else self._copy(item, memo)
+            key = key if type(key) in shared_types else self._copy(key, memo)
+            clone[key] = item if type(item) in shared_types else self._copy(item, memo)
         return clone
 
     def _list(self, value: list[Any], memo: Memo) -> list[Any]:
         clone: list[Any] = []
         memo[id(value)] = clone
         if value:
-            constant = self._constant
-            clone += [item if type(item) in constant else self._copy(item, memo) for item in value]
+            shared_types = self._shared_types
+            clone += [item if type(item) in shared_types else self._copy(item, memo) for item in value]
         return clone
 
     def _set(self, value: set[Any], memo: Memo) -> set[Any]:
@@ -187,8 +189,8 @@ class Copier:
         return clone
 
     def _tuple(self, value: tuple[Any, ...], memo: Memo) -> tuple[Any, ...]:
-        constant = self._constant
-        if constant.issuperset(map(type, value)):
+        shared_types = self._shared_types
+        if shared_types.issuperset(map(type, value)):
             return value
         items = [self._copy(item, memo) for item in value]
         if all(map(_is, items, value)):
@@ -196,23 +198,23 @@ class Copier:
         clone = memo[id(value)] = tuple.__new__(type(value), items)
         return clone
 
-    def _planned(self, slots: tuple[str, ...]) -> _Plan:
+    def _attribute_copier(self, slots: tuple[str, ...]) -> _CopyFunction:
         """Return a function that copies an object's `__dict__` and these slots, without calling its constructor."""
 
-        def plan(value: Any, memo: Memo) -> Any:
+        def copy_attributes(value: Any, memo: Memo) -> Any:
             clone = object.__new__(type(value))
             memo[id(value)] = clone
             attributes = getattr(value, "__dict__", None)
             if attributes:
-                constant, clone_attributes = self._constant, clone.__dict__
+                shared_types, clone_attributes = self._shared_types, clone.__dict__
                 for name, item in attributes.items():
-                    clone_attributes[name] = item if type(item) in constant else self._copy(item, memo)
+                    clone_attributes[name] = item if type(item) in shared_types else self._copy(item, memo)
             for name in slots:
                 if hasattr(value, name):
                     object.__setattr__(clone, name, self._copy(getattr(value, name), memo))
             return clone
 
-        return plan
+        return copy_attributes
 
     def _function(self, value: FunctionType, memo: Memo) -> FunctionType:
         """Copy a closure so that its cells refer to the copied objects."""

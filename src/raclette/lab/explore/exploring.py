@@ -99,7 +99,7 @@ class ExploreReport:
     @property
     def inconclusive(self) -> str:
         """Why the lack of a finding is not a pass; empty if it is one, or if a violation was found."""
-        done, wanted = len(self.states) - 1, self.config.deviations or 1
+        completed_level, target_level = len(self.states) - 1, self.config.deviations or 1
         if self.caught:
             return ""
         if self.unconfirmed:
@@ -109,9 +109,9 @@ class ExploreReport:
             )
         if self.ended == DIED:
             return "a worker process died, perhaps out of memory; try fewer --jobs"
-        if done < wanted:
+        if completed_level < target_level:
             advice = "; give more --minutes" if self.ended == "time" else ""
-            return f"the schedules with {max(done, 0) + 1} deviations were not all tried{advice}"
+            return f"the schedules with {max(completed_level, 0) + 1} deviations were not all tried{advice}"
         return ""
 
     def to_json(self) -> dict[str, Any]:
@@ -140,7 +140,7 @@ class Limits:
 
     def __init__(self, seconds: float, jobs: int) -> None:
         self.deadline = time.monotonic() + seconds if seconds else 0.0
-        self.memory = int(MEMORY_SHARE * physical_memory() / jobs)  # bytes for each process
+        self.memory_bytes = int(MEMORY_SHARE * physical_memory() / jobs)  # bytes for each process
         self.ended = ""
 
     def for_part(self, place: int, jobs: int) -> "Limits":
@@ -155,7 +155,7 @@ class Limits:
         """Return whether a limit is reached."""
         if self.deadline and time.monotonic() >= self.deadline:
             self.ended = "time"
-        elif peak_memory() >= self.memory:
+        elif peak_memory() >= self.memory_bytes:
             self.ended = "memory"
         return bool(self.ended)
 
@@ -191,7 +191,7 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
         report.unconfirmed.append(f"without {config.mutant} too: {report.breach}")
         report.breach = report.plan = None
     if report.plan is not None and config.keep:
-        _write(report, report.plan)
+        _save_finding(report, report.plan)
     return report
 
 
@@ -202,17 +202,17 @@ def _make_search(protocol: str, enough: Callable[[], bool]) -> Search:
 
 def _deepen(search: Search, report: ExploreReport, jobs: int, limits: Limits) -> None:
     """Add one deviation at a time until a violation is found or a limit is reached."""
-    wanted, found = report.config.deviations, search.begin()
+    target_level, found = report.config.deviations, search.begin()
     while True:
-        if _is_decided(found, report) or not search.whole:
+        if _replay_until_decided(found, report) or not search.is_level_complete:
             return
         if len(report.states) == search.level:  # unless `_try_parts` has counted this level
             report.states.append(len(search.seen))
-        if wanted and search.level == wanted:
+        if target_level and search.level == target_level:
             return
-        last = search.level + 1 == wanted
+        next_is_last = search.level + 1 == target_level
         # Parts discard their states. To go deeper still, this process must explore the same level again.
-        if search.width >= WIDE and (not _try_parts(search, report, jobs, limits) or last):
+        if search.width >= WIDE and (not _try_parts(search, report, jobs, limits) or next_is_last):
             return
         found = search.deepen()
 
@@ -222,23 +222,24 @@ def _try_parts(search: Search, report: ExploreReport, jobs: int, limits: Limits)
     global _search
     _search = search
     task = Task(report.config.protocol, report.config.mutant, search.level, limits, jobs, report.config.without)
-    seen, whole = set(search.seen), True
+    seen, is_complete = set(search.seen), True
+    # `each` runs the parts in worker processes, and yields (input, result).
     with closing(each(try_part, [(task, place) for place in range(NODES)], min(jobs, NODES))) as parts:
         for number, (_, part) in enumerate(parts, 1):
             if isinstance(part, Died):
                 limits.ended = DIED
                 return False
-            if _is_decided(part.found, report):
+            if _replay_until_decided(part.found, report):
                 return False
             seen.update(part.states)
-            report.seen, whole = len(seen), whole and part.whole
+            report.seen, is_complete = len(seen), is_complete and part.whole
             search.share = number / NODES
             search.enough()  # reports progress
-    if whole:
+    if is_complete:
         report.states.append(len(seen))
     elif not limits.reached():
         limits.ended = "time" if limits.deadline else "memory"  # a worker reached its limit
-    return whole
+    return is_complete
 
 
 class Task(NamedTuple):
@@ -261,35 +262,40 @@ def try_part(item: tuple[Task, int]) -> Part:
     global _search
     task, place = item
     if _search is not None:
-        return _try(_search, task, place)
+        return _explore_part(_search, task, place)
     # This worker has inherited no search, so it repeats the levels up to `task.level`.
     with planted(task.protocol, task.mutant), omitting(task.without):
         _search = _make_search(task.protocol, task.limits.reached)
         list(_search.begin())
         for _ in range(task.level):
             list(_search.deepen())
-        part, _search = _try(_search, task, place), None
+        part, _search = _explore_part(_search, task, place), None
     return part
 
 
-def _try(search: Search, task: Task, place: int) -> Part:
+def _explore_part(search: Search, task: Task, place: int) -> Part:
     """Explore a part under its own limits; only the parent process reports progress."""
-    before, search.enough = search.enough, task.limits.for_part(place, task.jobs).reached
+
+    def recurs(found: Found) -> bool:
+        _, outcome = _replay(found, task.protocol, task.without)
+        return outcome.failed
+
+    original_should_stop, search.enough = search.enough, task.limits.for_part(place, task.jobs).reached
     try:
         with omitting(task.without):
-            return search.try_part(place, lambda found: _play(found, task.protocol, task.without)[1].failed)
+            return search.try_part(place, recurs)
     finally:
-        search.enough = before
+        search.enough = original_should_stop
 
 
-def _is_decided(findings: Iterable[Found], report: ExploreReport) -> bool:
-    """Replay findings; return True as soon as one recurs, or FOUND_MAX have not."""
-    return any(_is_true(one, report) or len(report.unconfirmed) >= FOUND_MAX for one in findings)
+def _replay_until_decided(findings: Iterable[Found], report: ExploreReport) -> bool:
+    """Replay findings; return True as soon as one recurs, or once FOUND_MAX have failed to recur."""
+    return any(_confirm(finding, report) or len(report.unconfirmed) >= FOUND_MAX for finding in findings)
 
 
-def _is_true(found: Found, report: ExploreReport) -> bool:
+def _confirm(found: Found, report: ExploreReport) -> bool:
     """Replay a finding, record the result in `report`, and return whether the violation recurred."""
-    plan, outcome = _play(found, report.config.protocol, report.config.without)
+    plan, outcome = _replay(found, report.config.protocol, report.config.without)
     if not outcome.failed:
         report.unconfirmed.append(str(found.breach))
         return False
@@ -297,13 +303,13 @@ def _is_true(found: Found, report: ExploreReport) -> bool:
     return True
 
 
-def _play(found: Found, protocol: str, without: tuple[str, ...]) -> tuple[Plan, Outcome]:
+def _replay(found: Found, protocol: str, without: tuple[str, ...]) -> tuple[Plan, Outcome]:
     """Replay a finding's schedule, with any planted bug still active."""
     plan = make_plan(protocol, NODES, declaration_of(protocol).explore, found.timed_moves)
     return plan, run_schedule(TACTICS[TACTIC], plan, without=without)
 
 
-def _write(report: ExploreReport, plan: Plan) -> None:
+def _save_finding(report: ExploreReport, plan: Plan) -> None:
     config = report.config
     folder = config.out or Path(f"explore-{config.protocol}")
     heading = [

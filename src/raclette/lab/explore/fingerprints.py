@@ -8,8 +8,8 @@ States are equivalent if they differ only in
 
 An engine that depends on these could behave differently; only the first of several equivalent states is explored.
 
-The model checker (`lab.explore`) uses these hashes to recognise states that it has visited. Here a *look* is the hash
-function of one type, a *word* is text or bytes, and a *proof* is a certificate: many signatures over one digest.
+The model checker (`lab.explore`) uses these hashes to recognise states that it has visited. A *certificate* is a list
+of signatures over one digest.
 """
 
 import gc
@@ -29,12 +29,12 @@ from raclette.primitives.signing import SIGNATURE_BYTES, Claim, IdealSignatures
 
 # Arbitrary hashes for None, False, True, values without state (such as code) and an object that was already visited;
 # then the tags of a relative time and of a certificate.
-_NONE, _NO, _YES, _CODE, _AGAIN, _AGE, _PROOF = (0x5EED0000 + number for number in range(7))
+_NONE, _FALSE, _TRUE, _STATELESS, _VISITED, _RELATIVE_TIME, _CERTIFICATE = (0x5EED0000 + number for number in range(7))
 # Times in nanoseconds since 1970 are above this, and nothing else is.
-TIMES_FROM = 1 << 60
+TIME_MIN_NS = 1 << 60
 # Shorter byte strings hold no certificate.
-PROOF_BYTES = 2 * SIGNATURE_BYTES
-_Look: TypeAlias = Callable[[Any], int]
+CERTIFICATE_MIN_BYTES = 2 * SIGNATURE_BYTES
+_Hasher: TypeAlias = Callable[[Any], int]
 
 
 class Signatures(IdealSignatures):
@@ -53,214 +53,230 @@ class Signatures(IdealSignatures):
 
 
 class Fingerprints:
-    """Hasher of values signed with `signatures`. Values of the types in `still` count as constant."""
+    """Hasher of values signed with `signatures`. Values of the types in `stateless_types` count as constant."""
 
-    def __init__(self, signatures: Signatures, still: Iterable[type] = ()) -> None:
+    def __init__(self, signatures: Signatures, stateless_types: Iterable[type] = ()) -> None:
         self._signed = signatures.signed
-        self._words: dict[bytes | str, int] = {}
+        self._string_hashes: dict[bytes | str, int] = {}  # cache of `word`
         # Hashes of immutable objects by id; each object is kept so that its id is not reused.
-        self._known: dict[int, tuple[object, int]] = {}
+        self._immutable_hashes: dict[int, tuple[object, int]] = {}
         self._clock = 0
         # True inside an immutable object, whose bound methods do not contribute their owner's state.
-        self._inside = False
+        self._inside_immutable = False
         # Ids of the mutable objects already visited in the current value.
-        self._met: set[int] = set()
-        self._looks: dict[type, _Look] = {
-            int: self._int,
-            bool: lambda value: _YES if value else _NO,
+        self._visited_ids: set[int] = set()
+        self._hashers: dict[type, _Hasher] = {
+            int: self._hash_int,
+            bool: lambda value: _TRUE if value else _FALSE,
             type(None): lambda _: _NONE,
             bytes: self.word,
             str: self.word,
             float: hash,
-            dict: self._dict,
-            list: self._list,
-            deque: self._list,
-            tuple: self._list,
-            set: self._set,
-            frozenset: self._set,
-            Claim: lambda claim: self.word(claim.signature),  # a `Claim` is a signature with its author and digest
-            MappingProxyType: self._dict,
+            dict: self._hash_dict,
+            list: self._hash_sequence,
+            deque: self._hash_sequence,
+            tuple: self._hash_sequence,
+            set: self._hash_set,
+            frozenset: self._hash_set,
+            # A `Claim` is a signature with its author and digest.
+            Claim: lambda claim: self.word(claim.signature),
+            MappingProxyType: self._hash_dict,
             FunctionType: lambda value: (
-                self._list(value.__closure__) if value.__closure__ and not self._inside else _CODE
+                self._hash_sequence(value.__closure__)
+                if value.__closure__ and not self._inside_immutable
+                else _STATELESS
             ),
-            CellType: self._cell,
-            partial: lambda value: self._list((value.func, value.args, value.keywords)),
-            BuiltinFunctionType: lambda _: _CODE,
-            defaultdict: lambda value: hash((self.look(value.default_factory), self._dict(value))),
-            MethodType: lambda method: _CODE if self._inside else self.look(method.__self__),
-            **dict.fromkeys(still, lambda _: _CODE),
+            CellType: self._hash_cell,
+            partial: lambda value: self._hash_sequence((value.func, value.args, value.keywords)),
+            BuiltinFunctionType: lambda _: _STATELESS,
+            defaultdict: lambda value: hash((self.hash_part(value.default_factory), self._hash_dict(value))),
+            MethodType: lambda method: _STATELESS if self._inside_immutable else self.hash_part(method.__self__),
+            **dict.fromkeys(stateless_types, lambda _: _STATELESS),
         }
 
-    def teach(self, kind: type, look: _Look) -> None:
+    def teach(self, kind: type, hasher: _Hasher) -> None:
         """Register the hash function of a type."""
-        self._looks[kind] = look
+        self._hashers[kind] = hasher
 
     def of(self, value: Any, clock: int) -> int:
         """Hash a value, with times relative to `clock` (ns)."""
         self._clock = clock
-        self._met.clear()
-        return self.look(value)
+        self._visited_ids.clear()
+        return self.hash_part(value)
 
-    def look(self, value: Any) -> int:
+    def hash_part(self, value: Any) -> int:
         """Hash a part of the current value."""
-        look = self._looks.get(type(value))
-        return (look or self._learn(type(value)))(value)
+        hasher = self._hashers.get(type(value))
+        return (hasher or self._choose_hasher(type(value)))(value)
 
     def word(self, value: bytes | str) -> int:
         """Hash text or bytes."""
-        known = self._words.get(value)
-        if known is None:
-            proof = self._read_proof(value) if isinstance(value, bytes) and len(value) >= PROOF_BYTES else None
+        cached = self._string_hashes.get(value)
+        if cached is None:
+            certificate_hash = (
+                self._hash_encoded_certificate(value)
+                if isinstance(value, bytes) and len(value) >= CERTIFICATE_MIN_BYTES
+                else None
+            )
             data = value.encode() if isinstance(value, str) else value
-            known = int.from_bytes(blake2b(data, digest_size=7).digest(), "big") if proof is None else proof
-            self._words[value] = known
-        return known
+            cached = (
+                int.from_bytes(blake2b(data, digest_size=7).digest(), "big")
+                if certificate_hash is None
+                else certificate_hash
+            )
+            self._string_hashes[value] = cached
+        return cached
 
     # --- hash functions -------------------------------------------------------------------------------------------
 
-    def _learn(self, kind: type) -> _Look:
+    def _choose_hasher(self, kind: type) -> _Hasher:
         """Choose and register the hash function of a type that is met for the first time."""
         if issubclass(kind, Enum):
-            look: _Look = lambda value: self.word(value.name)  # noqa: E731
+            hasher: _Hasher = lambda value: self.word(value.name)  # noqa: E731
         elif issubclass(kind, tuple):
-            look = self._record()
+            hasher = self._named_tuple_hasher()
         elif issubclass(kind, dict):
-            look = self._dict
+            hasher = self._hash_dict
         elif issubclass(kind, int):
-            look = self._int
+            hasher = self._hash_int
         elif cannot_change(kind):
-            look = self._object(kind, fixed=True)
+            hasher = self._object_hasher(kind, immutable=True)
         elif is_frozen(kind):
-            look = self._frozen(kind)
+            hasher = self._frozen_hasher(kind)
         elif is_opaque(kind):
-            look = self._opaque(kind)
+            hasher = self._opaque_hasher(kind)
         else:
-            look = self._object(kind, fixed=False)
-        self._looks[kind] = look
-        return look
+            hasher = self._object_hasher(kind, immutable=False)
+        self._hashers[kind] = hasher
+        return hasher
 
-    def _frozen(self, kind: type) -> _Look:
+    def _frozen_hasher(self, kind: type) -> _Hasher:
         """Return the hash function of a frozen type whose objects may hold mutable ones."""
-        constant, mutable = self._object(kind, fixed=True), self._object(kind, fixed=False)
-        return lambda value: constant(value) if id(value) in self._known or is_constant(value) else mutable(value)
+        constant, mutable = self._object_hasher(kind, immutable=True), self._object_hasher(kind, immutable=False)
+        return lambda value: (
+            constant(value) if id(value) in self._immutable_hashes or is_constant(value) else mutable(value)
+        )
 
-    def _opaque(self, kind: type) -> _Look:
-        """Return the hash function of a type with state outside its attributes. It raises ConfigError."""
-        attributes = self._object(kind, fixed=False)
+    def _opaque_hasher(self, kind: type) -> _Hasher:
+        """Return the hash function of a type with state outside its attributes.
 
-        def look(value: Any) -> int:
-            if self._inside:
+        That function raises ConfigError for a value that is not a collection and cannot be pickled.
+        """
+        attributes = self._object_hasher(kind, immutable=False)
+
+        def hasher(value: Any) -> int:
+            if self._inside_immutable:
                 return attributes(value)
             if isinstance(value, list | deque):
-                return hash((attributes(value), self._list(value)))
+                return hash((attributes(value), self._hash_sequence(value)))
             if isinstance(value, set | frozenset):
-                return hash((attributes(value), self._set(value)))
+                return hash((attributes(value), self._hash_set(value)))
             try:
                 return int.from_bytes(blake2b(pickle.dumps(value), digest_size=7).digest(), "big")
             except (TypeError, AttributeError, pickle.PicklingError) as error:
                 raise refusal(kind) from error
 
-        return look
+        return hasher
 
-    def _cell(self, cell: CellType) -> int:
-        if id(cell) in self._met:
-            return _AGAIN
-        self._met.add(id(cell))
-        return self._list(gc.get_referents(cell))
+    def _hash_cell(self, cell: CellType) -> int:
+        if id(cell) in self._visited_ids:
+            return _VISITED
+        self._visited_ids.add(id(cell))
+        return self._hash_sequence(gc.get_referents(cell))
 
-    def _int(self, value: int) -> int:
-        return hash((_AGE, self._clock - value)) if value >= TIMES_FROM else value
+    def _hash_int(self, value: int) -> int:
+        return hash((_RELATIVE_TIME, self._clock - value)) if value >= TIME_MIN_NS else value
 
-    def _all(self, values: Iterable[Any]) -> list[int]:
+    def _hash_each(self, values: Iterable[Any]) -> list[int]:
         """Hash many values, with fast paths for integers and bytes; this is the hot loop."""
-        words, looks, numbers = self._words, self._looks, list[int]()
+        string_hashes, hashers, hashes = self._string_hashes, self._hashers, list[int]()
         for value in values:
             kind = type(value)
-            if kind is int and value < TIMES_FROM:
-                numbers.append(value)
-            elif kind is bytes and (known := words.get(value)) is not None:
-                numbers.append(known)
+            if kind is int and value < TIME_MIN_NS:
+                hashes.append(value)
+            elif kind is bytes and (cached := string_hashes.get(value)) is not None:
+                hashes.append(cached)
             else:
-                look = looks.get(kind)
-                numbers.append((look or self._learn(kind))(value))
-        return numbers
+                hasher = hashers.get(kind)
+                hashes.append((hasher or self._choose_hasher(kind))(value))
+        return hashes
 
-    def _list(self, value: Any) -> int:
+    def _hash_sequence(self, value: Any) -> int:
         if len(value) > 1:
-            proof = self._proof(value)
-            if proof is not None:
-                return proof
-        return hash(tuple(self._all(value))) if value else 0
+            certificate_hash = self._hash_certificate(value)
+            if certificate_hash is not None:
+                return certificate_hash
+        return hash(tuple(self._hash_each(value))) if value else 0
 
-    def _record(self) -> _Look:
+    def _named_tuple_hasher(self) -> _Hasher:
         """Return a hash function for one named tuple type, cached while its values are plain.
 
         The cache is given up at the first value that fails `_is_plain`.
         """
-        known: dict[Any, int] | None = {}
+        cached: dict[Any, int] | None = {}
 
-        def look(value: Any) -> int:
-            nonlocal known
-            if known is not None and _is_plain(value):
-                if value not in known:
-                    known[value] = self._list(value)
-                return known[value]
-            known = None
-            return self._list(value)
+        def hasher(value: Any) -> int:
+            nonlocal cached
+            if cached is not None and _is_plain(value):
+                if value not in cached:
+                    cached[value] = self._hash_sequence(value)
+                return cached[value]
+            cached = None
+            return self._hash_sequence(value)
 
-        return look
+        return hasher
 
-    def _set(self, value: Any) -> int:
-        return hash(frozenset(map(self.look, value)))
+    def _hash_set(self, value: Any) -> int:
+        return hash(frozenset(map(self.hash_part, value)))
 
-    def _dict(self, value: Any) -> int:
+    def _hash_dict(self, value: Any) -> int:
         if not value:
             return 0
-        return hash(frozenset(map(hash, zip(self._all(value), self._all(value.values()), strict=True))))
+        return hash(frozenset(map(hash, zip(self._hash_each(value), self._hash_each(value.values()), strict=True))))
 
-    def _object(self, kind: type, *, fixed: bool) -> _Look:
-        """Return a function that hashes an object's attributes; once for each object if it is `fixed` (immutable)."""
+    def _object_hasher(self, kind: type, *, immutable: bool) -> _Hasher:
+        """Return a function that hashes an object's attributes; only once for each object if it is `immutable`."""
         slots, name = slots_of(kind), self.word(kind.__qualname__)
-        known, visited = self._known, self._met
+        cached, visited = self._immutable_hashes, self._visited_ids
 
-        def parts(value: Any) -> int:
+        def hash_attributes(value: Any) -> int:
             attributes = getattr(value, "__dict__", None)
             hashes = [name]
             if attributes:
                 # Ignore the cached properties of frozen objects.
-                names = kind.__dataclass_fields__ if fixed and hasattr(kind, "__dataclass_fields__") else attributes
-                hashes += self._all(
+                names = kind.__dataclass_fields__ if immutable and hasattr(kind, "__dataclass_fields__") else attributes
+                hashes += self._hash_each(
                     attributes.values() if names is attributes else [attributes[field] for field in names]
                 )
             if slots:
-                hashes += self._all([getattr(value, slot, None) for slot in slots])
+                hashes += self._hash_each([getattr(value, slot, None) for slot in slots])
             return hash(tuple(hashes))
 
-        def look_once(value: Any) -> int:
-            entry = known.get(id(value))
+        def cached_hasher(value: Any) -> int:
+            entry = cached.get(id(value))
             if entry is None:
-                known[id(value)] = (value, _AGAIN)  # breaks reference cycles
-                before, self._inside = self._inside, True
-                entry = known[id(value)] = (value, parts(value))
-                self._inside = before
-            return entry[1]
+                cached[id(value)] = (value, _VISITED)  # breaks reference cycles
+                was_inside, self._inside_immutable = self._inside_immutable, True
+                entry = cached[id(value)] = (value, hash_attributes(value))
+                self._inside_immutable = was_inside
+            return entry[1]  # the hash
 
-        def look(value: Any) -> int:
+        def hasher(value: Any) -> int:
             if id(value) in visited:
-                return _AGAIN
+                return _VISITED
             visited.add(id(value))
-            return parts(value)
+            return hash_attributes(value)
 
-        return look_once if fixed else look
+        return cached_hasher if immutable else hasher
 
     # --- certificates ---------------------------------------------------------------------------------------------
 
-    def _proof(self, items: Any) -> int | None:
+    def _hash_certificate(self, items: Any) -> int | None:
         """Hash a list of signatures over one digest by digest and count; return None for other lists."""
         digest = self._digest_in(items[0])
         if digest is None or any(self._digest_in(item) != digest for item in items):
             return None
-        return hash((_PROOF, self.word(digest), len(items)))
+        return hash((_CERTIFICATE, self.word(digest), len(items)))
 
     def _digest_in(self, item: Any) -> bytes | None:
         """Return the digest behind a signature, a `Claim` or a (signer, signature) pair; None for anything else."""
@@ -272,36 +288,38 @@ class Fingerprints:
             return self._signed.get(item[1])
         return None
 
-    def _read_proof(self, data: bytes) -> int | None:
+    def _hash_encoded_certificate(self, data: bytes) -> int | None:
         """Hash encoded data that may hold a quorum's signatures; return None if it cannot be parsed."""
         if len(data) % SIGNATURE_BYTES == 0 and data[:SIGNATURE_BYTES] in self._signed:
             digests = {self._signed.get(data[at : at + SIGNATURE_BYTES]) for at in range(0, len(data), SIGNATURE_BYTES)}
             if len(digests) == 1:
-                return hash((_PROOF, self.word(digests.pop() or b""), len(data) // SIGNATURE_BYTES))
+                return hash((_CERTIFICATE, self.word(digests.pop() or b""), len(data) // SIGNATURE_BYTES))
         try:
             items = rlp.decode(data)
         except DecodeError:
             return None
-        return self._encoded(items) if isinstance(items, list) else None
+        return self._hash_rlp(items) if isinstance(items, list) else None
 
-    def _encoded(self, items: rlp.Item) -> int:
+    def _hash_rlp(self, items: rlp.Item) -> int:
         """Hash decoded RLP. The item before concatenated signatures names their signers, and is left out."""
         if isinstance(items, bytes):
             return self.word(items)
         hashes: list[int] = []
         for item in items:
             is_signatures = (
-                isinstance(item, bytes) and len(item) >= PROOF_BYTES and item[:SIGNATURE_BYTES] in self._signed
+                isinstance(item, bytes)
+                and len(item) >= CERTIFICATE_MIN_BYTES
+                and item[:SIGNATURE_BYTES] in self._signed
             )
             if is_signatures and hashes:
                 hashes.pop()  # the signer bit field
-            hashes.append(self._encoded(item))
+            hashes.append(self._hash_rlp(item))
         return hash(tuple(hashes))
 
 
 def _is_plain(value: Iterable[Any]) -> bool:
     """Return whether all items are text, bytes or integers other than times, so that the hash never changes."""
-    return all(type(item) in (bytes, str) or (type(item) is int and item < TIMES_FROM) for item in value)
+    return all(type(item) in (bytes, str) or (type(item) is int and item < TIME_MIN_NS) for item in value)
 
 
 __all__ = ["Fingerprints", "Signatures"]

@@ -6,7 +6,7 @@ The *calm* schedule is the model checker's fault-free one. A *place* is a replic
 replica, and a *lie* its forged message. `plan.py` describes each kind of move.
 
 `Machine` interns all values, so these are indices into its tables: `local` (a replica's state), `inbox` (its incoming
-pairs of sender and message) and `words` (the messages that it sends). With n places, a state is (n locals, net, packed
+pairs of sender and message) and `output` (the messages that it sends). With n places, a state is (n locals, net, packed
 transaction count and liar), and `machine.nets[net]` is (n inboxes, delayed messages). Each delayed message is
 (receiver, inbox that holds only this message).
 """
@@ -24,6 +24,8 @@ from raclette.sim.harness.checker import is_omitted
 
 # Most forgeries tried per message.
 LIES_MAX = 8
+# Special values of a place.
+NO_LIAR = ALL_PLACES = -1
 # Kinds of moves that count twice.
 FAULTS = ("lost", "lie", "false", "alone", "crash")
 
@@ -36,10 +38,10 @@ class Move(NamedTuple):
     what: str = "0"
 
 
-class Turn(NamedTuple):
+class MoveResult(NamedTuple):
     """A move's result at one replica: new local state, remaining inbox and delayed messages, or a `breach`.
 
-    `liar` is the place of the replica that sent a forgery, or -1.
+    `liar` is the place of the replica that sent a forgery, or `NO_LIAR`.
     """
 
     move: Move
@@ -47,7 +49,7 @@ class Turn(NamedTuple):
     inbox: int
     late: Inbox = ()
     breach: Breach | None = None
-    liar: int = -1
+    liar: int = NO_LIAR
 
 
 class Moves:
@@ -55,160 +57,176 @@ class Moves:
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
-        self._turns: dict[tuple[int, int, bool], list[Turn]] = {}  # by (local, inbox, faults)
-        self._hasty: dict[tuple[int, int], list[Turn]] = {}  # early-timer moves, by (local, inbox)
+        self._results: dict[tuple[int, int, bool], list[MoveResult]] = {}  # by (local, inbox, faults)
+        self._early_timer_results: dict[tuple[int, int], list[MoveResult]] = {}  # by (local, inbox)
         self._nets: dict[tuple[int, int, int, Inbox], int] = {}  # the next net, by (net, place, inbox, late)
         self._may_lie = machine.host.adapter.liars_max(machine.places) > 0
 
     def tables(self) -> list[Any]:
         """Return the append-only caches, like `Machine.tables`."""
-        return [self._turns, self._hasty, self._nets]
+        return [self._results, self._early_timer_results, self._nets]
 
-    def after(self, state: State, part: int = -1, *, faults: bool) -> Iterator[tuple[Move, State]]:
+    def after(self, state: State, only_place: int = ALL_PLACES, *, faults: bool) -> Iterator[tuple[Move, State]]:
         """Yield (move, next state) for each delay, or each fault if `faults`. Raises Broken with its move.
 
-        If `part` is not negative, only moves at that place are yielded.
+        Unless `only_place` is `ALL_PLACES`, only moves at that place are yielded.
         """
         places = self.machine.places
-        liar = unpack(state[places + 1])[1]
-        for place in range(places) if part < 0 else (part,):
-            for turn in self._turns_of(state, place, faults):
-                if turn.breach is not None and is_omitted(turn.breach.checker):
+        _, liar = unpack(state[places + 1])
+        for place in range(places) if only_place == ALL_PLACES else (only_place,):
+            for result in self._results_at(state, place, faults):
+                if result.breach is not None and is_omitted(result.breach.checker):
                     continue  # the user has turned this invariant off
-                if turn.liar < 0 or liar in (-1, turn.liar):  # at most one replica is Byzantine
-                    yield turn.move, self._apply(state, turn)
-        yield from self._everywhere(state, part, faults)
+                if result.liar == NO_LIAR or liar in (NO_LIAR, result.liar):  # at most one liar
+                    yield result.move, self._apply(state, result)
+        yield from self._network_moves(state, only_place, faults)
 
     def make(self, state: State, move: Move) -> State:
         """Apply a move; return the state unchanged if the move does not apply. Raises Broken."""
         faults = move.kind in FAULTS
-        for turn in self._turns_of(state, move.place, faults):
-            if turn.move == move:
-                return self._apply(state, turn)
-        return dict(self._everywhere(state, move.place, faults)).get(move, state)
+        for result in self._results_at(state, move.place, faults):
+            if result.move == move:
+                return self._apply(state, result)
+        return dict(self._network_moves(state, move.place, faults)).get(move, state)
 
-    def _turns_of(self, state: State, place: int, faults: bool) -> list[Turn]:
+    def _results_at(self, state: State, place: int, faults: bool) -> list[MoveResult]:
+        """Return the result of each delay, or of each fault if `faults`, that concerns only this replica."""
         local, inbox = state[place], self.machine.nets[state[self.machine.places]][place]
-        turns = self._turns.get((local, inbox, faults))
-        if turns is None:
+        results = self._results.get((local, inbox, faults))
+        if results is None:
             find = self._faults if faults else self._delays
-            turns = self._turns[local, inbox, faults] = list(find(place, local, inbox))
-        return turns
+            results = self._results[local, inbox, faults] = list(find(place, local, inbox))
+        return results
 
-    def _apply(self, state: State, turn: Turn) -> State:
-        if turn.breach is not None:
-            raise Broken(turn.breach, turn.move)
-        machine, place = self.machine, turn.move.place
+    def _apply(self, state: State, result: MoveResult) -> State:
+        if result.breach is not None:
+            raise Broken(result.breach, result.move)
+        machine, place = self.machine, result.move.place
         places = machine.places
-        cache_key = (state[places], place, turn.inbox, turn.late)
+        cache_key = (state[places], place, result.inbox, result.late)
         next_net = self._nets.get(cache_key)
         if next_net is None:
             net = machine.nets[state[places]]
-            late = machine.inbox((*machine.inboxes[net[places]], *turn.late))
-            next_net = self._nets[cache_key] = machine.net((*net[:place], turn.inbox, *net[place + 1 : places], late))
-        return (*state[:place], turn.local, *state[place + 1 : places], next_net, _since(state[places + 1], turn.liar))
+            late = machine.inbox((*machine.inboxes[net[places]], *result.late))
+            next_net = self._nets[cache_key] = machine.net((*net[:place], result.inbox, *net[place + 1 : places], late))
+        return (
+            *state[:place],
+            result.local,
+            *state[place + 1 : places],
+            next_net,
+            _with_liar(state[places + 1], result.liar),
+        )
 
     # --- the whole network ----------------------------------------------------------------------------------------
 
-    def _everywhere(self, state: State, part: int, faults: bool) -> Iterator[tuple[Move, State]]:
+    def _network_moves(self, state: State, only_place: int, faults: bool) -> Iterator[tuple[Move, State]]:
         """Yield network-wide moves: delivery to one replica only, a false proposal, or a delay past all timeouts."""
         places, net = self.machine.places, self.machine.nets[state[self.machine.places]]
-        receivers = [place for place in range(places) if self._is_mail(net[place])]
+        receivers = [place for place in range(places) if self._has_signed_message(net[place])]
         if len(receivers) < 2:
             return
         if not faults:
-            yield from self._slow(state, part)
+            yield from self._delay_past_timeouts(state, only_place)
             return
         for place in receivers:
-            if part in (-1, place):
+            if only_place in (ALL_PLACES, place):
                 alone = [box if at == place else NOTHING for at, box in enumerate(net[:places])]
-                yield Move("alone", place), self._with(state, (*alone, net[places]))
-        for place in range(places) if self._may_lie and unpack(state[places + 1])[1] < 0 else ():
-            if part in (-1, place):
-                yield from self._false(state, place)
+                yield Move("alone", place), self._with_net(state, (*alone, net[places]))
+        _, liar = unpack(state[places + 1])
+        for place in range(places) if self._may_lie and liar == NO_LIAR else ():
+            if only_place in (ALL_PLACES, place):
+                yield from self._false_proposals(state, place)
 
-    def _with(self, state: State, net: tuple[int, ...], liar: int = -1) -> State:
+    def _with_net(self, state: State, net: tuple[int, ...], liar: int = NO_LIAR) -> State:
         """Return the state with other messages in flight."""
         places = self.machine.places
-        return (*state[:places], self.machine.net(net), _since(state[places + 1], liar))
+        return (*state[:places], self.machine.net(net), _with_liar(state[places + 1], liar))
 
-    def _slow(self, state: State, part: int) -> Iterator[tuple[Move, State]]:
+    def _delay_past_timeouts(self, state: State, only_place: int) -> Iterator[tuple[Move, State]]:
         """Yield the move that delays all messages until each replica with a timeout has reached its first one.
 
-        The move concerns all replicas, so it is assigned to place 0 and not repeated in the other parts.
+        The move concerns all replicas, so it is assigned to place 0 and not repeated for the other places.
         """
         machine, places = self.machine, self.machine.places
         net = machine.nets[state[places]]
-        waits = [min(rests) for place in range(places) if (rests := self._patience(state, place))] if part < 1 else []
+        waits = (
+            [min(timeouts) for place in range(places) if (timeouts := self._timeouts_left_ns(state, place))]
+            if only_place in (ALL_PLACES, 0)
+            else []
+        )
         if waits:
             late = [(place, machine.inbox((item,))) for place in range(places) for item in machine.inboxes[net[place]]]
             wait = machine.inbox(((CLIENT, machine.item(Wait(max(waits)))),))
             yield (
                 Move("slow", 0),
-                self._with(state, (*(wait,) * places, machine.inbox((*machine.inboxes[net[places]], *late)))),
+                self._with_net(state, (*(wait,) * places, machine.inbox((*machine.inboxes[net[places]], *late)))),
             )
 
-    def _false(self, state: State, place: int) -> Iterator[tuple[Move, State]]:
+    def _false_proposals(self, state: State, place: int) -> Iterator[tuple[Move, State]]:
         """Yield the moves that replace this replica's proposal with a forgery."""
         machine = self.machine
         *boxes, late = machine.nets[state[machine.places]]
         sent = {item for box in boxes for sender, item in machine.inboxes[box] if sender == place}
         for item in sorted(sent):
-            truth = machine.items[item]
-            if not carries_block(truth):
+            original = machine.items[item]
+            if not carries_block(original):
                 continue
-            for which, lie in enumerate(self._lies_of(place, state[place], truth)):
+            for forgery_number, lie in enumerate(self._forgeries_of(place, state[place], original)):
                 # Skip forgeries whose header differs at most in its timestamp.
-                if carries_block(lie) and replace(lie.header, timestamp=truth.header.timestamp) != truth.header:
-                    forged_inboxes = [self._instead(box, (place, item), (place, machine.item(lie))) for box in boxes]
-                    yield Move("false", place, str(which)), self._with(state, (*forged_inboxes, late), liar=place)
+                if carries_block(lie) and replace(lie.header, timestamp=original.header.timestamp) != original.header:
+                    forged_inboxes = [
+                        self._replace_in_inbox(box, (place, item), (place, machine.item(lie))) for box in boxes
+                    ]
+                    yield (
+                        Move("false", place, str(forgery_number)),
+                        self._with_net(state, (*forged_inboxes, late), liar=place),
+                    )
 
-    def _instead(self, inbox: int, truth: tuple[int, int], lie: tuple[int, int]) -> int:
-        """Return the inbox with the (sender, message) pair `truth` replaced by `lie`."""
-        return self.machine.inbox(tuple(lie if one == truth else one for one in self.machine.inboxes[inbox]))
+    def _replace_in_inbox(self, inbox: int, original: tuple[int, int], lie: tuple[int, int]) -> int:
+        """Return the inbox with the (sender, message) pair `original` replaced by `lie`."""
+        return self.machine.inbox(tuple(lie if pair == original else pair for pair in self.machine.inboxes[inbox]))
 
-    def _lies_of(self, author: int, local: int, truth: Message) -> list[Message]:
-        """Return forgeries of `truth` by `author`, made for a receiver in state `local`."""
+    def _forgeries_of(self, author: int, local: int, original: Message) -> list[Message]:
+        """Return forgeries of `original` by `author`, made for a receiver in state `local`."""
         replica, host = self.machine.replica(local), self.machine.host
         hashes = sorted(replica.chain._blocks)
         node_id = host.instances[author].node_id
-        return signed_mutants(replica.engine, host.signatures, node_id, truth, hashes, replica.chain)[:LIES_MAX]
+        return signed_mutants(replica.engine, host.signatures, node_id, original, hashes, replica.chain)[:LIES_MAX]
 
-    def _is_mail(self, inbox: int) -> bool:
-        """Return whether the inbox holds a signed message."""
-        return self._matters(self.machine.inboxes[inbox])
+    def _has_signed_message(self, inbox: int) -> bool:
+        return self._any_signed(self.machine.inboxes[inbox])
 
-    def _patience(self, state: State, place: int) -> list[int]:
+    def _timeouts_left_ns(self, state: State, place: int) -> list[int]:
         """Return the time left on each timer that makes this replica send a message."""
         replica = self.machine.replica(state[place])
         net = self.machine.nets[state[self.machine.places]]
-        names = [turn.move.what for turn in self._early_of(place, state[place], net[place])]
+        names = [result.move.what for result in self._early_timer_moves(place, state[place], net[place])]
         # `age` is the replica's clock. `FOUND` is no timeout: it is the timer at which a miner finds a block.
         return [max(0, replica.timers[name] - replica.age) for name in names if name != FOUND]
 
     # --- one place ------------------------------------------------------------------------------------------------
 
-    def _delays(self, place: int, local: int, inbox: int) -> Iterator[Turn]:
-        for number, group, rest in self._missing(local, inbox):
+    def _delays(self, place: int, local: int, inbox: int) -> Iterator[MoveResult]:
+        for number, group, rest in self._removable_groups(local, inbox):
             later = tuple((place, self.machine.inbox((item,))) for item in group)
-            yield Turn(Move("late", place, str(number)), local, rest, later)
-        yield from self._early_of(place, local, inbox)
+            yield MoveResult(Move("late", place, str(number)), local, rest, later)
+        yield from self._early_timer_moves(place, local, inbox)
 
-    def _faults(self, place: int, local: int, inbox: int) -> Iterator[Turn]:
+    def _faults(self, place: int, local: int, inbox: int) -> Iterator[MoveResult]:
         machine = self.machine
-        for number, _, rest in self._missing(local, inbox):
-            yield Turn(Move("lost", place, str(number)), local, rest)
+        for number, _, rest in self._removable_groups(local, inbox):
+            yield MoveResult(Move("lost", place, str(number)), local, rest)
         for number, group in self._groups(local, inbox):
-            yield from self._lies(place, local, inbox, number, group[0])
+            yield from self._forgery_moves(place, local, inbox, number, group[0])
         try:
             crashes = machine.crashes(local, inbox)
         except Broken as broken:
-            yield Turn(Move("crash", place), local, inbox, breach=broken.breach)
+            yield MoveResult(Move("crash", place), local, inbox, breach=broken.breach)
             return
-        for number, (after, words) in enumerate(crashes):
-            yield Turn(Move("crash", place, str(number)), after, NOTHING, self._late(place, words))
+        for number, (after, output) in enumerate(crashes):
+            yield MoveResult(Move("crash", place, str(number)), after, NOTHING, self._as_delayed(place, output))
 
-    def _missing(self, local: int, inbox: int) -> Iterator[tuple[int, Inbox, int]]:
+    def _removable_groups(self, local: int, inbox: int) -> Iterator[tuple[int, Inbox, int]]:
         """Yield (number, messages, remaining inbox) for each group whose absence changes the step."""
         machine = self.machine
         for number, group in self._groups(local, inbox):
@@ -216,46 +234,48 @@ class Moves:
             if self._outcome(local, rest) != self._outcome(local, inbox):
                 yield number, group, rest
 
-    def _lies(self, place: int, local: int, inbox: int, number: int, item: tuple[int, int]) -> Iterator[Turn]:
+    def _forgery_moves(
+        self, place: int, local: int, inbox: int, number: int, item: tuple[int, int]
+    ) -> Iterator[MoveResult]:
         """Yield the moves in which the sender of `item` first sends a forgery to this replica only."""
-        machine, sender = self.machine, item[0]
+        machine, (sender, message_index) = self.machine, item
         if sender == CLIENT or not self._may_lie:
             return
         items = machine.inboxes[inbox]
         index = items.index(item)
-        known = {self._outcome(local, inbox)}
-        for which, lie in enumerate(self._lies_of(sender, local, machine.items[item[1]])):
+        known_outcomes = {self._outcome(local, inbox)}
+        for forgery_number, lie in enumerate(self._forgeries_of(sender, local, machine.items[message_index])):
             forged_inbox = machine.inbox((*items[:index], (sender, machine.item(lie)), *items[index:]))
             outcome = self._outcome(local, forged_inbox)
-            if outcome is None or outcome not in known:
-                known.add(outcome)
-                yield Turn(Move("lie", place, f"{number}.{which}"), local, forged_inbox, liar=sender)
+            if outcome is None or outcome not in known_outcomes:
+                known_outcomes.add(outcome)
+                yield MoveResult(Move("lie", place, f"{number}.{forgery_number}"), local, forged_inbox, liar=sender)
 
-    def _early_of(self, place: int, local: int, inbox: int) -> list[Turn]:
+    def _early_timer_moves(self, place: int, local: int, inbox: int) -> list[MoveResult]:
         """Return the early-timer moves of a replica, at most one per timer."""
-        turns = self._hasty.get((local, inbox))
-        if turns is None:
+        results = self._early_timer_results.get((local, inbox))
+        if results is None:
             replica = self.machine.replica(local)
             # `OFFER` is the harness's timer for announcing the head, not one of the engine.
             remaining = {name: max(0, at - replica.age) for name, at in sorted(replica.timers.items()) if name != OFFER}
-            turns = self._hasty[local, inbox] = [
-                turn
+            results = self._early_timer_results[local, inbox] = [
+                result
                 for name, wait_ns in remaining.items()
-                for turn in self._early(Move("early", place, name), local, inbox, wait_ns)
+                for result in self._fire_early(Move("early", place, name), local, inbox, wait_ns)
             ]
-        return turns
+        return results
 
-    def _early(self, move: Move, local: int, inbox: int, wait_ns: int) -> Iterator[Turn]:
+    def _fire_early(self, move: Move, local: int, inbox: int, wait_ns: int) -> Iterator[MoveResult]:
         """Yield the move that fires a timer before this round's messages, if the replica then sends something."""
         machine = self.machine
         item = machine.item(Find() if move.what == FOUND else Wait(wait_ns))
         try:
-            after, words = machine.step(local, machine.inbox(((CLIENT, item),)))
+            after, output = machine.step(local, machine.inbox(((CLIENT, item),)))
         except Broken as broken:
-            yield Turn(move, local, inbox, breach=broken.breach)
+            yield MoveResult(move, local, inbox, breach=broken.breach)
             return
-        if self._is_heard(machine.replica(local), words):
-            yield Turn(move, after, inbox, self._late(move.place, words))
+        if self._signs_or_sends_block(machine.replica(local), output):
+            yield MoveResult(move, after, inbox, self._as_delayed(move.place, output))
 
     def _outcome(self, local: int, inbox: int) -> tuple[int, int] | None:
         """Return the step's result, used to skip equivalent inboxes; None if it violates an invariant."""
@@ -264,36 +284,38 @@ class Moves:
         except Broken:
             return None
 
-    def _matters(self, group: Sequence[tuple[int, int]]) -> bool:
-        """Return whether a message is signed; unsigned ones decide nothing and are retransmitted."""
+    def _any_signed(self, group: Sequence[tuple[int, int]]) -> bool:
+        """Return whether any of the messages is signed; unsigned ones decide nothing and are retransmitted."""
         return any(self.machine.items[item].claims() for sender, item in group if sender != CLIENT)
 
-    def _is_heard(self, replica: ExploredReplica, words: int) -> bool:
+    def _signs_or_sends_block(self, replica: ExploredReplica, output: int) -> bool:
         """Return whether the replica signed a message or sent a block."""
-        signers = (claim.author for word in self.machine.words[words] for claim in word.message.claims())
-        return replica.node_id in signers or any(carries_block(word.message) for word in self.machine.words[words])
+        signers = (claim.author for sent in self.machine.words[output] for claim in sent.message.claims())
+        return replica.node_id in signers or any(carries_block(sent.message) for sent in self.machine.words[output])
 
-    def _late(self, place: int, words: int) -> Inbox:
-        """Return the messages `words` of this replica as delayed messages, which arrive in the next round."""
+    def _as_delayed(self, place: int, output: int) -> Inbox:
+        """Return this replica's `output` as delayed messages, which arrive in the next round."""
         machine = self.machine
-        return tuple((receiver, machine.inbox((envelope,))) for receiver, envelope in machine.envelopes(place, words))
+        return tuple((receiver, machine.inbox((envelope,))) for receiver, envelope in machine.envelopes(place, output))
 
     def _groups(self, local: int, inbox: int) -> list[tuple[int, Inbox]]:
         """Return the numbered groups of signed messages; votes that count only together form one group."""
         replica = self.machine.replica(local)
         groups: dict[Hashable, list[tuple[int, int]]] = {}
         for item in self.machine.inboxes[inbox]:
-            message = self.machine.items[item[1]]
-            ballot = self.machine.host.ballot(replica, message) if item[0] != CLIENT else None
+            sender, message_index = item
+            message = self.machine.items[message_index]
+            ballot = self.machine.host.ballot(replica, message) if sender != CLIENT else None
             # `ballot.place` is not a replica: it is the position in the protocol that the vote is for.
             key = item if ballot is None or ballot.alone else (ballot.place, ballot.statement)
             groups.setdefault(key, []).append(item)
-        return [(number, tuple(group)) for number, group in enumerate(groups.values()) if self._matters(group)]
+        return [(number, tuple(group)) for number, group in enumerate(groups.values()) if self._any_signed(group)]
 
 
-def _since(packed: int, liar: int) -> int:
-    """Record `liar` in a `pack`ed value, unless it is -1."""
-    return packed if liar < 0 else pack(unpack(packed)[0], liar)
+def _with_liar(packed: int, liar: int) -> int:
+    """Record `liar` in a `pack`ed value, unless it is `NO_LIAR`."""
+    transactions, _ = unpack(packed)
+    return packed if liar == NO_LIAR else pack(transactions, liar)
 
 
 __all__ = ["FAULTS", "Move", "Moves"]

@@ -26,7 +26,7 @@ TACTIC = "explored"
 # Length of a round in transcripts and diagrams.
 ROUND_NS = 10 * MILLISECOND
 # The description of each kind of deviation; it follows the replica's name.
-_WORDS: Mapping[str, str] = {
+_DESCRIPTIONS: Mapping[str, str] = {
     "lost": "loses message {which} of this round",
     "late": "gets message {which} of this round a round later",
     "lie": "first receives a conflicting message from the same author (lie {which})",
@@ -66,7 +66,7 @@ class Plan(Schedule):
     @property
     def weight(self) -> int:
         """The number of deviations, with faults counted twice."""
-        return sum(2 if one.fault in FAULTS else 1 for one in self.deviations)
+        return sum(2 if deviation.fault in FAULTS else 1 for deviation in self.deviations)
 
     def name_of(self, place: int) -> str:
         return replica_name(place)
@@ -75,17 +75,19 @@ class Plan(Schedule):
         parameters = format_pairs(self.parameters, ", ")
         lines = [f"{self.nodes} {self.protocol} engines, in rounds", f"parameters {parameters or 'as they are'}"]
         for deviation in self.deviations:
-            description = _WORDS[deviation.fault].format(which=deviation.which)
+            description = _DESCRIPTIONS[deviation.fault].format(which=deviation.which)
             lines.append(f"{deviation.round:>4}  r{deviation.place} {description}")
         return lines
 
     def check(self, path: str) -> None:
         if not 1 <= self.nodes <= NODES_MAX:
             raise ConfigError(f"{path}.nodes: {self.nodes}; accepted are 1 to {NODES_MAX}")
-        for number, one in enumerate(self.deviations):
-            if one.fault not in _WORDS:
-                raise ConfigError(f"{path}.deviations.{number}.fault: {one.fault!r}; accepted are {', '.join(_WORDS)}")
-            if not 0 <= one.place < self.nodes or one.round < 0:
+        for number, deviation in enumerate(self.deviations):
+            if deviation.fault not in _DESCRIPTIONS:
+                raise ConfigError(
+                    f"{path}.deviations.{number}.fault: {deviation.fault!r}; accepted are {', '.join(_DESCRIPTIONS)}"
+                )
+            if not 0 <= deviation.place < self.nodes or deviation.round < 0:
                 raise ConfigError(f"{path}.deviations.{number}: places are 0 to {self.nodes - 1}, rounds 0 and more")
 
 
@@ -98,18 +100,18 @@ def play(plan: Plan, sink: Sink | None = None) -> Outcome:
     """Replay a plan, and return its outcome with the first violation, if any. `sink` receives the log of events."""
     host = ReplicaHost(find_adapter(plan.protocol), plan.nodes, plan.parameters)
     machine = Machine(host, exact=True)
-    moves, due, rounds = Moves(machine), sorted(plan.deviations, key=lambda deviation: deviation.round), 0
+    moves, remaining, rounds = Moves(machine), sorted(plan.deviations, key=lambda deviation: deviation.round), 0
     breaches: tuple[Breach, ...] = ()
     try:
         state = machine.start()
         while True:
-            while due and due[0].round == rounds:
-                deviation = due.pop(0)
+            while remaining and remaining[0].round == rounds:
+                deviation = remaining.pop(0)
                 host.sink = sink
                 if deviation.fault == "crash":  # log the events before the crash
                     # The arguments are the replica's local state and its inbox; see `transitions.State`.
                     machine.step(state[deviation.place], machine.nets[state[plan.nodes]][deviation.place])
-                _note(host, deviation)
+                _log_deviation(host, deviation)
                 host.sink = None  # `make` tries out other moves, which must not be logged
                 state = moves.make(state, Move(deviation.fault, deviation.place, deviation.which))
             host.sink = sink
@@ -127,7 +129,7 @@ def play(plan: Plan, sink: Sink | None = None) -> Outcome:
     return Outcome(plan.seed, TACTIC, breaches, counts, f"{machine.digest:016x}")
 
 
-def _note(host: ReplicaHost, deviation: Deviation) -> None:
+def _log_deviation(host: ReplicaHost, deviation: Deviation) -> None:
     """Log a deviation for the transcript and the diagram."""
     replica = host.instances[deviation.place]
     if deviation.fault == "crash":

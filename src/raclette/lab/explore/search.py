@@ -7,8 +7,8 @@ Most time goes into calm continuations, which usually soon resemble a known one.
 have started, so a time-limited search sees unusual states first, and an unlimited one sees all.
 
 *Calm* means fault-free, and a *deviation* (`Move`) is a delay or a fault in one round. *Level* n holds the states that
-need n deviations, where a fault counts twice. A *place* is a replica's index; -1 stands for all replicas. `Broken` is
-the exception for a violated invariant, and a `Breach` describes the violation.
+need n deviations, where a fault counts twice. A *place* is a replica's index. `Broken` is the exception for a
+violated invariant, and a `Breach` describes the violation.
 """
 
 from array import array
@@ -18,28 +18,28 @@ from dataclasses import dataclass
 from math import gcd
 from typing import NamedTuple
 
-from raclette.lab.explore.moves import Move, Moves
+from raclette.lab.explore.moves import ALL_PLACES, Move, Moves
 from raclette.lab.explore.transitions import FOR_EVER, Broken, Machine, State
 from raclette.lab.hunt.outcome import Breach
 from raclette.sim.harness.checker import is_omitted
 from raclette.sim.harness.slots import Slots
 
-# Rounds of calm within which everything must be final.
-PATIENCE = 400
+# All transactions must be final within this many fault-free rounds.
+CALM_ROUNDS_LIMIT = 400
 # A protocol that runs in time slots may need more rounds. It gets `CLOCKED_UNITS` times its `Slots.unit_ms` of time,
-# with `ROUNDS_OF_SLOT` rounds for each slot. Since waiting replicas retransmit, it gets one more round for every
-# `MS_OF_ROUND` milliseconds.
-CLOCKED_UNITS, ROUNDS_OF_SLOT, MS_OF_ROUND = 24, 8, 80
+# with `ROUNDS_PER_SLOT` rounds for each slot. Since waiting replicas retransmit, it gets one more round for every
+# `MS_PER_ROUND` milliseconds.
+CLOCKED_UNITS, ROUNDS_PER_SLOT, MS_PER_ROUND = 24, 8, 80
 # Most findings examined per part.
 FOUND_MAX = 5
 
 
 def patience_of(slots: Slots | None) -> int:
-    """Return the rounds of calm within which everything must be final, for a protocol with these slots or none."""
+    """Return the fault-free rounds allowed until all is final. `slots` is None for a protocol without time slots."""
     if slots is None:
-        return PATIENCE
+        return CALM_ROUNDS_LIMIT
     ms = CLOCKED_UNITS * slots.unit_ms
-    return max(PATIENCE, ROUNDS_OF_SLOT * ms // slots.slot_ms + ms // MS_OF_ROUND)
+    return max(CALM_ROUNDS_LIMIT, ROUNDS_PER_SLOT * ms // slots.slot_ms + ms // MS_PER_ROUND)
 
 
 class TimedMove(NamedTuple):
@@ -79,79 +79,81 @@ class Continuation:
 class Search:
     """Search over one machine. `enough` is polled to stop early; `level` is the current number of deviations."""
 
-    def __init__(self, machine: Machine, enough: Callable[[], bool], patience: int = PATIENCE) -> None:
-        self._patience = patience
+    def __init__(self, machine: Machine, enough: Callable[[], bool], rounds_limit: int = CALM_ROUNDS_LIMIT) -> None:
+        self._rounds_limit = rounds_limit
         self.machine = machine
         self.level = 0
-        # Whether the current level is complete.
-        self.whole = True
+        self.is_level_complete = True
         self.enough = enough
-        # How much of this level is done.
+        # The fraction of this level that is done, for the progress bar.
         self.share = 0.0
         self._moves = Moves(machine)
         # Known state keys in order of discovery, each with the number of the path that reached it.
         self.seen: dict[int, int] = {}
-        self._paths = 0
+        self._path_count = 0
         # For each path that merged into another: that path's number.
-        self._joined: dict[int, int] = {}
-        self._waiting: deque[Continuation] = deque()  # deferred paths
+        self._merged_into: dict[int, int] = {}
+        self._deferred: deque[Continuation] = deque()
         # Coarse hashes (`Machine.coarse_hash`) of the known states.
         self._coarse_hashes: set[int] = set()
         # States to expand, and the (previous state, move) that reached each; the move None is a calm round.
         self._states: list[State] = []
         self._origins: list[tuple[int, Move | None]] = []
-        # The first state of each level.
-        self._firsts = [0]
+        # The index in `_states` of each level's first state.
+        self._level_starts = [0]
 
     @property
     def width(self) -> int:
         """The number of states in the last level."""
-        return len(self._states) - self._firsts[-1]
+        return len(self._states) - self._level_starts[-1]
 
     def begin(self) -> Iterator[Found]:
         """Explore the calm schedule."""
         try:
             state = self.machine.start()
         except Broken as broken:
-            yield from _found(broken, ())
+            yield from _finding_unless_omitted(broken, ())
             return
-        yield from self._follow(self._begin_path(state, -1, None), keep=True)
+        yield from self._follow(self._begin_path(state, origin=-1, move=None), keep=True)
 
     def deepen(self) -> Iterator[Found]:
-        """Explore the next level: a delay from each state of the last level, a fault from the one before."""
-        origins = self._next()
-        self._firsts.append(len(self._states))
-        self.level, self.whole = self.level + 1, False
+        """Explore the next level: apply delays to the last level's states, and faults to the level before it."""
+        origins = self._next_origins()
+        self._level_starts.append(len(self._states))
+        self.level, self.is_level_complete = self.level + 1, False
         for number, (origin, faults) in enumerate(origins):
             self.share = number / len(origins)
             if self.enough():
                 return
-            yield from self._deviate(origin, -1, faults=faults, keep=True)
-        self.whole = True
+            yield from self._deviate(origin, ALL_PLACES, faults=faults, keep=True)
+        self.is_level_complete = True
 
-    def _next(self) -> list[tuple[int, bool]]:
+    def _next_origins(self) -> list[tuple[int, bool]]:
         """Return (state's index, needs a fault) for the origins of the next level; those that need a fault first."""
-        last, end = self._firsts[-1], len(self._states)
-        before = self._firsts[-2] if self.level else last
-        return [*((at, True) for at in _scattered(before, last)), *((at, False) for at in _scattered(last, end))]
+        last, end = self._level_starts[-1], len(self._states)
+        before = self._level_starts[-2] if self.level else last
+        return [
+            *((index, True) for index in _scattered(before, last)),
+            *((index, False) for index in _scattered(last, end)),
+        ]
 
     def try_part(self, place: int, is_true: Callable[[Found], bool]) -> Part:
         """Explore one more deviation at `place` until a finding is confirmed, then discard the new states.
 
         `is_true` replays a finding and returns whether the violation recurs.
         """
-        machine, found, whole = self.machine, list[Found](), True
+        machine, findings, is_complete = self.machine, list[Found](), True
         tables = [(table, len(table)) for table in (*machine.tables(), *self._moves.tables(), self.seen)]
         # Replicas in local states from `fleeting` on are modified in place instead of being copied.
         machine.fleeting = locals_before = len(machine.locals)
         states_before = len(self.seen)
-        for batch in self._all_of(place):
-            found += batch
-            if len(found) >= FOUND_MAX or any(map(is_true, batch)) or self.enough():
-                whole = False
+        for batch in self._search_part(place):
+            findings += batch
+            if len(findings) >= FOUND_MAX or any(map(is_true, batch)) or self.enough():
+                is_complete = False
                 break
-        self._waiting.clear()
-        part = Part(found, array("q", list(self.seen)[states_before:]), whole)
+        self._deferred.clear()
+        part = Part(findings, array("q", list(self.seen)[states_before:]), is_complete)
         # The tables only grow, so truncating them restores the search as it was before this part.
         for table, size in tables:
             while len(table) > size:
@@ -163,39 +165,37 @@ class Search:
         machine.fleeting = FOR_EVER
         return part
 
-    def _all_of(self, place: int) -> Iterator[list[Found]]:
+    def _search_part(self, place: int) -> Iterator[list[Found]]:
         """Yield a part's findings in small batches, expanding states with a new coarse hash first."""
         self._coarse_hashes = {self.machine.coarse_hash(state) for state in self._states}
         distinct: dict[tuple[int, bool], tuple[int, bool]] = {}
         alike: list[tuple[int, bool]] = []
-        for candidate in self._next():
-            if (
-                distinct.setdefault((self.machine.coarse_hash(self._states[candidate[0]]), candidate[1]), candidate)
-                != candidate
-            ):
+        for candidate in self._next_origins():
+            origin, faults = candidate
+            if distinct.setdefault((self.machine.coarse_hash(self._states[origin]), faults), candidate) != candidate:
                 alike.append(candidate)
         for origin, faults in (*distinct.values(), *alike):
             yield list(self._deviate(origin, place, faults=faults, keep=False))
-        while self._waiting:
-            yield list(self._follow(self._waiting.popleft(), keep=False))
+        while self._deferred:
+            yield list(self._follow(self._deferred.popleft(), keep=False))
 
     def _deviate(self, origin: int, place: int, *, faults: bool, keep: bool) -> Iterator[Found]:
         """Apply each delay (or fault) to a state and follow the results; `keep` stores their states for expansion."""
-        turns = self._moves.after(self._states[origin], place, faults=faults)
+        successors = self._moves.after(self._states[origin], place, faults=faults)
         while True:
             try:
-                move, state = next(turns)
+                move, state = next(successors)
             except StopIteration:
                 return
             except Broken as broken:
-                yield from _found(broken, self._moves_to(origin, broken.move))
+                yield from _finding_unless_omitted(broken, self._moves_to(origin, broken.move))
                 return
             if self.machine.key(state) not in self.seen:
                 yield from self._follow(self._begin_path(state, origin, move), keep=keep)
 
     def _begin_path(self, state: State | None, origin: int, move: Move | None) -> Continuation:
-        self._paths += 1
-        return Continuation(self._paths, state, origin, move)
+        self._path_count += 1
+        return Continuation(self._path_count, state, origin, move)
 
     def _follow(self, path: Continuation, *, keep: bool) -> Iterator[Found]:
         """Follow a path up to a known state. Without `keep`, defer it whenever it resembles a known one."""
@@ -204,12 +204,12 @@ class Search:
             while path.state is not None:
                 key = machine.key(path.state)
                 if key in seen:
-                    self._join(path, seen[key])
+                    self._merge(path, seen[key])
                     return
-                if not keep and self._puts_off(path):
+                if not keep and self._defer_if_similar(path):
                     return
-                if path.rounds > self._patience:
-                    raise _endless(path)
+                if path.rounds > self._rounds_limit:
+                    raise _liveness_violation(path)
                 seen[key] = path.number
                 path.rounds += 1
                 if keep:
@@ -218,22 +218,22 @@ class Search:
                     origin, move = len(self._states) - 1, None
                 path.state = machine.calm(path.state)
         except Broken as broken:
-            yield from _found(broken, self._moves_to(path.origin, path.move))
+            yield from _finding_unless_omitted(broken, self._moves_to(path.origin, path.move))
 
-    def _join(self, path: Continuation, other: int) -> None:
-        """Merge a path into another. Raises Broken if that forms a cycle."""
-        while other in self._joined:
-            other = self._joined[other]
+    def _merge(self, path: Continuation, other: int) -> None:
+        """Merge a path into another. Raises Broken if that forms a cycle, in which the run would never end."""
+        while other in self._merged_into:
+            other = self._merged_into[other]
         if other == path.number:
-            raise _endless(path)
-        self._joined[path.number] = other
+            raise _liveness_violation(path)
+        self._merged_into[path.number] = other
 
-    def _puts_off(self, path: Continuation) -> bool:
+    def _defer_if_similar(self, path: Continuation) -> bool:
         """Defer a path that resembles a known state, but not twice in a row; return whether it was deferred."""
         coarse_hash = self.machine.coarse_hash(path.state) if path.state is not None else 0
         path.waited = coarse_hash in self._coarse_hashes and not path.waited
         if path.waited:
-            self._waiting.append(path)
+            self._deferred.append(path)
         self._coarse_hashes.add(coarse_hash)
         return path.waited
 
@@ -252,13 +252,13 @@ class Search:
         return tuple(timed_moves)
 
 
-def _found(broken: Broken, timed_moves: tuple[TimedMove, ...]) -> Iterator[Found]:
+def _finding_unless_omitted(broken: Broken, timed_moves: tuple[TimedMove, ...]) -> Iterator[Found]:
     """Yield the violation as a finding, unless the user has turned its invariant off."""
     if not is_omitted(broken.breach.checker):
         yield Found(broken.breach, timed_moves)
 
 
-def _endless(path: Continuation) -> Broken:
+def _liveness_violation(path: Continuation) -> Broken:
     return Broken(Breach("liveness", f"{path.rounds} rounds of calm, and not everything is final"))
 
 

@@ -31,10 +31,10 @@ from raclette.sim.harness.replica import CHAIN_ID, Disk, Replica
 from raclette.sim.harness.slots import slots_of
 from raclette.sim.harness.world import Checker, EngineWorld, Violation, describe
 
-# Timers of the host: a nonce is found, and the head is announced.
+# Names of the host's own timers. At the first a miner finds a nonce; at the second it announces its head.
 FOUND, OFFER = "(found)", "(offer)"
 # Mining time of the miner whose turn it is, and the extra time of each following miner.
-SEARCH_NS, TURN_NS = SECOND, SECOND // 4
+MINING_NS, TURN_NS = SECOND, SECOND // 4
 OFFER_NS = 2 * SECOND
 # Timestamps advance by this much on a restart, so that a rebuilt block differs.
 RESTART_NS = SECOND
@@ -136,8 +136,8 @@ class ExploredReplica(Replica):
         self.age = 0
         self.checkers = checkers
         # Its votes so far by position, to detect equivocation.
-        self.words: dict[Hashable, bytes] = {}
-        self.searched: Header | None = None  # the header that is being mined
+        self.votes: dict[Hashable, bytes] = {}
+        self.mining_header: Header | None = None
 
     @property
     def clock(self) -> int:
@@ -150,7 +150,7 @@ class ExploredReplica(Replica):
 
     def new_chain(self) -> LightChain:
         self.chain = Chain(CHAIN_ID, self.world.genesis)
-        self._grow(self.age)
+        self._set_clock(self.age)
         return self.chain
 
     def carry_out(self, effect: Effect) -> None:
@@ -163,41 +163,43 @@ class ExploredReplica(Replica):
 
     def _seal(self, effect: Seal) -> None:
         """Start mining, or swap the header without resetting the timer. Miners find blocks in turn."""
-        self.searched = effect.header
+        self.mining_header = effect.header
         turn = (self.number - effect.header.number) % len(self.world.ids)
-        self.timers.setdefault(FOUND, self.age + SEARCH_NS + turn * TURN_NS)
+        self.timers.setdefault(FOUND, self.age + MINING_NS + turn * TURN_NS)
 
-    def wait(self, time: int) -> None:
+    def wait(self, duration_ns: int) -> None:
         """Advance the clock, firing timers in order."""
-        until = self.age + time
+        until = self.age + duration_ns
         for _ in range(TIMERS_MAX):
-            due = min(((at, name) for name, at in self.timers.items()), default=(until + 1, ""))
-            if due[0] > until:
-                self._grow(until)
+            due, timer_name = min(((at, name) for name, at in self.timers.items()), default=(until + 1, ""))
+            if due > until:
+                self._set_clock(until)
                 return
-            self._grow(max(self.age, due[0]))
-            del self.timers[due[1]]
-            self._ring(due[1])
-        raise Violation("livelock", f"{self.name}: {TIMERS_MAX} timers within {time // MILLISECOND} ms", self.number)
+            self._set_clock(max(self.age, due))
+            del self.timers[timer_name]
+            self._fire_timer(timer_name)
+        raise Violation(
+            "livelock", f"{self.name}: {TIMERS_MAX} timers within {duration_ns // MILLISECOND} ms", self.number
+        )
 
-    def find(self) -> None:
+    def find_nonce(self) -> None:
         """Seal the header that is being mined."""
         self.timers.pop(FOUND, None)
-        if self.searched is not None:
-            header = self.world.seal.seal(self.searched)
+        if self.mining_header is not None:
+            header = self.world.seal.seal(self.mining_header)
             self.world.note(self, "found", {"height": header.number, "block": header.hash.hex()[:12]}, (header,))
             self.handle(Sealed(self.clock, header))
 
-    def _grow(self, age: int) -> None:
+    def _set_clock(self, age: int) -> None:
         """Set the clock to `age` ns. Unless the protocol is clocked, offset it so that timestamps stand still."""
         self.age = age
         if isinstance(self.chain, Chain) and self.world.slots is None:
             self.chain.ahead = age - RESTART_NS * (self.boots - 1)
 
-    def _ring(self, name: str) -> None:
+    def _fire_timer(self, name: str) -> None:
         """Handle the expiry of the timer `name`."""
         if name == FOUND:
-            self.find()
+            self.find_nonce()
         elif name == OFFER:
             self.timers[OFFER] = self.age + OFFER_NS
             greeting = self.world.adapter.greeting(self)  # the message that announces the head
@@ -219,30 +221,30 @@ class CrashPoint(NamedTuple):
 class ReplicaHost(EngineWorld):
     """Host of the running replica. `heard` collects its messages, and `crash_points`, if not None, its crash points."""
 
-    def __init__(self, adapter: Adapter, nodes: int, drawn: Mapping[str, Any]) -> None:
-        """Set up `nodes` replicas of the protocol that `adapter` describes; `drawn` overrides its parameters."""
+    def __init__(self, adapter: Adapter, nodes: int, overrides: Mapping[str, Any]) -> None:
+        """Set up `nodes` replicas of the protocol that `adapter` describes; `overrides` overrides its parameters."""
         ids = [bytes((0xA0, number)) * 16 for number in range(nodes)]
-        parameters = adapter.parameters(drawn, ids)
+        parameters = adapter.parameters(overrides, ids)
         # Any replica may turn out to be the Byzantine one. `adapter.seals` means that the protocol mines.
         super().__init__(
             adapter.factory(), parameters, ids, liars=range(nodes), keeps_all_blocks=adapter.seals, power=[1] * nodes
         )
         self.parameters = WithDefaults(parameters, adapter.protocol, parameters)
-        self.wire = False
+        self.wire = False  # messages pass as objects, without encoding
         self.adapter = adapter
         self.slots = slots_of(adapter.protocol)
         self.signatures = Signatures(b"world")
         self.copier = Copier((ReplicaHost, IdealSigner, Signatures))
         self.fingerprints = Fingerprints(self.signatures, (ReplicaHost, IdealSigner, Signatures))
-        self.fingerprints.teach(Chain, self._look_at_chain)
+        self.fingerprints.teach(Chain, self._hash_chain)
         self.heard: list[Said] = []
         # All messages sent so far, maintained by `transitions.Machine`.
         self.items: Sequence[Any] = ()
         self.crash_points: list[CrashPoint] | None = None
-        self._soon: list[Callable[[], object]] = []  # actions to run after the current one
-        self._passed: set[int] = set()  # fingerprints of the messages that `gate` has checked
-        # Does this protocol say which messages are votes?
-        self._counts: bool | None = None
+        self._queued_actions: list[Callable[[], object]] = []  # actions to run after the current one
+        self._checked_messages: set[int] = set()  # fingerprints of the messages that `gate` has checked
+        # Whether the engine can say which messages are votes; None until the first check.
+        self._identifies_votes: bool | None = None
 
     # --- running --------------------------------------------------------------------------------------------------
 
@@ -253,51 +255,51 @@ class ReplicaHost(EngineWorld):
         checkers = [checker for checker in self.adapter.checkers() if not isinstance(checker, Lemmas)]
         replica = ExploredReplica(self, place, number, checkers)
         self.instances[place] = replica
-        self._begin(replica)
+        self._switch_to(replica)
         replica.start()
         if self.adapter.seals:
             replica.timers[OFFER] = OFFER_NS + place * MILLISECOND
-        self._drain()
+        self._run_queued()
         return replica
 
     def revive(self, crashed: ExploredReplica, point: CrashPoint) -> ExploredReplica:
         """Restart a replica from its disk at a crash point; clients resubmit their transactions."""
-        sent = (*crashed.chain.included, *crashed.chain.pool)
+        transactions = (*crashed.chain.included, *crashed.chain.pool)
         replica = copy(crashed)  # memory is lost, so nothing else need be copied
         replica.timers, replica.finalized = {}, list(crashed.finalized)
-        replica.disk, replica.checkers, replica.words = self.copier.copy(point[:3])
-        self._begin(replica)
+        replica.disk, replica.checkers, replica.votes = self.copier.copy((point.disk, point.checkers, point.words))
+        self._switch_to(replica)
         replica.start()
         if self.adapter.seals:
             replica.timers[OFFER] = replica.age + OFFER_NS
-        self._drain()
-        for transaction in sent:
+        self._run_queued()
+        for transaction in transactions:
             replica.submit(transaction)
-            self._drain()
+            self._run_queued()
         return replica
 
     def deal(self, replica: ExploredReplica, items: Sequence[tuple[int, Any]]) -> None:
         """Deliver (sender's place, message or other input) to a replica, in order."""
-        self._begin(replica)
+        self._switch_to(replica)
         if self.crash_points is not None:
-            self._mark(replica)
+            self._record_crash_point(replica)
         for sender, item in items:
-            self._hand(replica, sender, item)
-            self._drain()
+            self._deliver_input(replica, sender, item)
+            self._run_queued()
         if self.crash_points is not None:
             replica.disk.sync()
-            self._mark(replica)
+            self._record_crash_point(replica)
 
-    def _begin(self, replica: ExploredReplica) -> None:
+    def _switch_to(self, replica: ExploredReplica) -> None:
         self.checkers = replica.checkers
         self.heard = []
-        self._soon.clear()
+        self._queued_actions.clear()
 
-    def _drain(self) -> None:
-        while self._soon:
-            self._soon.pop(0)()
+    def _run_queued(self) -> None:
+        while self._queued_actions:
+            self._queued_actions.pop(0)()
 
-    def _hand(self, replica: ExploredReplica, sender: int, item: Any) -> None:
+    def _deliver_input(self, replica: ExploredReplica, sender: int, item: Any) -> None:
         """Deliver one input to the replica."""
         match item:
             case Wait(time):
@@ -305,16 +307,16 @@ class ReplicaHost(EngineWorld):
             case Until(age):
                 replica.wait(max(0, age - replica.age))
             case Find():
-                replica.find()
+                replica.find_nonce()
             case Submit(transaction):
                 replica.submit(transaction)
             case Ask(block_hash):
-                self._answer(replica, sender, block_hash)
+                self._answer_request(replica, sender, block_hash)
             case Answer(path):
-                self._take(replica, sender, path)
+                self._import_blocks(replica, sender, path)
             case Offer(message):
                 if replica.chain.header(message.header.hash) is None:
-                    self._hand(replica, sender, message)
+                    self._deliver_input(replica, sender, message)
             case _:
                 number = self.instances[sender].number
                 if self.sink is not None:
@@ -322,7 +324,7 @@ class ReplicaHost(EngineWorld):
                     self.note(replica, "receive", {**detail, "what": describe(item)}, item)
                 replica.handle(Received(replica.clock, self.ids[number], item))
 
-    def _answer(self, replica: ExploredReplica, sender: int, block_hash: bytes) -> None:
+    def _answer_request(self, replica: ExploredReplica, sender: int, block_hash: bytes) -> None:
         """Answer a block request with the block and its ancestors, as sync does."""
         path: list[tuple[Block, bytes]] = []
         block = replica.chain.block(block_hash)
@@ -332,12 +334,12 @@ class ReplicaHost(EngineWorld):
         if path:
             self.heard.append(Said(self.instances[sender].node_id, Answer(tuple(reversed(path)))))
 
-    def _take(self, replica: ExploredReplica, sender: int, path: Sequence[tuple[Block, bytes]]) -> None:
+    def _import_blocks(self, replica: ExploredReplica, sender: int, path: Sequence[tuple[Block, bytes]]) -> None:
         """Import the unknown blocks of an answer, up to the first that the replica does not store."""
         for block, certificate in path:
             if replica.chain.header(block.hash) is None:
                 self.give_block(replica, self.instances[sender].node_id, block, certificate)
-                self._drain()
+                self._run_queued()
                 if replica.chain.header(block.hash) is None:
                     return
 
@@ -353,7 +355,7 @@ class ReplicaHost(EngineWorld):
 
     def at(self, delay: int, action: Callable[[], object]) -> None:
         """Queue an action to run right after the current one; `delay` is ignored."""
-        self._soon.append(action)
+        self._queued_actions.append(action)
 
     def count(self, replica: Replica, event: Event) -> None:
         """Do nothing: events are not counted here."""
@@ -368,57 +370,57 @@ class ReplicaHost(EngineWorld):
             return
         message = effect.message
         if self.crash_points is not None:
-            self._mark(sender)
+            self._record_crash_point(sender)
         for checker in self.checkers:
             try:
                 checker.said(sender, message)
             except Violation as violation:
                 violation.report()
-        self._check_word(sender, message)
+        self._check_equivocation(sender, message)
         fingerprint = self.fingerprints.of(message, sender.clock)
-        if fingerprint not in self._passed:
-            self._passed.add(fingerprint)
+        if fingerprint not in self._checked_messages:
+            self._checked_messages.add(fingerprint)
             # Check once that the message survives encoding and verification; `gate` acts only while `wire` is set.
             self.wire = True
             self.gate(sender, message)
             self.wire = False
         self.heard.append(Said(effect.peer if isinstance(effect, Send) else None, message))
         if self.crash_points is not None:
-            self._mark(sender)
+            self._record_crash_point(sender)
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
         self.heard.append(Said(effect.peer, Ask(effect.block_hash)))
 
-    def _mark(self, replica: ExploredReplica) -> None:
+    def _record_crash_point(self, replica: ExploredReplica) -> None:
         """Record a crash point if the disk or the sent messages changed."""
         if self.crash_points is None:
             return
         last = self.crash_points[-1] if self.crash_points else None
         if last is None or last.out != len(self.heard) or last.disk != replica.disk:
-            disk, checkers, words = self.copier.copy((replica.disk, replica.checkers, replica.words))
+            disk, checkers, votes = self.copier.copy((replica.disk, replica.checkers, replica.votes))
             disk.journal.clear()  # a crash loses the unsynced writes
-            self.crash_points.append(CrashPoint(disk, checkers, words, len(self.heard)))
+            self.crash_points.append(CrashPoint(disk, checkers, votes, len(self.heard)))
 
     def ballot(self, replica: ExploredReplica, message: Message) -> VoteInfo | None:
         """Return a vote's author, position in the protocol (`place`) and statement; None for other messages."""
-        if self._counts is None:  # cached, since the check is slow
-            self._counts = isinstance(replica.engine, CountsVotes)
-        vote: VoteInfo | None = replica.engine.ballot(message) if self._counts else None
+        if self._identifies_votes is None:  # cached, since the check is slow
+            self._identifies_votes = isinstance(replica.engine, CountsVotes)
+        vote: VoteInfo | None = replica.engine.ballot(message) if self._identifies_votes else None
         return vote
 
-    def _check_word(self, replica: ExploredReplica, message: Message) -> None:
+    def _check_equivocation(self, replica: ExploredReplica, message: Message) -> None:
         """Report equivocation: two statements of the replica for one ballot position."""
         ballot = self.ballot(replica, message)
         if ballot is None or ballot.author != replica.node_id:
             return
-        if replica.words.setdefault(ballot.place, ballot.statement) != ballot.statement:
+        if replica.votes.setdefault(ballot.place, ballot.statement) != ballot.statement:
             Violation("equivocation", f"{replica.name} equivocated at {ballot.place}", replica.number).report()
 
     # --- fingerprints ---------------------------------------------------------------------------------------------
 
     def number_of(self, replica: ExploredReplica) -> int:
         """Return a fingerprint that is equal for equivalent replicas."""
-        hash_of = self.fingerprints.look
+        hash_of = self.fingerprints.hash_part
         disk = replica.disk
         self.fingerprints.of(0, replica.clock)  # begins a new value, with times relative to this clock
         fingerprint = hash(
@@ -426,7 +428,7 @@ class ReplicaHost(EngineWorld):
                 replica.place,
                 replica.boots,
                 hash_of(replica.engine),
-                self._look_at_chain(replica.chain),
+                self._hash_chain(replica.chain),
                 hash_of(disk.records),
                 hash(tuple(hash_of(block.hash) for block, _ in disk.finals)),
                 hash_of(disk.head),
@@ -436,7 +438,7 @@ class ReplicaHost(EngineWorld):
         )
         return fingerprint if self.slots is None else hash((fingerprint, replica.age))
 
-    def _look_at_chain(self, chain: Any) -> int:
+    def _hash_chain(self, chain: Any) -> int:
         hash_of = self.fingerprints.word
         return hash(
             (

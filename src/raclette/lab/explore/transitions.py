@@ -5,7 +5,7 @@ transactions packed with the Byzantine replica (`pack`). A replica's step depend
 each such pair is executed once.
 
 A *place* is a replica's index. To *intern* a value is to store it once in a table of `Machine` and refer to it by its
-index: `local`, `item`, `inbox`, `net` and `words` are usually such indices. A protocol is *clocked* if its rounds
+index: `local`, `item`, `inbox`, `net` and `output` are usually such indices. A protocol is *clocked* if its rounds
 follow the time of day. `is_omitted` tells whether the user has turned an invariant off.
 """
 
@@ -37,7 +37,7 @@ State: TypeAlias = tuple[int, ...]
 Inbox: TypeAlias = tuple[tuple[int, int], ...]
 
 # Client transactions, each sent when the previous one is final.
-HEIGHTS = 2
+TRANSACTIONS = 2
 # The index of the empty inbox, the empty net and the empty list of sent messages.
 NOTHING = 0
 # The sender of inputs that come from no replica: transactions and the passing of time.
@@ -51,12 +51,12 @@ _MASK = (1 << 64) - 1
 
 def pack(sent: int, liar: int) -> int:
     """Encode the number of client transactions and the Byzantine replica's place (-1: none) as one integer."""
-    return sent + (HEIGHTS + 1) * (liar + 1)
+    return sent + (TRANSACTIONS + 1) * (liar + 1)
 
 
 def unpack(number: int) -> tuple[int, int]:
     """Return (sent, liar); the inverse of `pack`."""
-    liar, sent = divmod(number, HEIGHTS + 1)
+    liar, sent = divmod(number, TRANSACTIONS + 1)
     return sent, liar - 1
 
 
@@ -70,7 +70,7 @@ class Broken(Exception):
 
 
 @contextmanager
-def _guarded(place: int) -> Iterator[None]:
+def _errors_as_broken(place: int) -> Iterator[None]:
     """Convert any exception into `Broken`."""
     try:
         yield
@@ -80,19 +80,14 @@ def _guarded(place: int) -> Iterator[None]:
         raise Broken(breach_of(error, place)) from None
 
 
-class Local(NamedTuple):
-    """Summary of a replica's state for the search.
+class LocalSummary(NamedTuple):
+    """Summary of a replica's state for the search."""
 
-    `rest`: ns until its next timer. `has`: bit mask of the settled transactions. `head`: the head's fingerprint, for
-    protocols without finality. `finals`: fingerprints of the final blocks by height. `age`: ns since the start if the
-    protocol is clocked, else 0.
-    """
-
-    rest: int  # -1 without a timer
-    has: int
-    head: int
-    finals: tuple[int, ...]
-    age: int
+    rest: int  # ns until its next timer; -1 without a timer
+    has: int  # bit mask of the settled transactions
+    head: int  # the head's fingerprint if the protocol has no finality, else 0
+    finals: tuple[int, ...]  # fingerprints of the final blocks, by height
+    age: int  # ns since the start if the protocol is clocked, else 0
 
 
 class Origin(NamedTuple):
@@ -115,9 +110,9 @@ class Machine:
     def __init__(self, host: ReplicaHost, *, exact: bool = False) -> None:
         self.host = host
         self.exact = exact
-        host.submitted = {transaction_of(number): None for number in range(HEIGHTS)}
+        host.submitted = {transaction_of(number): None for number in range(TRANSACTIONS)}
         self.places = len(host.instances)
-        self.locals: list[Local] = []
+        self.locals: list[LocalSummary] = []
         # Cached replica objects by local state; the others are rebuilt on demand.
         self._replicas: dict[int, ExploredReplica] = {}
         self._origins: list[Origin] = []
@@ -127,7 +122,7 @@ class Machine:
         self._local_keys: list[int] = []
         self._item_keys: list[int] = []
         self._net_keys: list[int] = [0]
-        # Local states from this number on are rarely needed twice, so `_wake` hands out their replicas uncopied.
+        # Local states from this number on are rarely needed twice, so their replicas are modified in place.
         self.fleeting = FOR_EVER
         self.items: list[Any] = []  # messages and other inputs
         host.items = self.items
@@ -136,8 +131,8 @@ class Machine:
         # like an inbox, but its pairs are (receiver, inbox that holds only the delayed message).
         self.nets: list[tuple[int, ...]] = [(NOTHING,) * (self.places + 1)]
         self.words: list[tuple[Said, ...]] = [()]  # what one replica sends in one round
-        self._steps: dict[tuple[int, int], tuple[int, int]] = {}  # (local, inbox) -> (next local, words)
-        self._routes: dict[tuple[int, ...], int] = {}  # (words of each place..., delayed messages) -> net
+        self._steps: dict[tuple[int, int], tuple[int, int]] = {}  # (local, inbox) -> (next local, output)
+        self._routes: dict[tuple[int, ...], int] = {}  # (output of each place..., delayed messages) -> net
         # Places convicted by a round's messages, if any.
         self._blamed: dict[tuple[int, ...], frozenset[int]] = {}
         # The reverse of the tables above: a value's index by its key.
@@ -145,10 +140,10 @@ class Machine:
         self._item_of: dict[Hashable, int] = {}
         self._inbox_of: dict[Inbox, int] = {(): NOTHING}
         self._net_of: dict[tuple[int, ...], int] = {self.nets[0]: NOTHING}
-        self._words_of: dict[tuple[Any, ...], int] = {(): NOTHING}
-        self._agreed: set[tuple[tuple[int, ...], ...]] = set()  # combinations of final chains that passed `_check`
+        self._output_of: dict[tuple[Any, ...], int] = {(): NOTHING}
+        self._agreed: set[tuple[tuple[int, ...], ...]] = set()  # combinations of final chains that are known to agree
 
-    # --- numbers --------------------------------------------------------------------------------------------------
+    # --- interning ------------------------------------------------------------------------------------------------
 
     def item(self, item: Any) -> int:
         """Intern a message or another input of a replica; return its number."""
@@ -191,29 +186,29 @@ class Machine:
         places, locals = self.places, self.locals
         return hash((*[locals[local] for local in state[:places]], self._net_keys[state[places]], state[places + 1]))
 
-    def said(self, words: Sequence[Said]) -> int:
+    def intern_output(self, messages: Sequence[Said]) -> int:
         """Intern the messages that a replica sends in a round; return their number."""
-        key = tuple((word.to, self.item(word.message)) for word in words)
-        number = self._words_of.get(key)
+        key = tuple((sent.to, self.item(sent.message)) for sent in messages)
+        number = self._output_of.get(key)
         if number is None:
-            number = self._words_of[key] = len(self.words)
-            self.words.append(tuple(words))
+            number = self._output_of[key] = len(self.words)
+            self.words.append(tuple(messages))
         return number
 
-    def _local(self, replica: ExploredReplica, origin: Origin) -> int:
+    def _intern_local(self, replica: ExploredReplica, origin: Origin) -> int:
         """Intern a replica's state and cache the replica object; return the state's number."""
         # An exact run gives each state a new key, so that none are merged.
         key = -len(self.locals) if self.exact else self.host.number_of(replica)
         number = self._local_of.get(key)
         if number is None:
             number = self._local_of[key] = len(self.locals)
-            self.locals.append(self._look(replica))
+            self.locals.append(self._summarise(replica))
             self._local_keys.append(key)
             self._origins.append(origin)
-            self._keep(number, replica)
+            self._cache_replica(number, replica)
         return number
 
-    def _keep(self, local: int, replica: ExploredReplica) -> None:
+    def _cache_replica(self, local: int, replica: ExploredReplica) -> None:
         """Cache a replica object; a full cache drops its older half."""
         replicas = self._replicas
         replicas[local] = replica
@@ -221,29 +216,29 @@ class Machine:
             for old in list(islice(replicas, REPLICAS_MAX // 2)):
                 del replicas[old]
 
-    def _look(self, replica: ExploredReplica) -> Local:
+    def _summarise(self, replica: ExploredReplica) -> LocalSummary:
         """Summarise a replica. A transaction is settled if it is final or, without finality, in the head's chain."""
         chain, hash_of = replica.chain, self.host.fingerprints.word
         has_finality = replica.engine.needs_certificate
         settled_height = chain.finalized.number if has_finality else chain.head.number
         settled_mask = 0
-        for number in range(HEIGHTS):
+        for number in range(TRANSACTIONS):
             if chain.included.get(transaction_of(number), settled_height + 1) <= settled_height:
                 settled_mask |= 1 << number
         finals = [chain.canonical(height) for height in range(1, chain.finalized.number + 1)]
-        return Local(
-            min(replica.timers.values(), default=replica.age - 1) - replica.age,
-            settled_mask,
-            0 if has_finality else hash_of(chain.head.hash),
-            tuple(hash_of(header.hash) for header in finals if header is not None),
-            0 if self.host.slots is None else replica.age,
+        return LocalSummary(
+            rest=min(replica.timers.values(), default=replica.age - 1) - replica.age,
+            has=settled_mask,
+            head=0 if has_finality else hash_of(chain.head.hash),
+            finals=tuple(hash_of(header.hash) for header in finals if header is not None),
+            age=0 if self.host.slots is None else replica.age,
         )
 
     def tables(self) -> list[Any]:
         """Return the append-only lists and dictionaries, so that the search can truncate them."""
         numbered = (self.locals, self.items, self.inboxes, self.nets, self.words, self._origins)
         keys = (self._local_keys, self._item_keys, self._net_keys)
-        indices = (self._local_of, self._item_of, self._inbox_of, self._net_of, self._words_of)
+        indices = (self._local_of, self._item_of, self._inbox_of, self._net_of, self._output_of)
         return [*numbered, *keys, *indices, self._steps, self._routes, self._blamed]
 
     def forget(self, locals: int) -> None:
@@ -251,33 +246,33 @@ class Machine:
         for local in [local for local in self._replicas if local >= locals]:
             del self._replicas[local]
 
-    # --- what follows ---------------------------------------------------------------------------------------------
+    # --- transitions ----------------------------------------------------------------------------------------------
 
     def start(self) -> State:
         """Start all replicas and return the initial state."""
         outputs, local_states = [], []
         for place, instance in enumerate(self.host.instances):
             replica = self.host.boot(place, instance.number)
-            outputs.append(self.said(self.host.heard))
-            local_states.append(self._local(replica, Origin(-1, place)))
-        return self._go_on(tuple(local_states), self._route(tuple(outputs), NOTHING), 0)
+            outputs.append(self.intern_output(self.host.heard))
+            local_states.append(self._intern_local(replica, Origin(local=-1, inbox=place)))
+        return self._next_state(tuple(local_states), self._route(tuple(outputs), NOTHING), pack(sent=0, liar=-1))
 
     def replica(self, local: int) -> ExploredReplica:
         """Return a replica in this local state. The caller must not modify it."""
-        known = self._replicas.get(local)
-        if known is None:
-            known = self._remake(local)
-            self._keep(local, known)
-        return known
+        cached = self._replicas.get(local)
+        if cached is None:
+            cached = self._rebuild(local)
+            self._cache_replica(local, cached)
+        return cached
 
-    def _wake(self, local: int) -> ExploredReplica:
+    def _mutable_replica(self, local: int) -> ExploredReplica:
         """Return a replica in this local state that the caller may modify."""
         if local >= self.fleeting:
-            known = self._replicas.pop(local, None)
-            return known if known is not None else self._remake(local)
+            cached = self._replicas.pop(local, None)
+            return cached if cached is not None else self._rebuild(local)
         return self.host.copier.copy(self.replica(local))
 
-    def _remake(self, local: int) -> ExploredReplica:
+    def _rebuild(self, local: int) -> ExploredReplica:
         """Rebuild a replica by replaying its steps from the nearest cached state."""
         path: list[Origin] = []
         while local not in self._replicas:
@@ -286,16 +281,16 @@ class Machine:
             if local < 0:
                 break
         if local < 0:
-            place = path.pop().inbox
+            place = path.pop().inbox  # an initial state's `Origin` stores the place in this field
             replica = self.host.boot(place, self.host.instances[place].number)
         else:
             replica = self.host.copier.copy(self._replicas[local])
         for origin in reversed(path):
             if origin.crash < 0:
-                self.live(replica, origin.inbox)
+                self.deliver(replica, origin.inbox)
             else:
-                point = self._moments(replica, origin.inbox)[0][origin.crash]
-                replica = self.host.revive(replica, point)
+                crash_points, _ = self._run_with_crash_points(replica, origin.inbox)
+                replica = self.host.revive(replica, crash_points[origin.crash])
         return replica
 
     def step(self, local: int, inbox: int) -> tuple[int, int]:
@@ -306,34 +301,34 @@ class Machine:
         return result
 
     def _run(self, local: int, inbox: int) -> tuple[int, int]:
-        replica = self._wake(local)
-        self.live(replica, inbox)
-        words = self.said(self.host.heard)
-        return self._local(replica, Origin(local, inbox)), words
+        replica = self._mutable_replica(local)
+        self.deliver(replica, inbox)
+        output = self.intern_output(self.host.heard)
+        return self._intern_local(replica, Origin(local, inbox)), output
 
-    def live(self, replica: ExploredReplica, inbox: int) -> None:
+    def deliver(self, replica: ExploredReplica, inbox: int) -> None:
         """Deliver an inbox to a replica. Raises Broken."""
-        with _guarded(replica.place):
+        with _errors_as_broken(replica.place):
             self.host.deal(replica, [(sender, self.items[item]) for sender, item in self.inboxes[inbox]])
 
     def crashes(self, local: int, inbox: int) -> list[tuple[int, int]]:
         """Return (local state, sent messages) after a restart from each crash point of this round."""
         replica = self.host.copier.copy(self.replica(local))
-        crash_points, words = self._moments(replica, inbox)
+        crash_points, messages = self._run_with_crash_points(replica, inbox)
         results: dict[tuple[int, int], None] = {}
         for number, point in enumerate(crash_points):
-            with _guarded(replica.place):
+            with _errors_as_broken(replica.place):
                 restarted = self.host.revive(replica, point)
-            output = self.said([*words[: point.out], *self.host.heard])
-            results[self._local(restarted, Origin(local, inbox, number)), output] = None
+            output = self.intern_output([*messages[: point.out], *self.host.heard])
+            results[self._intern_local(restarted, Origin(local, inbox, number)), output] = None
         return list(results)
 
-    def _moments(self, replica: ExploredReplica, inbox: int) -> tuple[list[CrashPoint], list[Said]]:
+    def _run_with_crash_points(self, replica: ExploredReplica, inbox: int) -> tuple[list[CrashPoint], list[Said]]:
         """Run a round; return its crash points and the messages sent without a crash."""
         host = self.host
         host.crash_points = []
         try:
-            self.live(replica, inbox)
+            self.deliver(replica, inbox)
             return host.crash_points, host.heard
         finally:
             host.crash_points = None
@@ -345,84 +340,87 @@ class Machine:
         if net is None:
             boxes: list[list[tuple[int, int]]] = [[] for _ in range(self.places)]
             for receiver, item in self.inboxes[late]:
-                sender, what = self.inboxes[item][0]
-                boxes[receiver].append((sender, what))
-            messages = [word.message for words in outputs for word in self.words[words]]
+                sender, message_index = self.inboxes[item][0]
+                boxes[receiver].append((sender, message_index))
+            messages = [sent.message for output in outputs for sent in self.words[output]]
             blamed = [message.node_id for message in messages if isinstance(message, Blame)]
             if blamed:
                 self._blamed[key] = frozenset(map(self.host.ids.index, blamed))
-            for sender, words in enumerate(outputs):
-                for receiver, envelope in self.envelopes(sender, words):
+            for sender, output in enumerate(outputs):
+                for receiver, envelope in self.envelopes(sender, output):
                     boxes[receiver].append(envelope)
             net = self._routes[key] = self.net((*(self.inbox(tuple(box)) for box in boxes), NOTHING))
         return net
 
-    def envelopes(self, sender: int, words: int) -> list[tuple[int, tuple[int, int]]]:
+    def envelopes(self, sender: int, output: int) -> list[tuple[int, tuple[int, int]]]:
         """Return (receiver, (sender, message)) for each delivery of these messages."""
         deliveries = []
-        for word in self.words[words]:
-            item = self.item(word.message)
+        for sent in self.words[output]:
+            item = self.item(sent.message)
             for receiver, instance in enumerate(self.host.instances):
-                if receiver != sender and word.to in (None, instance.node_id):
+                if receiver != sender and sent.to in (None, instance.node_id):
                     deliveries.append((receiver, (sender, item)))
         return deliveries
 
     def calm(self, state: State) -> State | None:
         """Return the state after one fault-free round, or None if the run is complete. Raises Broken."""
         places, steps = self.places, self._steps
-        if not state[places]:  # `_go_on` leaves the net empty only at the end
+        if not state[places]:  # `_next_state` leaves the net empty only at the end
             return None
         net = self.nets[state[places]]
         results = [steps.get(pair) or self.step(*pair) for pair in zip(state, net[:places], strict=False)]
-        outputs = tuple([words for _, words in results])
+        outputs = tuple([output for _, output in results])
         key = (*outputs, net[places])
         next_net = self._routes.get(key)
         if next_net is None:
             next_net = self._route(outputs, net[places])
-        # Evidence may convict only the Byzantine replica.
+        # Evidence may convict only the Byzantine replica, which is the second value of `unpack`.
         convicted = self._blamed[key] - {unpack(state[places + 1])[1]} if key in self._blamed else None
         if convicted and not is_omitted("evidence"):
             raise Broken(Breach("evidence", "an honest replica is convicted", node=min(convicted)))
-        after = self._go_on(tuple([local for local, _ in results]), next_net, state[places + 1])
+        after = self._next_state(tuple([local for local, _ in results]), next_net, state[places + 1])
         if self.exact:
-            self.digest = mix64(self.digest ^ hash((*map(self._number_of, after[:places]), after[places + 1])) & _MASK)
+            self.digest = mix64(
+                self.digest ^ hash((*map(self._fingerprint_of, after[:places]), after[places + 1])) & _MASK
+            )
         return after
 
-    def _go_on(self, local_states: tuple[int, ...], net: int, packed: int) -> State:
+    def _next_state(self, local_states: tuple[int, ...], net: int, packed: int) -> State:
         """Build the next state; if no message is in flight, schedule a client transaction or the next timer."""
         sent, liar = unpack(packed)
         honest = local_states if liar < 0 else local_states[:liar] + local_states[liar + 1 :]
-        self._check(honest)
+        self._check_agreement(honest)
         if net == NOTHING:
-            if not self._is_done(honest, sent):
+            if not self._all_settled(honest, sent):
                 item: Any = self._next_timer(local_states)
-            elif sent < HEIGHTS:
+            elif sent < TRANSACTIONS:
                 item = Submit(transaction_of(sent))
                 sent += 1
             else:
                 return (*local_states, NOTHING, packed)
+            # Every replica gets this one input, and no message is delayed.
             net = self.net((self.inbox(((CLIENT, self.item(item)),)),) * self.places + (NOTHING,))
         return (*local_states, net, pack(sent, liar))
 
-    def _next_timer(self, numbers: Sequence[int]) -> Wait | Until:
+    def _next_timer(self, local_states: Sequence[int]) -> Wait | Until:
         """Return the wait for the first timer. In a clocked protocol it is absolute, so lagging clocks catch up."""
-        waiting = [self.locals[number] for number in numbers if self.locals[number].rest >= 0]
+        waiting = [self.locals[number] for number in local_states if self.locals[number].rest >= 0]
         first = min((local.age + local.rest for local in waiting), default=0)
         return Wait(first) if self.host.slots is None else Until(first)
 
-    def _number_of(self, local: int) -> int:
+    def _fingerprint_of(self, local: int) -> int:
         return self.host.number_of(self.replica(local))
 
-    def _is_done(self, numbers: Sequence[int], sent: int) -> bool:
+    def _all_settled(self, local_states: Sequence[int], sent: int) -> bool:
         """Return whether all submitted transactions are settled on all these replicas."""
-        summaries = [self.locals[number] for number in numbers]
+        summaries = [self.locals[number] for number in local_states]
         return (
             all(local.has == (1 << sent) - 1 for local in summaries) and len({local.head for local in summaries}) == 1
         )
 
-    def _check(self, numbers: tuple[int, ...]) -> None:
+    def _check_agreement(self, local_states: tuple[int, ...]) -> None:
         """Check agreement: each replica's final chain is a prefix of the longest."""
-        finals = tuple([self.locals[number].finals for number in numbers])
+        finals = tuple([self.locals[number].finals for number in local_states])
         if finals in self._agreed or is_omitted("agreement"):
             return
         longest = max(finals, key=len)
@@ -433,4 +431,4 @@ class Machine:
         self._agreed.add(finals)
 
 
-__all__ = ["CLIENT", "HEIGHTS", "NOTHING", "Broken", "Inbox", "Local", "Machine", "State", "pack", "unpack"]
+__all__ = ["CLIENT", "NOTHING", "TRANSACTIONS", "Broken", "Inbox", "LocalSummary", "Machine", "State", "pack", "unpack"]

@@ -29,14 +29,14 @@ from raclette.node.sync.machine import Sync
 from raclette.primitives.hashing import sha256d
 
 # Bitcoin's amounts had 64 bits (CVE-2010-5139); so have the sums of this mutant.
-_WORD = 1 << 64
+_UINT64_MODULUS = 1 << 64
 
 # The real functions, saved before any patch. `BlockExecutor` runs a block of `bank`; its `obstacle` returns why a
 # transaction cannot run, or None.
-_obstacle = BlockExecutor.obstacle
-_run = BlockExecutor.run
-_finish = BlockExecutor.finish
-_admit = Bank.admit
+_real_obstacle = BlockExecutor.obstacle
+_real_run = BlockExecutor.run
+_real_finish = BlockExecutor.finish
+_real_admit = Bank.admit
 _check_lane = Mempool._check_lane
 _reassembly_init = Reassembly.__init__
 _sync_init = Sync.__init__
@@ -49,21 +49,21 @@ def _truncated(transaction: Transaction) -> Transaction:
     """Return the transaction with its cost truncated to 64 bits."""
     detail: EthereumTransaction = transaction.detail
     fee = detail.gas * detail.max_fee
-    value = (fee + detail.value) % _WORD - fee
+    value = (fee + detail.value) % _UINT64_MODULUS - fee
     return replace(transaction, detail=detail._replace(value=value))
 
 
 def _obstacle_in_64_bits(self: BlockExecutor, transaction: Transaction) -> str | None:
-    return _obstacle(self, _truncated(transaction))
+    return _real_obstacle(self, _truncated(transaction))
 
 
 def _admit_in_64_bits(self: Bank, transaction: Transaction, state: StateReader) -> Standing:
-    return _admit(self, _truncated(transaction), state)
+    return _real_admit(self, _truncated(transaction), state)
 
 
 def _run_in_64_bits(self: BlockExecutor, transaction: Transaction) -> Receipt:
     """Credit the full value, but debit the truncated one."""
-    receipt = _run(self, transaction)
+    receipt = _real_run(self, transaction)
     self._account(transaction.sender).balance += transaction.detail.value - _truncated(transaction).detail.value
     return receipt
 
@@ -71,33 +71,33 @@ def _run_in_64_bits(self: BlockExecutor, transaction: Transaction) -> Receipt:
 # N7b: funds checked for each transaction alone.
 
 
-def _obstacle_at_start(self: BlockExecutor, transaction: Transaction) -> str | None:
+def _obstacle_with_initial_balance(self: BlockExecutor, transaction: Transaction) -> str | None:
     """Check against the sender's balance before the block, ignoring what it spent in the block."""
     account = self._account(transaction.sender)
     # `account.record` is the stored (nonce, balance) from before the block.
     balance, account.balance = account.balance, max(account.balance, decode_account(account.record)[1])
-    reason = _obstacle(self, transaction)
+    reason = _real_obstacle(self, transaction)
     account.balance = balance
     return reason
 
 
 def _run_saturating(self: BlockExecutor, transaction: Transaction) -> Receipt:
     """Run the transaction, and clamp an overdrawn balance to zero."""
-    receipt = _run(self, transaction)
+    receipt = _real_run(self, transaction)
     account = self._account(transaction.sender)
     account.balance = max(0, account.balance)
     return receipt
 
 
-def _check_alone(
+def _check_ignoring_queued(
     self: Mempool, transaction: Transaction, nonce: int, standing: Standing, fee: int
 ) -> tuple[Entry | None, list[Entry]]:
     """Check a transaction for the mempool as if the sender's waiting ones (its *lane*) cost nothing."""
-    inflated = standing._replace(funds=standing.funds + _queued(self, transaction))
+    inflated = standing._replace(funds=standing.funds + _queued_cost(self, transaction))
     return _check_lane(self, transaction, nonce, inflated, fee)
 
 
-def _queued(pool: Mempool, transaction: Transaction) -> int:
+def _queued_cost(pool: Mempool, transaction: Transaction) -> int:
     """Return the total cost of the sender's waiting transactions."""
     lane = pool._lanes.get(transaction.sender)
     return 0 if lane is None else lane.cost
@@ -106,8 +106,8 @@ def _queued(pool: Mempool, transaction: Transaction) -> int:
 # N8: no check of the chain id. N6: an ambiguous Merkle root. N6b: lost nonces. N9b: a double reward.
 
 
-def _require_nothing(have: int, want: int) -> None:
-    """Accept any chain id."""
+def _accept_any_chain_id(have: int, want: int) -> None:
+    """N8: skip the check of the chain id."""
 
 
 def _tree_of_pairs(items: Sequence[bytes], **_: Any) -> bytes:
@@ -119,28 +119,28 @@ def _tree_of_pairs(items: Sequence[bytes], **_: Any) -> bytes:
     return level[0] if level else EMPTY_ROOT
 
 
-def _reassembly_of_pairs(self: Reassembly, header: Any, ids: bytes, lookup: Any, *_: Any, **__: Any) -> None:
+def _reassembly_with_ambiguous_root(self: Reassembly, header: Any, ids: bytes, lookup: Any, *_: Any, **__: Any) -> None:
     """Make the reassembly of compact blocks use the ambiguous root."""
     _reassembly_init(self, header, ids, lookup, _tree_of_pairs)
 
 
-def _sync_of_pairs(self: Sync, *arguments: Any, **keywords: Any) -> None:
+def _sync_with_ambiguous_root(self: Sync, *arguments: Any, **keywords: Any) -> None:
     """Make sync use the ambiguous root, in place of any that the caller passes."""
     _sync_init(self, *arguments[:5], **keywords | {"root": _tree_of_pairs})
 
 
-def _finish_forgetting(self: BlockExecutor) -> None:
-    """Reset the nonce of each account with a zero balance."""
+def _finish_resetting_nonces(self: BlockExecutor) -> None:
+    """N6b: reset the nonce of each account with a zero balance, so that its old transactions are valid again."""
     for account in self._accounts.values():
         if not account.balance:
             account.nonce = 0
-    _finish(self)
+    _real_finish(self)
 
 
 def _finish_paying_twice(self: BlockExecutor) -> None:
     if self._context.reward and self.gas_used:
         self._account(self._context.beneficiary).balance += self._context.reward
-    _finish(self)
+    _real_finish(self)
 
 
 MUTANTS: tuple[Mutant, ...] = (
@@ -156,8 +156,8 @@ MUTANTS: tuple[Mutant, ...] = (
                 Swap(module, "ordered_root", _tree_of_pairs)
                 for module in (execution, verify_blocks, compact, state_versions, transactions)
             ),
-            Swap(Reassembly, "__init__", _reassembly_of_pairs),
-            Swap(Sync, "__init__", _sync_of_pairs),
+            Swap(Reassembly, "__init__", _reassembly_with_ambiguous_root),
+            Swap(Sync, "__init__", _sync_with_ambiguous_root),
         ),
     ),
     mutant(
@@ -166,7 +166,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "an emptied account loses its nonce, so its transactions can be replayed",
         source="Bitcoin BIP 30 (a second transaction with the same id), as it would be with accounts",
         invariants=("exactly-once", *RULES),
-        swaps=(Swap(BlockExecutor, "finish", _finish_forgetting),),
+        swaps=(Swap(BlockExecutor, "finish", _finish_resetting_nonces),),
     ),
     mutant(
         "N7",
@@ -187,9 +187,9 @@ MUTANTS: tuple[Mutant, ...] = (
         source="CVE-2018-17144 (Bitcoin, an input spent twice in one transaction)",
         invariants=("supply", *RULES),
         swaps=(
-            Swap(BlockExecutor, "obstacle", _obstacle_at_start),
+            Swap(BlockExecutor, "obstacle", _obstacle_with_initial_balance),
             Swap(BlockExecutor, "run", _run_saturating),
-            Swap(Mempool, "_check_lane", _check_alone),
+            Swap(Mempool, "_check_lane", _check_ignoring_queued),
         ),
     ),
     mutant(
@@ -198,7 +198,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "transactions signed for another chain are executed",
         source="EIP-155 (replay between Ethereum and Ethereum Classic)",
         invariants=("validity", *RULES),
-        swaps=(Swap(transaction, "_require_chain", _require_nothing),),
+        swaps=(Swap(transaction, "_require_chain", _accept_any_chain_id),),
     ),
     mutant(
         "N9b",

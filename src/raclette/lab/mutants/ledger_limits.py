@@ -26,12 +26,12 @@ _unspent_init = Unspent.__init__
 _archive_init = Archive.__init__
 
 
-def _call_and_stop(function: Callable[..., Any], *arguments: object, **limits: Any) -> Any:
+def _call_crashing_on_limit(function: Callable[..., Any], *arguments: object, **limits: Any) -> Any:
     """Turn a user's rule that exceeds its stack or memory limit into a MemoryError, which stops the node."""
     try:
         return call_user_code(function, *arguments, **limits)
-    except TooLarge as large:
-        raise MemoryError(str(large)) from None
+    except TooLarge as error:
+        raise MemoryError(str(error)) from None
 
 
 def _index_by_page(self: Unspent, state: StateWriter, *, by_size: bool = False) -> None:
@@ -39,17 +39,17 @@ def _index_by_page(self: Unspent, state: StateWriter, *, by_size: bool = False) 
     _unspent_init(self, state, by_size=False)
 
 
-def _count_all(organiser: bytes, height: int, state: StateReader) -> int:
+def _count_all_elections(organiser: bytes, height: int, state: StateReader) -> int:
     """Count all elections of the chain, also closed ones and those of other organisers."""
     return len(read_names(state))
 
 
-def _accept_undo(*_: Any) -> Iterator[str]:
+def _skip_undo_check(*_: Any) -> Iterator[str]:
     """Skip the check of the undo records, from which the states of earlier blocks are restored."""
     return iter(())
 
 
-class _Halves:
+class _NonAtomicStore:
     """A store that writes each batch in two."""
 
     def __init__(self, store: Store) -> None:
@@ -67,13 +67,13 @@ class _Halves:
             self._store.write(half)
 
 
-def _archive_in_halves(self: Archive, store: Store) -> None:
+def _init_non_atomic_archive(self: Archive, store: Store) -> None:
     """Open the chain's storage so that its writes are not atomic: a crash can leave half of a batch."""
-    _archive_init(self, cast(Store, _Halves(store)))
+    _archive_init(self, cast(Store, _NonAtomicStore(store)))
 
 
 def _accept_choices(choices: Sequence[bytes]) -> None:
-    """Accept any choices."""
+    """Skip the check that no two choices of an election look the same."""
 
 
 def _refuse_entry(self: ValidatorRegistry, account: bytes) -> bool:
@@ -89,8 +89,8 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Raclette: one signed entry stopped every peer of the library",
         invariants=("ledger-input",),
         swaps=(
-            Swap(data_ledger, "call_user_code", _call_and_stop),
-            Swap(kit, "call_user_code", _call_and_stop),
+            Swap(data_ledger, "call_user_code", _call_crashing_on_limit),
+            Swap(kit, "call_user_code", _call_crashing_on_limit),
         ),
     ),
     mutant(
@@ -99,7 +99,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "the database check accepts every undo record that can be decoded",
         source="Raclette: one changed bit gave wrong old balances, and the check found nothing",
         invariants=("undo-check",),
-        swaps=(Swap(verify, "_verify_past", _accept_undo),),
+        swaps=(Swap(verify, "_verify_past", _skip_undo_check),),
     ),
     mutant(
         "R9",
@@ -107,7 +107,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "an atomic update is written in two batches: a crash between them leaves partial state",
         source="Raclette: killed between two writes, the folder of a development chain never opened again",
         invariants=("undo-check", "undo-blocks", "undo-index", "undo-records", "undo-state", "exception"),
-        swaps=(Swap(Archive, "__init__", _archive_in_halves),),
+        swaps=(Swap(Archive, "__init__", _init_non_atomic_archive),),
     ),
     mutant(
         "E5",
@@ -139,6 +139,6 @@ MUTANTS: tuple[Mutant, ...] = (
         "the limit on elections counts closed ones, and those of all organisers",
         source="Raclette: one organiser used up all elections of a chain in three blocks",
         invariants=("ledger-input",),
-        swaps=(Swap(execution, "count_unclosed", _count_all),),
+        swaps=(Swap(execution, "count_unclosed", _count_all_elections),),
     ),
 )

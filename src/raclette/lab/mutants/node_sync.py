@@ -42,56 +42,56 @@ _restart_engine = Node.restart_engine
 _announced = MissingItems.announced
 
 
-class _Claims:
+class _ClaimedHeights:
     """Greatest height ever claimed to each node, including claims of peers banned since."""
 
     def __init__(self) -> None:
         self.highest: WeakKeyDictionary[Chain, int] = WeakKeyDictionary()
 
-    def status(self, desk: SyncHandler, peer: bytes, said: Status) -> None:
-        """Record the height that a peer claims. `desk` is the node's handler, whose chain identifies the node."""
-        self.highest[desk._chain] = max(said.height, self.highest.get(desk._chain, 0))
-        _status(desk, peer, said)
+    def status(self, handler: SyncHandler, peer: bytes, status: Status) -> None:
+        """Record the height that a peer claims. The handler's chain identifies the node."""
+        self.highest[handler._chain] = max(status.height, self.highest.get(handler._chain, 0))
+        _status(handler, peer, status)
 
-    def received(self, desk: ConsensusRelay, peer: bytes, said: ConsensusMessage) -> None:
+    def received(self, relay: ConsensusRelay, peer: bytes, message: ConsensusMessage) -> None:
         """Process consensus messages only near the claimed height."""
-        if self.highest.get(desk._chain, 0) <= desk._chain.head.number + NEAR_BLOCKS:
-            _received(desk, peer, said)
+        if self.highest.get(relay._chain, 0) <= relay._chain.head.number + NEAR_BLOCKS:
+            _received(relay, peer, message)
 
 
-CLAIMS = _Claims()
+CLAIMED_HEIGHTS = _ClaimedHeights()
 
 
 def _status_believed(self: SyncHandler, peer: bytes, status: Status) -> None:
-    CLAIMS.status(self, peer, status)
+    CLAIMED_HEIGHTS.status(self, peer, status)
 
 
 def _received_when_near(self: ConsensusRelay, peer: bytes, message: ConsensusMessage) -> None:
-    CLAIMS.received(self, peer, message)
+    CLAIMED_HEIGHTS.received(self, peer, message)
 
 
-class _Sleepers:
-    """When each node was last awake, by its own clock."""
+class _SilenceTracker:
+    """When each node last handled an event, by its own clock."""
 
     def __init__(self) -> None:
-        self.awake: WeakKeyDictionary[Node, int] = WeakKeyDictionary()
+        self.last_event_ns: WeakKeyDictionary[Node, int] = WeakKeyDictionary()
 
-    def guarded(self, node: Node, peer: bytes | None, action: Callable[..., None], *given: Any) -> None:
+    def guarded(self, node: Node, peer: bytes | None, action: Callable[..., None], *arguments: Any) -> None:
         """Before a timer runs, penalise all peers if the node has had no event for `SILENCE_NS`."""
         now = node.out.now
-        silence = now - self.awake.get(node, now)
-        self.awake[node] = now
+        silence = now - self.last_event_ns.get(node, now)
+        self.last_event_ns[node] = now
         if peer is None and silence > SILENCE_NS:
             for silent in node.links.all():
                 node.penalties.fault(silent, "silent")
-        _guarded(node, peer, action, *given)
+        _guarded(node, peer, action, *arguments)
 
 
-SLEEPERS = _Sleepers()
+SILENCE_TRACKER = _SilenceTracker()
 
 
-def _guarded_by_clock(self: Node, peer: bytes | None, action: Callable[..., None], *arguments: Any) -> None:
-    SLEEPERS.guarded(self, peer, action, *arguments)
+def _guarded_blaming_silence(self: Node, peer: bytes | None, action: Callable[..., None], *arguments: Any) -> None:
+    SILENCE_TRACKER.guarded(self, peer, action, *arguments)
 
 
 def _never_deep(self: ConsensusRelay, parent: Header) -> bool:
@@ -99,7 +99,7 @@ def _never_deep(self: ConsensusRelay, parent: Header) -> bool:
     return False
 
 
-def _release_many(self: HeaderCheck, download: HeaderDownload, proof: Header | None) -> None:
+def _release_ignoring_work(self: HeaderCheck, download: HeaderDownload, proof: Header | None) -> None:
     """Fetch a branch's bodies (*release* it) once enough of its headers are held, ignoring its work."""
     download.released = download.released or len(download.held) >= self._limits.headers_max
     _release(self, download, proof)
@@ -111,21 +111,23 @@ def _always_reproducible(event: Event, make_engine: Callable[[], Any]) -> bool:
 
 
 def _restart_without_sync(self: Node, failed: Event) -> None:
+    """Restart the engine, but disable the sync that must fetch the certificates of its stored blocks."""
     self.sync.start = lambda: None  # type: ignore[method-assign]
     _restart_engine(self, failed)
 
 
-def _room_for_the_first(self: MissingItems, peer: bytes, wanted: int) -> int:
+def _make_room_without_evicting(self: MissingItems, peer: bytes, wanted: int) -> int:
     """Give new announcements only the table's free entries, instead of evicting those of flooding peers."""
     return min(wanted, self._limits.missing_max - self._count)
 
 
-def _whole_share(self: MissingItems, now: int, peer: bytes) -> int:
+def _always_full_quota(self: MissingItems, now: int, peer: bytes) -> int:
     """Allow a peer its full quota of open announcements, however many it has failed to deliver."""
     return self._limits.missing_peer_max
 
 
-def _first_announcers(self: MissingItems, now: int, peer: bytes, items: Sequence[bytes]) -> int:
+def _keep_only_first_announcers(self: MissingItems, now: int, peer: bytes, items: Sequence[bytes]) -> int:
+    """Ignore announcements of items that have `ANNOUNCERS_MAX` announcers, even if none of those delivers."""
     known = self._items
     unfilled = [item for item in items if item not in known or len(known[item].announcers) < ANNOUNCERS_MAX]
     return _announced(self, now, peer, unfilled)
@@ -150,7 +152,7 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Raclette: a validator that came back to slow processors banned its honest peers and stayed alone",
         invariants=("no-honest-ban",),
         swaps=(
-            Swap(Node, "_guarded", _guarded_by_clock),
+            Swap(Node, "_guarded", _guarded_blaming_silence),
             # Give the invented offence the penalty of proven misbehaviour.
             Swap(scores, "PENALTIES", MappingProxyType({**scores.PENALTIES, "silent": scores.PROOF_POINTS})),
         ),
@@ -180,7 +182,10 @@ MUTANTS: tuple[Mutant, ...] = (
         "gossip refuses all announcements while flooding peers fill its table with invented ids",
         source="raclette docs security: peers",
         invariants=("gossip",),
-        swaps=(Swap(MissingItems, "_make_room", _room_for_the_first), Swap(MissingItems, "_share", _whole_share)),
+        swaps=(
+            Swap(MissingItems, "_make_room", _make_room_without_evicting),
+            Swap(MissingItems, "_share", _always_full_quota),
+        ),
     ),
     mutant(
         "R61",
@@ -188,7 +193,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "gossip remembers only the first eight announcers of an item",
         source="raclette docs security: peers",
         invariants=("gossip",),
-        swaps=(Swap(MissingItems, "announced", _first_announcers),),
+        swaps=(Swap(MissingItems, "announced", _keep_only_first_announcers),),
     ),
     mutant(
         "N21",
@@ -204,6 +209,6 @@ MUTANTS: tuple[Mutant, ...] = (
         "sync fetches a branch of 4,096 headers regardless of its work",
         source="Bitcoin Core before 24.0.1: long chains of low-difficulty headers (disclosed in September 2024)",
         invariants=WORK,
-        swaps=(Swap(HeaderCheck, "_release", _release_many),),
+        swaps=(Swap(HeaderCheck, "_release", _release_ignoring_work),),
     ),
 )

@@ -28,8 +28,8 @@ with it. *no effect* means that no run can show the bug, for the reason in the l
 COLUMNS = ("protocol", "id", "bug", "published", "invariant", "seed")
 # What a run measures; the other columns follow from the registry.
 MEASURED = ("invariant", "seed")
-MISSING = "not caught"
-UNKNOWN = "-"
+NOT_CAUGHT = "not caught"
+NOT_MEASURED = "-"
 # The invariant of a bug that only a unit test shows.
 BY_TEST = "test"
 # The invariant of a bug that no run can show.
@@ -52,7 +52,7 @@ def measured_in(page: str) -> dict[tuple[str, str], dict[str, str]]:
 
 def render(measured: Mapping[tuple[str, str], Mapping[str, str]]) -> str:
     """Return the text of the page."""
-    return f"{HEAD}{_table(COLUMNS, _planted(measured))}\n{not_covered()}"
+    return f"{HEAD}{_table(COLUMNS, _planted_rows(measured))}\n{not_covered()}"
 
 
 def not_covered() -> str:
@@ -61,16 +61,16 @@ def not_covered() -> str:
     return f"## Not covered\n\nThese published bugs need a feature that Raclette does not have:\n\n{items}"
 
 
-def _planted(measured: Mapping[tuple[str, str], Mapping[str, str]]) -> Iterable[list[str]]:
+def _planted_rows(measured: Mapping[tuple[str, str], Mapping[str, str]]) -> Iterable[list[str]]:
     """Yield a row of `COLUMNS` for each mutant. A bug that several protocols share is described only once."""
     first_protocols: dict[tuple[str, str], str] = {}
     # Rows keep their order in the page; new ones come last.
     order = {key: index for index, key in enumerate(measured)}
-    for mutant in sorted(built_in_mutants(), key=lambda one: order.get((one.protocol, one.id), len(order))):
+    for mutant in sorted(built_in_mutants(), key=lambda listed: order.get((listed.protocol, listed.id), len(order))):
         result = measured.get((mutant.protocol, mutant.id), {})
-        first = first_protocols.setdefault((mutant.id, mutant.title), mutant.protocol)
-        bug = [mutant.title, mutant.source] if first == mutant.protocol else [f"as for {first}", ""]
-        cells = [result.get(key, UNKNOWN) for key in MEASURED]
+        first_protocol = first_protocols.setdefault((mutant.id, mutant.title), mutant.protocol)
+        bug = [mutant.title, mutant.source] if first_protocol == mutant.protocol else [f"as for {first_protocol}", ""]
+        cells = [result.get(key, NOT_MEASURED) for key in MEASURED]
         if mutant.no_effect:
             cells = [NO_EFFECT, mutant.no_effect]
         elif mutant.test and not cells[1].isdecimal():  # no seed is known to show the bug
@@ -90,7 +90,7 @@ def update(path: Path, rows: Iterable[Mapping[str, Any]]) -> None:
     for row in rows:
         caught = bool(row["caught"])
         measured[row["protocol"], row["id"]] = {
-            "invariant": str(row["invariant"]) if caught else f"{MISSING} in {row['seeds']} seeds",
-            "seed": str(row["seed"]) if caught else UNKNOWN,
+            "invariant": str(row["invariant"]) if caught else f"{NOT_CAUGHT} in {row['seeds']} seeds",
+            "seed": str(row["seed"]) if caught else NOT_MEASURED,
         }
     path.write_text(render(measured), encoding="utf-8", newline="\n")

@@ -66,7 +66,9 @@ def swapped(*swaps: Swap, memos: tuple[Callable[[], None], ...] = MEMOS) -> Iter
 
     Raises AttributeError, with nothing changed, if a replaced name does not exist.
     """
-    originals = [vars(swap.owner)[swap.name] if swap.name in vars(swap.owner) else _absent(swap) for swap in swaps]
+    originals = [
+        vars(swap.owner)[swap.name] if swap.name in vars(swap.owner) else _raise_missing(swap) for swap in swaps
+    ]
     _call_all(memos)
     try:
         for swap in swaps:
@@ -92,7 +94,7 @@ def _call_all(actions: tuple[Callable[[], None], ...]) -> None:
         action()
 
 
-def _absent(swap: Swap) -> Any:
+def _raise_missing(swap: Swap) -> Any:
     raise AttributeError(f"{swap.where} does not exist: cannot plant the bug")
 
 

@@ -34,9 +34,9 @@ def _drop_promises_too(self: TransactionHandler) -> None:
     `_clear_doubts` rechecks the skipped (*doubtful*) transactions. A *promise* is the node's duty to retry a
     transaction that it has acknowledged, and `settle` ends it.
     """
-    pooled = [item for item in self._doubtful if item in self._mempool]
+    pooled = [tx_hash for tx_hash in self._doubtful if tx_hash in self._mempool]
     _clear_doubts(self)
-    self.promises.settle(item for item in pooled if item not in self._mempool)
+    self.promises.settle(tx_hash for tx_hash in pooled if tx_hash not in self._mempool)
 
 
 def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap, checker: str = "") -> Mutant:
@@ -47,12 +47,12 @@ def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap, checker: s
     )
 
 
-_NO_ANSWER = Swap(TermsEngine, "_hand_over_again", do_nothing)
+_NO_REPEATED_HANDOVER = Swap(TermsEngine, "_hand_over_again", do_nothing)
 
 # fmt: off
 MUTANTS: tuple[Mutant, ...] = (
     _bug("R90", "pbft", "REP-2", "status and handover are sent once: frames lost at a border halt the chain",
-         Swap(SyncHandler, "_repeat", do_nothing), _NO_ANSWER),
+         Swap(SyncHandler, "_repeat", do_nothing), _NO_REPEATED_HANDOVER),
     _bug("R91", "pbft", "REP-2", "only validators get the repeated status: a follower misses the last block",
          Swap(SyncHandler, "_repeat", _repeat_to_validators)),
     _bug("R92", "pbft", "REP-3", "a link report is sent once",
@@ -62,7 +62,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("R94", "nakamoto", "REP-5", "an accepted transaction is dropped while a reorganisation has undone its funding",
          Swap(TransactionHandler, "_clear_doubts", _drop_promises_too), checker="ledger-pool"),
     _bug("R95", "pbft", "TERM-29", "a message of an earlier term is not answered with the handover",
-         _NO_ANSWER, checker="borders-of-terms"),
+         _NO_REPEATED_HANDOVER, checker="borders-of-terms"),
     _bug("R96", "pbft", "REP-11", "a thin relay omits the primary, so liars can make a backup give it up",
          Swap(thin_relay, "awaited_leaders", lambda engine: ()), checker="thin-relay"),
 )

@@ -73,6 +73,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a view without a prepared certificate begins below the final block",
         source="raclette docs pbft, PBFT-77",
         invariants=("liveness",),
+        # The bug passes genesis where the real code passes the final block.
         swaps=(Swap(ViewChanging, "choose", lambda self, new: choose_base(new.view_changes, self.core.chain.genesis)),),
     ),
     mutant(

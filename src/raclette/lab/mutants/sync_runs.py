@@ -16,7 +16,7 @@ from raclette.node.sync.queue import BlockQueue, Wanted
 _admits, _release = HeaderCheck._admits, HeaderCheck._release
 
 
-def _admits_certified(
+def _admits_only_certified(
     self: HeaderCheck, now: int, download: HeaderDownload, header: Header, proof: bytes, parent: Header, lookup: Lookup
 ) -> bool:
     """Reject a header without a certificate (`proof`), unless the download is for one requested `target` block."""
@@ -28,7 +28,7 @@ def _release_whole_answer(self: HeaderCheck, download: HeaderDownload, proof: He
     _release(self, download, proof and download.tip)
 
 
-def _due_from_all(self: Sync, peer: bytes, wanted: Wanted) -> bool:
+def _every_peer_must_have(self: Sync, peer: bytes, wanted: Wanted) -> bool:
     """Expect every peer to have a block's body, even if the block is undecided and another peer sent its header."""
     return True
 
@@ -43,13 +43,13 @@ def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap) -> Mutant:
 # fmt: off
 MUTANTS: tuple[Mutant, ...] = (
     _bug("R100", "mysticeti", "TERM-36", "sync stops for good at a final block without a certificate of its own",
-         Swap(HeaderCheck, "_admits", _admits_certified), Swap(BlockQueue, "prove", do_nothing)),
+         Swap(HeaderCheck, "_admits", _admits_only_certified), Swap(BlockQueue, "prove", do_nothing)),
     _bug("R101", "mysticeti", "TERM-37", "sync asks again at once after an answer that brought nothing",
          Swap(SyncPeer, "pause", do_nothing), Swap(SyncPeer, "note_unfulfilled_claim", do_nothing)),
     _bug("R102", "pbft", "TERM-36", "a certificate also proves the headers that follow it in the answer",
          Swap(HeaderCheck, "_release", _release_whole_answer)),
     _bug("R160", "nakamoto", "REP-6", "sync backs off an honest peer that lacks the bodies of another peer's branch",
-         Swap(Sync, "_must_have", _due_from_all)),
+         Swap(Sync, "_must_have", _every_peer_must_have)),
     _bug("R161", "pbft", "TERM-36", "sync keeps the blocks that it has proven when the operator orders a reset",
          Swap(BlockQueue, "clear", do_nothing)),
 )

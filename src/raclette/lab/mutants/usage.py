@@ -37,7 +37,7 @@ from raclette.node.pool.transactions import TransactionHandler
 from raclette.primitives.errors import Refused
 
 # The two values of a mutant's `source`: a real bug of a past release, or an invented one.
-_FAULT, _EDIT = "a fault of Raclette 0.12", "an edit of one line"
+_PAST_BUG, _INVENTED = "a fault of Raclette 0.12", "an edit of one line"
 
 # The real functions, saved before any patch. `_gives_way` decides whether a full mempool may evict a tail.
 _batching_fired = BlockBatching.fired
@@ -70,6 +70,7 @@ def _share_refuses_missing_nonce(pool: Mempool, *arguments: Any) -> tuple[Entry 
 
 
 def _own_tail_stays(tail: Entry, transaction: Transaction, fee: int, is_queued: bool) -> bool:
+    """Never evict the sender's own tail, not even for the missing nonce that the tail waits for."""
     return tail.lane.key != lane_key(transaction) and _gives_way(tail, transaction, fee, is_queued)
 
 
@@ -81,20 +82,21 @@ def _only_cheaper_gives_way(tail: Entry, transaction: Transaction, fee: int, is_
 
 
 def _limit_needs_permissions(ledger: Community, transaction: Transaction, state: StateReader, timestamp: int) -> None:
+    """Check a sender's limit only on a chain with permissions, although it applies without them too."""
     if ledger.permission_rules is not None:
         _check_at(ledger, transaction, state, timestamp)
 
 
-class _OnlyDuePromises(PromisedTransactions):
+class _HiddenPromises(PromisedTransactions):
     """The record of acknowledged transactions, but one that looks empty to the mempool's periodic sweep."""
 
     def hashes(self) -> tuple[bytes, ...]:
         return ()
 
 
-def _sweep_waits_for_links(handler: TransactionHandler, name: str) -> None:
+def _sweep_ignoring_promises(handler: TransactionHandler, name: str) -> None:
     """Run the handler's timer with the acknowledged transactions hidden from it."""
-    handler.promises.__class__ = _OnlyDuePromises
+    handler.promises.__class__ = _HiddenPromises
     try:
         _transactions_fired(handler, name)
     finally:
@@ -105,7 +107,7 @@ def _apply_first_subject(sender: bytes, change: permissions.Change, state: State
     return _apply(sender, change._replace(subjects=change.subjects[:1]), state)
 
 
-def _accept_one_more(executor: Executor, block: Block, parent: Header) -> None:
+def _accept_extra_transaction(executor: Executor, block: Block, parent: Header) -> None:
     limits = executor._limits
     executor._limits = replace(limits, transactions_max=limits.transactions_max + 1)
     try:
@@ -115,6 +117,7 @@ def _accept_one_more(executor: Executor, block: Block, parent: Header) -> None:
 
 
 def _publish_only_own(gossip: GossipHandler, topic: Topic, ids: tuple[bytes, ...], origin: bytes | None = None) -> None:
+    """Do not forward transactions that came from a peer (`origin`)."""
     if topic is not Topic.TRANSACTIONS or origin is None:
         _publish(gossip, topic, ids, origin)
 
@@ -131,10 +134,10 @@ def _enrol_with_short_weight(name: bytes, account: bytes, voter: Voter, state: S
     _enrol(name, account, voter._replace(weight=voter.weight % 256), state)
 
 
-def _bug(id: str, title: str, source: str, checker: str, swap: Swap, *also: str) -> Mutant:
-    """Build a mutant that the invariant checker `checker`, or one of `also`, must report."""
+def _bug(id: str, title: str, source: str, checker: str, swap: Swap, *other_checkers: str) -> Mutant:
+    """Build a mutant that the invariant checker `checker`, or one of `other_checkers`, must report."""
     # The mempool is also tested alone, without nodes; there the checker "ledger-pool" reports its bugs.
-    invariants = (checker, "ledger-pool") if checker == "mempool" else (checker, *also)
+    invariants = (checker, "ledger-pool") if checker == "mempool" else (checker, *other_checkers)
     return mutant(id, ON_COMMITTEE, title, source=source, invariants=invariants, swaps=(swap,))
 
 
@@ -142,56 +145,56 @@ MUTANTS = (
     _bug(
         "Q1",
         "a look of batching delays every block again, also after a small parent",
-        _FAULT,
+        _PAST_BUG,
         "batching",
         Swap(BlockBatching, "fired", _look_delays_every_parent),
     ),
     _bug(
         "Q2",
         "a sender's share that later nonces have filled refuses the missing one",
-        _FAULT,
+        _PAST_BUG,
         "mempool",
         Swap(Mempool, "_check_lane", _share_refuses_missing_nonce),
     ),
     _bug(
         "Q3",
         "a full mempool keeps a sender's later nonces and refuses the missing one",
-        _FAULT,
+        _PAST_BUG,
         "mempool",
         Swap(mempool, "_gives_way", _own_tail_stays),
     ),
     _bug(
         "Q4",
         "an idle node without peers never takes back an evicted transaction that it has acknowledged",
-        _FAULT,
+        _PAST_BUG,
         "liveness",
-        Swap(TransactionHandler, "fired", _sweep_waits_for_links),
+        Swap(TransactionHandler, "fired", _sweep_ignoring_promises),
     ),
     _bug(
         "Q5",
         "the mempool keeps transactions after their sender's permission is revoked",
-        _EDIT,
+        _INVENTED,
         "permissions",
         Swap(TransactionHandler, "_drop_forbidden", lambda handler, returned, included: None),
     ),
     _bug(
         "Q6",
         "a change of permissions reaches only its first subject",
-        _EDIT,
+        _INVENTED,
         "permissions",
         Swap(permissions, "_apply", _apply_first_subject),
     ),
     _bug(
         "Q7",
         "a block with one transaction too many is valid",
-        _EDIT,
+        _INVENTED,
         "block-limits",
-        Swap(Executor, "check_form", _accept_one_more),
+        Swap(Executor, "check_form", _accept_extra_transaction),
     ),
     _bug(
         "Q8",
         "a voter's second secret ballot does not take the first one out of the sum",
-        _EDIT,
+        _INVENTED,
         "liveness",
         Swap(execution, "subtract", add),
         "secret-election",
@@ -199,14 +202,14 @@ MUTANTS = (
     _bug(
         "Q9",
         "a block waits ten times as long while frames are queued at the gate",
-        _EDIT,
+        _INVENTED,
         "batching",
         Swap(block_batching, "BACKLOG_DELAY_FACTOR", 20),  # the real factor is 2
     ),
     _bug(
         "Q10",
         "a node does not pass on the transactions of its peers",
-        _EDIT,
+        _INVENTED,
         "liveness",
         Swap(GossipHandler, "publish", _publish_only_own),
     ),
@@ -214,42 +217,42 @@ MUTANTS = (
         "Q11",
         ON_COMMITTEE,
         "a node neither keeps nor requests again a transaction for which its mempool had no room",
-        source=_EDIT,
+        source=_INVENTED,
         invariants=("liveness",),
         swaps=(Swap(GossipHandler, "lacks", do_nothing), Swap(EarlyTransactions, "keep", do_nothing)),
     ),
     _bug(
         "Q12",
         "an account still opens elections after its permission is revoked",
-        _EDIT,
+        _INVENTED,
         "permissions",
         Swap(organisers, "_copy", _copy_only_grants),
     ),
     _bug(
         "Q13",
         "any account can act as a trustee",
-        _EDIT,
+        _INVENTED,
         "permissions",
         Swap(rules, "_require_trustee", do_nothing),
     ),
     _bug(
         "Q14",
         "a secret ballot counts with the lowest byte of its weight",
-        _EDIT,
+        _INVENTED,
         "secret-election",
         Swap(execution, "_enrol", _enrol_with_short_weight),
     ),
     _bug(
         "R170",
         "a mempool that is full of queued transactions refuses an executable one of the same fee",
-        _EDIT,
+        _INVENTED,
         "mempool",
         Swap(mempool, "_gives_way", _only_cheaper_gives_way),
     ),
     _bug(
         "R171",
         "on a `community` chain without permissions, no sender has a limit",
-        _EDIT,
+        _INVENTED,
         "ledger-execution",
         Swap(Community, "check_at", _limit_needs_permissions),
     ),

@@ -2,7 +2,7 @@
 
 `trials.py` calls `step` repeatedly, and `claim(condition, checker name, failure message)` asserts. Each answer of the
 policy must keep `WaitBounds`. A consensus engine that had to wait must also be woken within the longest wait plus one
-*look*, the interval at which the policy polls the mempool.
+interval of the timer with which the policy polls the mempool.
 
 All times are whole milliseconds and all counts are small, so each bound is often met exactly.
 """
@@ -19,7 +19,7 @@ from raclette.sim.checkers.batching import WaitBounds
 
 # The policy is asked about this many of the latest blocks as parents, since several blocks may be in flight.
 _IN_FLIGHT = 3
-_LOOK_NS = 5 * MILLISECOND
+_POLL_INTERVAL_NS = 5 * MILLISECOND
 
 
 class _FakeNode:
@@ -33,14 +33,14 @@ class _FakeNode:
         # When the engine was last told to wait, unless the policy or a new block has woken it since.
         self.asleep_since: int | None = None
         # When the policy's timer is due (ns).
-        self.look_at: int | None = None
+        self.timer_due: int | None = None
         self.blocks: dict[bytes, Block] = {}
 
     def __len__(self) -> int:
         return self.pooled
 
     def set_timer(self, owner: str, name: str, delay: int) -> None:
-        self.look_at = self.now + delay
+        self.timer_due = self.now + delay
 
     def block(self, block_hash: bytes) -> Block | None:
         return self.blocks.get(block_hash)
@@ -48,7 +48,7 @@ class _FakeNode:
     def is_canonical(self, header: Header) -> bool:
         return self.is_adopted
 
-    def look_again(self) -> None:
+    def wake_engine(self) -> None:
         """Wake the engine."""
         self.asleep_since = None
 
@@ -58,11 +58,11 @@ class BatchingTrial:
 
     def __init__(self, random: Random, claim: Claim) -> None:
         self._random, self._claim = random, claim
-        self._limits = BatchingLimits(random.between(1, 3), random.between(3, 6))
+        self._limits = BatchingLimits(many=random.between(1, 3), enough=random.between(3, 6))
         max_delay_ns = random.choice((3, 5, 7, 10, 15)) * MILLISECOND
         self._node = _FakeNode()
         node: Any = self._node
-        self._policy = BlockBatching(node, node, node, node.look_again, self._limits)
+        self._policy = BlockBatching(node, node, node, node.wake_engine, self._limits)
         self._policy.enable(max_delay_ns)
         self._bounds = WaitBounds(max_delay_ns, self._limits.many)
 
@@ -71,21 +71,26 @@ class BatchingTrial:
         random, node = self._random, self._node
         match random.below(10):
             case 0:
-                block = Block(Header(bytes(32), len(node.blocks), 0), (b"x",) * random.below(self._limits.many + 3))
+                block = Block(
+                    Header(bytes(32), number=len(node.blocks), timestamp=0),
+                    (b"x",) * random.below(self._limits.many + 3),
+                )
                 node.blocks[block.hash], node.asleep_since = block, None
-                self._ask(block)
+                self._query_policy(block)
             case 1 if node.blocks:
-                self._ask(random.choice(list(node.blocks.values())[-_IN_FLIGHT:]))
+                self._query_policy(random.choice(list(node.blocks.values())[-_IN_FLIGHT:]))
             case 2 | 3:
                 node.pooled, node.version = random.below(self._limits.enough + 2), node.version + 1
             case 4:
                 node.unheard, node.is_adopted = random.chance(1, 2), random.chance(1, 2)
             case _:
                 self._wait(random.choice((1, 1, 2, 5)) * MILLISECOND)
-        asleep = 0 if node.asleep_since is None else node.now - node.asleep_since
-        self._claim(asleep <= self._bounds.longest + _LOOK_NS, "batching", "the engine is not woken after a wait")
+        asleep_ns = 0 if node.asleep_since is None else node.now - node.asleep_since
+        self._claim(
+            asleep_ns <= self._bounds.longest + _POLL_INTERVAL_NS, "batching", "the engine is not woken after a wait"
+        )
 
-    def _ask(self, parent: Block) -> None:
+    def _query_policy(self, parent: Block) -> None:
         """Ask the policy whether a proposal on `parent` must wait, and check its answer."""
         node: Any = self._node
         if waits := self._policy.holds(node, parent.header):
@@ -94,9 +99,9 @@ class BatchingTrial:
         self._claim(not violation, "batching", violation)
 
     def _wait(self, duration_ns: int) -> None:
-        """Let time pass, at most until the next look."""
+        """Let time pass, at most until the policy's timer fires."""
         node = self._node
         node.now += duration_ns
-        if node.look_at is not None and node.look_at <= node.now:
-            node.now, node.look_at = node.look_at, None
+        if node.timer_due is not None and node.timer_due <= node.now:
+            node.now, node.timer_due = node.timer_due, None
             self._policy.fired("look")

@@ -19,8 +19,8 @@ from raclette.primitives.errors import InvalidBlock
 from raclette.primitives.randomness import Random
 
 # The header's fields that follow from parent and transactions, so that the proposer has no choice.
-_NUMBERS = ("number", "gas_limit", "gas_used", "base_fee")
-_DIGESTS = ("state_root", "transactions_root", "receipts_root", "logs_bloom", "uncles_hash")
+_NUMBER_FIELDS = ("number", "gas_limit", "gas_used", "base_fee")
+_DIGEST_FIELDS = ("state_root", "transactions_root", "receipts_root", "logs_bloom", "uncles_hash")
 # Range of the number of client transactions that the block builder is offered.
 _OFFERED_MIN, _OFFERED_MAX = 3, 6
 
@@ -30,8 +30,9 @@ class BlockTrial:
 
     def __init__(self, random: Random, claim: Claim) -> None:
         self._random, self._claim = random, claim
-        # Seed 0 selects the ledgers of ordinary hunts. The flags mean: a normal gas limit, and a moving base fee.
-        self._fixture = fixture_of(random.choice(ledgers_for(0, BUILT_IN)), False, True)
+        # Seed 0 selects the ledgers of ordinary hunts.
+        narrow_gas_limit, moving_base_fee = False, True
+        self._fixture = fixture_of(random.choice(ledgers_for(0, BUILT_IN)), narrow_gas_limit, moving_base_fee)
         # Without a reward, an empty block may leave the state unchanged.
         self._pays_reward = random.chance(1, 3)
 
@@ -49,23 +50,28 @@ class BlockTrial:
         plan = Plan(genesis_block.header.timestamp + 1, b"")
         block, empty = builder.build(genesis_block, plan, offered), builder.build(genesis_block, plan, ())
         count, size = len(block.transactions), sum(map(len, block.transactions))
-        chain = self._chain(count, size)
+        chain = self._chain_with_limits(count, size)
         for flaw, forged in (*_forgeries(block), *_forgeries(empty)):
             self._claim(not _accepts(chain, forged), "validity", f"a block with {flaw} is accepted")
         self._claim(_accepts(chain, block), "validity", "a true block at the limits is refused after its forgeries")
-        for unit, lower in (("transaction", self._chain(count - 1, size)), ("byte", self._chain(count, size - 1))):
-            self._claim(not _accepts(lower, block), "block-limits", f"a block with one {unit} too many is accepted")
+        for unit, stricter_chain in (
+            ("transaction", self._chain_with_limits(count - 1, size)),
+            ("byte", self._chain_with_limits(count, size - 1)),
+        ):
+            self._claim(
+                not _accepts(stricter_chain, block), "block-limits", f"a block with one {unit} too many is accepted"
+            )
 
-    def _chain(self, transactions_max: int, bytes_max: int) -> Chain:
+    def _chain_with_limits(self, transactions_max: int, bytes_max: int) -> Chain:
         return builder_of(self._fixture, ChainLimits(transactions_max, bytes_max), pays=self._pays_reward).chain
 
 
 def _forgeries(block: Block) -> Iterator[tuple[str, Block]]:
     """Yield copies that are false in one way each, with a description."""
     header, body = block.header, block.transactions
-    for name in (*_NUMBERS, *_DIGESTS):
+    for name in (*_NUMBER_FIELDS, *_DIGEST_FIELDS):
         correct = getattr(header, name)
-        forged = correct + 1 if name in _NUMBERS else correct[:-1] + bytes([correct[-1] ^ 1])
+        forged = correct + 1 if name in _NUMBER_FIELDS else correct[:-1] + bytes([correct[-1] ^ 1])
         yield f"a false {name}", Block(replace(header, **{name: forged}), body)
     if body:
         yield "a missing transaction", Block(header, body[:-1])

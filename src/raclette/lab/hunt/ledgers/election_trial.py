@@ -61,14 +61,14 @@ class _Chain:
         """Ask the ledger about an election or an account."""
         return self._ledger.query(path, [argument], self._state)
 
-    def require(self, key: AccountKey, action: _Action) -> None:
+    def expect_success(self, key: AccountKey, action: _Action) -> None:
         """Assert that the action succeeds."""
         failure = self._execute(key, action)
         self._claim(not failure, _CHECKER, f"{self._genesis.ledger}: a valid {type(action).__name__} fails: {failure}")
 
-    def forbid(self, key: AccountKey, action: _Action, sender: str) -> None:
-        """Assert that the action fails, or that its block is invalid. `sender` describes the attempt in the message."""
-        message = f"{self._genesis.ledger}: a block executes the {type(action).__name__} of {sender}"
+    def expect_failure(self, key: AccountKey, action: _Action, attempt: str) -> None:
+        """Assert that the action fails, or that its block is invalid. `attempt` describes it in the violation."""
+        message = f"{self._genesis.ledger}: a block executes the {type(action).__name__} of {attempt}"
         self._claim(bool(self._execute(key, action)), PERMISSIONS, message)
 
     def _execute(self, key: AccountKey, action: _Action) -> str:
@@ -80,7 +80,9 @@ class _Chain:
             )
         else:
             raw = sign_action(key, chain_id=genesis.chain_id, nonce=nonce, action=action)
-        context = BlockContext(self._height + 1, genesis.timestamp + self._height, bytes(20), 0, genesis.gas_limit)
+        context = BlockContext(
+            self._height + 1, genesis.timestamp + self._height, bytes(20), base_fee=0, gas_limit=genesis.gas_limit
+        )
         try:
             execution = self._ledger.execute(context, [self._ledger.decode(raw)], self._state, strict=True)
         except InvalidBlock as invalid:
@@ -120,17 +122,16 @@ class _Election:
         self._threshold, size = random.choice(_COMMITTEES)
         self._trustees = {number: next(self._keys) for number in range(1, size + 1)}
         self._questions = tuple(
-            # The last arguments: the fewest and most answers to select, and whether a blank vote is allowed.
-            ballots.Question(text, ("Ann", "Bo"), 1, random.between(1, 2), random.chance(1, 3))
+            ballots.Question(text, ("Ann", "Bo"), least=1, most=random.between(1, 2), blank=random.chance(1, 3))
             for text in ("Chair?", "Board?")[: random.choice((1, 1, 2))]
         )
         # By voter's address: the weight, and the last ballot's chosen answers for each question.
         self._votes: dict[bytes, tuple[int, list[list[int]]]] = {}
 
-    def _require_role(self, key: AccountKey, action: _Action) -> None:
+    def _expect_only_from(self, key: AccountKey, action: _Action) -> None:
         """Assert that the action fails for the outsider, and then succeeds for its rightful sender."""
-        self._chain.forbid(self._outsider, action, "an account without that role")
-        self._chain.require(key, action)
+        self._chain.expect_failure(self._outsider, action, "an account without that role")
+        self._chain.expect_success(key, action)
 
     def announce(self) -> None:
         """Announce the election while the organiser has the permission, and then revoke that permission.
@@ -140,28 +141,41 @@ class _Election:
         chain, organiser = self._chain, self._organiser
         trustees = tuple((f"Trustee {number}", key.address) for number, key in self._trustees.items())
         announce = actions.Announce(
-            _NAME, ballots.VERSION, "Board", "", self._questions, _NEVER, 1, self._threshold, trustees
+            _NAME,
+            ballots.VERSION,
+            "Board",
+            "",
+            self._questions,
+            _NEVER,
+            minimum=1,
+            threshold=self._threshold,
+            trustees=trustees,
         )
-        public = Election(b"public", b"Chair?", (b"Ann", b"Bo"), 0, _NEVER, 0, organiser.address)
+        public = Election(
+            b"public", b"Chair?", (b"Ann", b"Bo"), opens=0, closes=_NEVER, reveals=0, organiser=organiser.address
+        )
         subjects = self._random.sample([organiser.address, next(self._keys).address], 2)
-        grant = Change(True, (self._random.choice((ORGANISE, ADMIN)),), tuple(subjects))
-        chain.forbid(organiser, announce, "an account that may not organise")
-        self._require_role(self._admin, grant)
-        chain.require(organiser, announce)
-        chain.require(organiser, Open(public, (organiser.address,)))
-        self._require_role(self._admin, grant._replace(grants=False))
-        chain.forbid(organiser, announce._replace(name=b"other"), "a revoked organiser")
-        chain.forbid(organiser, Open(public._replace(name=b"other"), (organiser.address,)), "a revoked organiser")
-        self._require_role(organiser, actions.Restart(_NAME, self._threshold, trustees))
+        grant = Change(grants=True, names=(self._random.choice((ORGANISE, ADMIN)),), subjects=tuple(subjects))
+        chain.expect_failure(organiser, announce, "an account that may not organise")
+        self._expect_only_from(self._admin, grant)
+        chain.expect_success(organiser, announce)
+        chain.expect_success(organiser, Open(public, (organiser.address,)))
+        self._expect_only_from(self._admin, grant._replace(grants=False))
+        chain.expect_failure(organiser, announce._replace(name=b"other"), "a revoked organiser")
+        chain.expect_failure(
+            organiser, Open(public._replace(name=b"other"), (organiser.address,)), "a revoked organiser"
+        )
+        self._expect_only_from(organiser, actions.Restart(_NAME, self._threshold, trustees))
 
     def make_key(self) -> ceremony.Ceremony:
         """Hold the trustees' ceremony, and return its messages."""
         election = self._chain.query("secret_election")
         transcript = ceremony.Ceremony(self._threshold, (("",) * len(self._trustees),) * election["rounds"])
+        # The transcript starts with an empty message for each round and trustee.
         while round_ := transcript.round:
             for number, key in self._trustees.items():
                 message = ceremony.make_message(transcript, number, f"trustee {number}", self._random.bytes)
-                self._require_role(
+                self._expect_only_from(
                     key, actions.Contribute(_NAME, election["attempt"], number, round_, message, key.address)
                 )
                 transcript = transcript.with_message(round_, number, message)
@@ -178,31 +192,35 @@ class _Election:
         weights[renewed.address] = weights[lost.address]
 
         def cast(key: AccountKey) -> None:
-            choices = self._choose()
-            chain.require(key, self._ballot(key, choices))
+            choices = self._draw_choices()
+            chain.expect_success(key, self._ballot(key, choices))
             self._votes[key.address] = weights[key.address], choices
 
-        self._require_role(self._organiser, actions.Invite(_NAME, tuple(random.sample(invited[:-1], 3))))
+        self._expect_only_from(self._organiser, actions.Invite(_NAME, tuple(random.sample(invited[:-1], 3))))
         cast(repeating)
-        self._require_role(self._organiser, actions.Invite(_NAME, (invited[-1],)))
-        self._require_role(self._organiser, actions.Replace(_NAME, ((lost.address, renewed.address),)))
+        self._expect_only_from(self._organiser, actions.Invite(_NAME, (invited[-1],)))
+        self._expect_only_from(self._organiser, actions.Replace(_NAME, ((lost.address, renewed.address),)))
         for key in random.sample([repeating, repeating, renewed, late], 4):
             cast(key)
-        chain.forbid(lost, self._ballot(lost, self._choose()), "a replaced link")
+        chain.expect_failure(lost, self._ballot(lost, self._draw_choices()), "a replaced link")
         replacement = actions.Replace(_NAME, ((late.address, self._outsider.address),))
-        chain.forbid(self._organiser, replacement, "a link that has voted")
-        chain.forbid(self._organiser, actions.Remove(_NAME, (absent.address, late.address)), "a link that has voted")
+        chain.expect_failure(self._organiser, replacement, "a link that has voted")
+        chain.expect_failure(
+            self._organiser, actions.Remove(_NAME, (absent.address, late.address)), "a link that has voted"
+        )
         if random.chance(1, 2):
-            self._require_role(self._organiser, actions.Remove(_NAME, (absent.address,)))
-            chain.forbid(absent, self._ballot(absent, self._choose()), "a removed link")
+            self._expect_only_from(self._organiser, actions.Remove(_NAME, (absent.address,)))
+            chain.expect_failure(absent, self._ballot(absent, self._draw_choices()), "a removed link")
             cast(late)
-        chain.forbid(self._organiser, actions.Extend(_NAME, _NEVER - random.below(2)), "an end that is not later")
-        self._require_role(self._organiser, actions.Extend(_NAME, _NEVER + 1))
-        self._require_role(self._organiser, actions.Close(_NAME))
-        chain.forbid(self._organiser, actions.Extend(_NAME, _NEVER + 2), "an election that has ended")
-        chain.forbid(absent, self._ballot(absent, self._choose()), "a voter after closing")
+        chain.expect_failure(
+            self._organiser, actions.Extend(_NAME, _NEVER - random.below(2)), "an end that is not later"
+        )
+        self._expect_only_from(self._organiser, actions.Extend(_NAME, _NEVER + 1))
+        self._expect_only_from(self._organiser, actions.Close(_NAME))
+        chain.expect_failure(self._organiser, actions.Extend(_NAME, _NEVER + 2), "an election that has ended")
+        chain.expect_failure(absent, self._ballot(absent, self._draw_choices()), "a voter after closing")
 
-    def _choose(self) -> list[list[int]]:
+    def _draw_choices(self) -> list[list[int]]:
         """Draw a valid vote: the indexes of the selected answers for each question."""
         sizes = [self._random.between(0 if question.blank else 1, question.most) for question in self._questions]
         return [self._random.sample(range(2), size) for size in sizes]
@@ -228,25 +246,24 @@ class _Election:
             _NAME, number, tally.decrypt(self._parameters(), self._encrypted_sum(), share, self._random.bytes)
         )
 
-    def cancel(self, held: ceremony.Ceremony) -> None:
+    def cancel(self, transcript: ceremony.Ceremony) -> None:
         """Cancel the closed election, which no trustee may then decrypt."""
-        self._require_role(self._organiser, actions.Cancel(_NAME))
-        self._chain.forbid(self._trustees[1], self._decryption(held, 1), "a cancelled election")
+        self._expect_only_from(self._organiser, actions.Cancel(_NAME))
+        self._chain.expect_failure(self._trustees[1], self._decryption(transcript, 1), "a cancelled election")
 
-    def count(self, held: ceremony.Ceremony) -> None:
-        """Let enough trustees decrypt the chain's sum; only the true count may be found and published.
-
-        `held` has the messages of the ceremony, as `make_key` returns them.
-        """
-        chain, random, expected = self._chain, self._random, self._expected()
-        total, factors = self._encrypted_sum(), {}
+    def count(self, transcript: ceremony.Ceremony) -> None:
+        """Let enough trustees decrypt the sum; check that it gives the true count, and no other is published."""
+        chain, random, expected = self._chain, self._random, self._expected_counts()
+        encrypted_sum, factors = self._encrypted_sum(), {}
         for number in random.sample(list(self._trustees), self._threshold):
-            self._require_role(self._trustees[number], action := self._decryption(held, number))
-            chain.forbid(self._organiser, actions.Cancel(_NAME), "an election that is being decrypted")
+            self._expect_only_from(self._trustees[number], action := self._decryption(transcript, number))
+            chain.expect_failure(self._organiser, actions.Cancel(_NAME), "an election that is being decrypted")
             factors[number] = action.decryption.factors
         counts, weight = [votes for row in expected for votes in row], sum(weight for weight, _ in self._votes.values())
         try:
-            decrypted = tally.find_counts(tally.plain_points(total, factors, is_shared=held.is_shared), weight)
+            decrypted = tally.find_counts(
+                tally.plain_points(encrypted_sum, factors, is_shared=transcript.is_shared), weight
+            )
         except Refused:
             decrypted = []
         self._claim(
@@ -254,15 +271,15 @@ class _Election:
         )
         index = random.below(len(counts))
         false_counts = (*counts[:index], abs(counts[index] - 1), *counts[index + 1 :])
-        chain.forbid(self._organiser, actions.Publish(_NAME, false_counts), "a false count")
-        self._require_role(self._organiser, actions.Publish(_NAME, tuple(counts)))
+        chain.expect_failure(self._organiser, actions.Publish(_NAME, false_counts), "a false count")
+        self._expect_only_from(self._organiser, actions.Publish(_NAME, tuple(counts)))
         published = chain.query("secret_election")
         for name, correct in {"result": expected, "voted": len(self._votes), "voted_weight": weight}.items():
             self._claim(
                 published[name] == correct, _CHECKER, f"the election's {name} is {published[name]}; expected {correct}"
             )
 
-    def _expected(self) -> list[list[int]]:
+    def _expected_counts(self) -> list[list[int]]:
         """Count the plain votes: for each question the blank ones, if it allows them, and then each answer's."""
         rows = []
         for index, question in enumerate(self._questions):

@@ -16,7 +16,7 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import CURVE_ORDER
 
 LEGACY, ACCESS_LIST, DYNAMIC_FEE, BLOB, SET_CODE = range(5)
-SIZE_MAX = 128 * 1024
+SIZE_MAX = 128 * 1024  # bytes of an encoded transaction
 NONCE_MAX = 2**64 - 2
 
 Plain: TypeAlias = int | bytes | Sequence[Any]
@@ -30,12 +30,12 @@ def rlp(item: Plain) -> bytes:
     if isinstance(item, int):
         item = item.to_bytes((item.bit_length() + 7) // 8)
     if isinstance(item, bytes):
-        return item if len(item) == 1 and item[0] < 0x80 else _prefix(len(item), 0x80) + item
+        return item if len(item) == 1 and item[0] < 0x80 else _length_prefix(len(item), 0x80) + item
     body = b"".join(map(rlp, item))
-    return _prefix(len(body), 0xC0) + body
+    return _length_prefix(len(body), 0xC0) + body
 
 
-def _prefix(length: int, offset: int) -> bytes:
+def _length_prefix(length: int, offset: int) -> bytes:
     if length < 56:
         return bytes([offset + length])
     size = length.to_bytes((length.bit_length() + 7) // 8)
@@ -79,7 +79,7 @@ class Order:
     def payload(self) -> bytes:
         """The transaction's data field."""
         if self.action:
-            return rlp(_plain(self.action))
+            return rlp(_to_rlp_item(self.action))
         return bytes.fromhex(self.data) + bytes(self.zeros) + b"\x01" * self.ones
 
     @property
@@ -97,13 +97,13 @@ class Order:
         nonce: Plain = b"\x00" + rlp(self.nonce)[-1:] if self.twist == "leading-zero" else self.nonce
         fees = [self.tip, self.cap] if self.envelope >= DYNAMIC_FEE else [self.cap]
         body: list[Plain] = [nonce, *fees, self.gas, bytes.fromhex(self.to), self.value, self.payload]
-        if self.envelope:
+        if self.envelope != LEGACY:
             slots = [[bytes.fromhex(address), [slot.to_bytes(32) for slot in slots]] for address, *slots in self.access]
             body = [self.chain, *body, slots]
         if self.envelope == SET_CODE:
-            body.append([_grant(*grant) for grant in self.lent])
+            body.append([_sign_grant(*grant) for grant in self.lent])
         type_prefix = bytes([self.envelope]) if self.envelope else b""
-        unsigned = [*body, self.chain, 0, 0] if not self.envelope and self.chain else body
+        unsigned = [*body, self.chain, 0, 0] if self.envelope == LEGACY and self.chain else body  # EIP-155
         v, r, s = self._sign(keccak256(type_prefix + rlp(unsigned)))
         return type_prefix + rlp([*body, v, r, s]) + b"\x00" * (self.twist == "trailing")
 
@@ -116,10 +116,10 @@ class Order:
             case "no-signature":
                 r = 0
             case "parity":
-                return (2 if self.envelope else 29), r, s
-        if self.envelope:
+                return (2 if self.envelope else 29), r, s  # one above the valid 0 and 1, or 27 and 28
+        if self.envelope != LEGACY:
             return parity, r, s
-        return parity + (35 + 2 * self.chain if self.chain else 27), r, s
+        return parity + (35 + 2 * self.chain if self.chain else 27), r, s  # EIP-155
 
     def is_readable(self, raw: bytes, chain: int, kinds: Collection[int], *, unprotected: bool = False) -> bool:
         """Return whether this order, encoded as `raw`, is well-formed for that chain and has an envelope in `kinds`.
@@ -128,8 +128,9 @@ class Order:
         """
         if self.chain != chain and not (unprotected and self.chain == 0 and self.envelope == LEGACY):
             return False
-        fits = self.nonce <= NONCE_MAX and self.gas < 2**64 and max(self.tip, self.cap, self.value) < 2**256
-        return fits and self.envelope in kinds and not self.twist and len(raw) <= SIZE_MAX and len(self.to) in (0, 40)
+        numbers_fit = self.nonce <= NONCE_MAX and self.gas < 2**64 and max(self.tip, self.cap, self.value) < 2**256
+        has_valid_to = len(self.to) in (0, 40)  # no receiver, or an address in hex digits
+        return numbers_fit and self.envelope in kinds and not self.twist and len(raw) <= SIZE_MAX and has_valid_to
 
 
 def sign(signer: int, digest: bytes) -> tuple[int, int, int]:
@@ -138,12 +139,12 @@ def sign(signer: int, digest: bytes) -> tuple[int, int, int]:
     return signature[64], int.from_bytes(signature[:32]), int.from_bytes(signature[32:64])
 
 
-def _grant(signer: int, chain: int, address: str, nonce: int) -> list[Plain]:
+def _sign_grant(signer: int, chain: int, address: str, nonce: int) -> list[Plain]:
     fields: list[Plain] = [chain, bytes.fromhex(address), nonce]
-    return [*fields, *sign(signer, keccak256(b"\x05" + rlp(fields)))]
+    return [*fields, *sign(signer, keccak256(b"\x05" + rlp(fields)))]  # 0x05 is EIP-7702's signing prefix
 
 
-def _plain(item: Any) -> Plain:
+def _to_rlp_item(item: Any) -> Plain:
     if isinstance(item, str):
         return bytes.fromhex(item[2:]) if item.startswith("0x") else item.encode("utf-8", "surrogateescape")
-    return item if isinstance(item, int) else [_plain(part) for part in item]
+    return item if isinstance(item, int) else [_to_rlp_item(part) for part in item]

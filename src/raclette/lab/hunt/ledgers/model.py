@@ -23,6 +23,7 @@ ACCOUNTS = 5
 # Results of `Model.take`: the block lacks the gas for the order, or the order is invalid at this position.
 FULL = "full"
 REFUSED = "refused"
+# Block rewards to draw from, in wei.
 REWARDS = (0, 0, 1, 2, 10**18, 2**128)
 
 
@@ -107,7 +108,7 @@ class Model(ABC):
     def __init__(self, setting: Setting) -> None:
         self.setting = setting
         self.base_fee, self.gas_limit = setting.base_fee, setting.gas_limit
-        self.block = Block(0, 0, bytes(20), 0)
+        self.block = Block(number=0, timestamp=0, beneficiary=bytes(20), reward=0)
         # Gas used in the current block, and the total money that exists.
         self.used = 0
         self.supply = 0

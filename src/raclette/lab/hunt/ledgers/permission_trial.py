@@ -48,14 +48,17 @@ class PermissionTrial:
         genesis = make_genesis(SimConfig(ledger=name, nodes=1, accounts=2, usage=usage), [bytes(NODE_ID_BYTES)])
         if adds_contracts:
             genesis = replace(genesis, ledger_parameters={**genesis.ledger_parameters, CONTRACTS: True})
+        # `holders` says who has each permission at genesis, according to the model.
         ledger, holders = ledger_of(genesis), PermissionModel(genesis).first
         state = DictState(ledger.genesis(genesis.alloc))
         header = Header(bytes(32), 0, genesis.timestamp, gas_limit=genesis.gas_limit, base_fee=genesis.base_fee)
-        trials = Trials(genesis, ledger, state, next_context(ledger, header), holders)
+        comparisons = Trials(genesis, ledger, state, next_context(ledger, header), holders)
         kinds = CONTRACT_KINDS if DEPLOY in restricted else ()
         # If deploying is restricted, each test account tries each kind of contract transaction.
-        attempts = (Attempt(0, 0, member, kind) for member in range(MEMBERS) for kind in kinds)
+        attempts = (Attempt(at=0, node=0, member=member, action=kind) for member in range(MEMBERS) for kind in kinds)
         creations = [ledger.decode(sign_attempt(attempt, genesis, 0)) for attempt in attempts]
-        blocks = (trials.block(random, restricted) for _ in range(_BLOCKS))
-        mismatch = next(chain(wrong_lists(state, holders), trials.queries(), trials.admission(creations), *blocks), "")
+        blocks = (comparisons.block(random, restricted) for _ in range(_BLOCKS))
+        mismatch = next(
+            chain(wrong_lists(state, holders), comparisons.queries(), comparisons.admission(creations), *blocks), ""
+        )
         self._claim(not mismatch, "permissions", f"{name}: {mismatch}")

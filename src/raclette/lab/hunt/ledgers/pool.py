@@ -79,7 +79,7 @@ class PoolModel:
 
     def __init__(self, limits: MempoolLimits, model: PoolRules) -> None:
         self._limits = limits
-        self._model = model
+        self._ledger = model
         self.all: list[Waiting] = []
         self.held: list[Waiting] = []
         self.evicted: list[Waiting] = []
@@ -94,26 +94,26 @@ class PoolModel:
 
     def end(self, sender: bytes) -> int:
         """Return the sender's first missing nonce."""
-        nonces, end = {entry.nonce for entry in self.all if entry.sender == sender}, self._model.next_nonce(sender)
+        nonces, end = {entry.nonce for entry in self.all if entry.sender == sender}, self._ledger.next_nonce(sender)
         while end in nonces:
             end += 1
         return end
 
-    def is_pending(self, one: Waiting) -> bool:
+    def is_pending(self, entry: Waiting) -> bool:
         """Return whether no gap precedes the transaction."""
-        return one.is_loose or one.nonce < self.end(one.sender)
+        return entry.is_loose or entry.nonce < self.end(entry.sender)
 
     def _lowest_price(self, entry: Waiting) -> int:
         """Return the lowest price among this transaction and its direct predecessors, which must be mined first."""
-        lane, nonce, floor = _lane_of(entry, self.all), entry.nonce, self._price(entry)
+        lane, nonce, lowest = _lane_of(entry, self.all), entry.nonce, self._price(entry)
         while nonce in lane:
-            floor = min(floor, self._price(lane[nonce]))
+            lowest = min(lowest, self._price(lane[nonce]))
             nonce -= 1
-        return floor
+        return lowest
 
     def _price(self, entry: Waiting) -> int:
         """Return the price per gas in the next block, or -1 if that block cannot include the transaction."""
-        price = self._model.price(entry.sent)
+        price = self._ledger.price(entry.sent)
         return -1 if price is None else price
 
     # Adding
@@ -124,14 +124,14 @@ class PoolModel:
         Unlike a client's transaction, one that a peer has `relayed` may pay less than the base fee, or be *futile*:
         sure to fail when executed.
         """
-        limits, fee, standing = self._limits, self._model.price(sent), self._model.admit(sent)
+        limits, fee, standing = self._limits, self._ledger.price(sent), self._ledger.admit(sent)
         if sent.raw in self or len(sent.raw) > limits.transaction_bytes_max or standing is None:
             return False
-        if fee is None or fee < max(limits.fee_min, 0 if relayed else self._model.base_fee):
+        if fee is None or fee < max(limits.fee_min, 0 if relayed else self._ledger.base_fee):
             return False
         self._arrivals += 1
         new = Waiting(sent, standing.cost, self._arrivals, now)
-        if self._model.awaited(sent) is not None:
+        if self._ledger.awaited(sent) is not None:
             return self._hold(new)
         rivals = [entry for entry in self.all if _are_rivals(entry, new)]
         if (
@@ -143,8 +143,8 @@ class PoolModel:
         own = [entry for entry in _without(self.all, rivals) if entry.sender == new.sender]
         if not new.is_loose and not self._fits_lane(new, own, standing):
             return False
-        displaced = self._displace(new, own)
-        evicted = None if displaced is None else self._evict(new, rivals, displaced)
+        displaced = self._displaced_by(new, own)
+        evicted = None if displaced is None else self._evicted_by(new, rivals, displaced)
         if evicted is None:
             return False
         self.all = [*_without(self.all, (*rivals, *evicted)), new]
@@ -154,7 +154,7 @@ class PoolModel:
     def _hold(self, new: Waiting) -> bool:
         """Hold a transaction if its dependency is pooled and there is room without eviction; return whether it was."""
         limits, held = self._limits, [*self.held, new]
-        if self._model.awaited(new.sent) not in self or self._overflows([*self.all, *held]):
+        if self._ledger.awaited(new.sent) not in self or self._overflows([*self.all, *held]):
             return False
         if len(held) > limits.held_max or sum(entry.sender == new.sender for entry in held) > limits.held_sender_max:
             return False
@@ -162,18 +162,19 @@ class PoolModel:
         return True
 
     def _outbids(self, fee: int, rival: Waiting) -> bool:
+        """Return whether `fee` exceeds the rival's price, by at least `price_bump` percent."""
         return fee > self._price(rival) and 100 * fee >= self._price(rival) * (100 + self._limits.price_bump)
 
     def _fits_lane(self, new: Waiting, own: Sequence[Waiting], standing: Standing) -> bool:
         """Return whether the nonce is in range, and the sender can pay for `new` and its `own` other transactions."""
-        is_near = self._model.next_nonce(new.sender) <= new.nonce <= self.end(new.sender) + self._limits.gap_max
+        is_near = self._ledger.next_nonce(new.sender) <= new.nonce <= self.end(new.sender) + self._limits.gap_max
         return is_near and sum(entry.cost for entry in (*own, new)) <= standing.funds
 
     def _closes_gap(self, new: Waiting, later: Waiting) -> bool:
         """Return whether `new` has its sender's first missing nonce, for which `later` waits."""
         return not new.is_loose and self.end(new.sender) == new.nonce < later.nonce
 
-    def _displace(self, new: Waiting, own: Sequence[Waiting]) -> list[Waiting] | None:
+    def _displaced_by(self, new: Waiting, own: Sequence[Waiting]) -> list[Waiting] | None:
         """Return which of the sender's `own` transactions must go to keep the per-sender limits; None to refuse `new`.
 
         The highest nonces go first, and only if `new` closes a gap before them.
@@ -188,21 +189,24 @@ class PoolModel:
     def _overflows(self, transactions: Sequence[Waiting]) -> bool:
         return len(transactions) > self._limits.count_max or size_of(transactions) > self._limits.bytes_max
 
-    def _evict(self, new: Waiting, rivals: Sequence[Waiting], displaced: Sequence[Waiting]) -> list[Waiting] | None:
+    def _evicted_by(
+        self, new: Waiting, rivals: Sequence[Waiting], displaced: Sequence[Waiting]
+    ) -> list[Waiting] | None:
         """Return the displaced transactions and the worst tails that make room; None if one of those must stay."""
         leaving, rest = list(displaced), self.all
         while self._overflows([*_without(self.all, (*rivals, *leaving)), *self.held, new]):
             tails = [entry for entry in rest if entry.nonce == max(_lane_of(entry, rest))]
+            # Evict a tail behind a nonce gap first, then the cheapest, and then the newest.
             worst = min(
                 tails, key=lambda entry: (self.is_pending(entry), self._lowest_price(entry), -entry.place), default=None
             )
-            if worst is None or worst in rivals or not self._gives_way(worst, new):
+            if worst is None or worst in rivals or not self._may_evict(worst, new):
                 return None
             rest = _without(rest, [worst])
             leaving += [] if worst in leaving else [worst]
         return leaving
 
-    def _gives_way(self, tail: Waiting, new: Waiting) -> bool:
+    def _may_evict(self, tail: Waiting, new: Waiting) -> bool:
         """Return whether `tail` may be evicted for `new`.
 
         The tail of the same lane goes only if `new` closes a gap. Another goes if it is not pending, or if `new` would
@@ -227,11 +231,11 @@ class PoolModel:
     def remember(self) -> None:
         """Record each sender's next nonce before a block."""
         self._nonces_before = {
-            entry.sender: self._model.next_nonce(entry.sender) for entry in self.all if not entry.is_loose
+            entry.sender: self._ledger.next_nonce(entry.sender) for entry in self.all if not entry.is_loose
         }
 
     def follow(self, included: Iterable[bytes], spent: Iterable[bytes]) -> None:
-        """Drop a block's transactions and their rivals, and recheck the first one of each sender whose nonce moved.
+        """Drop a block's transactions and their rivals, and the transactions that the block has made stale.
 
         `included` has the block's raw transactions, and `spent` their conflict keys. Call `remember` before the block.
         """
@@ -240,16 +244,17 @@ class PoolModel:
         self.all = [
             entry for entry in self.all if keys.isdisjoint(entry.sent.reading.conflicts) and not self._is_stale(entry)
         ]
-        self._release()
+        self._release_held()
 
     def _is_stale(self, entry: Waiting) -> bool:
-        if entry.is_loose or (following := self._model.next_nonce(entry.sender)) == self._nonces_before[entry.sender]:
+        """Return whether the block used up this nonce, or made it the next one while the ledger now refuses it."""
+        if entry.is_loose or (next_nonce := self._ledger.next_nonce(entry.sender)) == self._nonces_before[entry.sender]:
             return False
-        return entry.nonce < following or (entry.nonce == following and self._model.admit(entry.sent) is None)
+        return entry.nonce < next_nonce or (entry.nonce == next_nonce and self._ledger.admit(entry.sent) is None)
 
-    def _release(self) -> None:
+    def _release_held(self) -> None:
         """Offer each held transaction again whose dependency has left the pool."""
-        while ready := [entry for entry in self.held if self._model.awaited(entry.sent) not in self]:
+        while ready := [entry for entry in self.held if self._ledger.awaited(entry.sent) not in self]:
             self.held = _without(self.held, ready)
             for entry in ready:
                 self.add(entry.sent, entry.since)
@@ -257,16 +262,16 @@ class PoolModel:
     def revert(self, block: Sequence[Sent], now: int) -> None:
         """Take back the transactions of an undone block; try those that found no room once more."""
         refused = [sent for sent in block if not self.add(sent, now, relayed=True)]
-        self._release()
+        self._release_held()
         if refused and len(self) < self._limits.count_max:
             for sent in [sent for sent in block if sent.raw not in self]:
                 self.add(sent, now, relayed=True)
 
     def order(self) -> list[bytes]:
         """Return the inclusion order: the best-paying executable transaction first, the older one on a tie."""
-        rest = [entry for entry in self.all if self._price(entry) >= self._model.base_fee]
+        rest = [entry for entry in self.all if self._price(entry) >= self._ledger.base_fee]
         rest.sort(key=lambda entry: (-self._price(entry), entry.place))
-        next_nonces = {entry.sender: self._model.next_nonce(entry.sender) for entry in rest if not entry.is_loose}
+        next_nonces = {entry.sender: self._ledger.next_nonce(entry.sender) for entry in rest if not entry.is_loose}
         taken: list[bytes] = []
         while best := next(
             (entry for entry in rest if entry.is_loose or entry.nonce == next_nonces[entry.sender]), None

@@ -24,7 +24,7 @@ _SENDERS = (b"a", b"b", b"c", b"d")
 _SIZES, _FEES, _COSTS = (4, 4, 5, 6, 9), (0, 1, 2, 2, 2, 3, 4, 6), (0, 1, 1, 2, 3, 4)
 # Coins that transactions without nonces compete for.
 _COINS = 10
-# A sender's funds are the initial ones less its spending modulo this number, so they vary but never run out.
+# A sender's funds are: initial funds - (amount spent % this number). So they vary but never run out.
 _FUNDS_SPREAD = 7
 _HEAD, _STATE = Header(bytes(32), 0, 0), DictState({})
 
@@ -52,14 +52,14 @@ class _ToyRules:
         self.spent: set[bytes] = set()
         self._nonces, self._paid = Counter[bytes](), Counter[bytes]()
 
-    def toggle(self, sent: Sent) -> None:
+    def toggle_confirmed(self, sent: Sent) -> None:
         """Confirm a transaction, or undo a confirmed one."""
-        sign = -1 if sent.raw in self.confirmed else 1
+        direction = -1 if sent.raw in self.confirmed else 1
         self.confirmed ^= {sent.raw}
         self.base_fee = len(self.confirmed) % self._base_fees
         self.spent ^= set(sent.reading.conflicts)
-        self._nonces[sent.reading.sender] += sign
-        self._paid[sent.reading.sender] += sign * sent.order.cost
+        self._nonces[sent.reading.sender] += direction
+        self._paid[sent.reading.sender] += direction * sent.order.cost
 
     def next_nonce(self, account: bytes) -> int:
         return self._nonces[account]
@@ -144,70 +144,71 @@ class PoolTrial:
         self._has_nonces = random.chance(3, 5)
         self._has_parents = not self._has_nonces and random.chance(2, 3)
         self._senders = _SENDERS[: random.between(2, len(_SENDERS))]
-        self._rules = _ToyRules(random.choice((_FUNDS_SPREAD, 100)), random.choice((1, 1, 4)))
+        self._rules = _ToyRules(funds=random.choice((_FUNDS_SPREAD, 100)), base_fees=random.choice((1, 1, 4)))
         # A transaction that waited for its parent keeps its age but joins the end of the pool's order, so it may expire
         # late. Runs with parents therefore do not test expiry.
         limits = _draw_limits(random, expires=not self._has_parents)
-        # The mempool and its model; `_pools.waiting` is the model.
-        self._pools = PoolComparison(cast(Ledger, _ToyLedger(self._rules)), self._rules, limits, _HEAD, claim)
+        self._comparison = PoolComparison(cast(Ledger, _ToyLedger(self._rules)), self._rules, limits, _HEAD, claim)
         self._transactions: list[Sent] = []
         self._blocks: list[list[Sent]] = []
 
     def step(self) -> None:
         """Make one random step."""
         self._now += 1
-        random, pools = self._random, self._pools
+        random, comparison = self._random, self._comparison
         match random.below(16):
             case 0 | 1:
-                self._extend()
+                self._add_block()
             case 2 if self._blocks:
-                self._revert()
+                self._undo_block()
             case 3:
-                pools.expire(_STATE, self._now)
+                comparison.expire(_STATE, self._now)
             case 4 if self._transactions:
-                pools.discard(_decoded(random.choice(self._transactions[-6:])), _STATE)
+                comparison.discard(_decoded(random.choice(self._transactions[-6:])), _STATE)
             case 5 if self._transactions:
                 self._offer(random.choice(self._transactions[-6:]))
             case _:
-                self._offer(self._make())
+                self._offer(self._draw_transaction())
 
-    def _make(self) -> Sent:
+    def _draw_transaction(self) -> Sent:
         """Make a transaction near its sender's first missing nonce, or one that spends some of a few coins."""
         random, sender = self._random, self._random.choice(self._senders)
         nonce, coins, parent = None, [], None
         if self._has_nonces:
-            nonce = max(0, self._pools.waiting.end(sender) + random.choice((-2, -1, 0, 0, 0, 0, 1, 1, 2, 3)))
+            nonce = max(0, self._comparison.pool_model.end(sender) + random.choice((-2, -1, 0, 0, 0, 0, 1, 1, 2, 3)))
         else:
             numbers = random.sample(range(_COINS), random.choice((0, 1, 1, 2)))
             # The window of coins moves on as they are spent, so that unspent ones remain.
             coins = [b"%d" % (len(self._rules.spent) + number) for number in numbers]
         if self._has_parents and self._transactions and random.chance(1, 2):
-            pooled = (*self._pools.waiting.all, *self._pools.waiting.held)
+            pooled = (*self._comparison.pool_model.all, *self._comparison.pool_model.held)
             parent = random.choice([self._transactions[-1], *(entry.sent for entry in pooled)]).raw
-        reading = Reading(sender, nonce, random.choice(_FEES), 1, tuple(coins))
-        order = _Order(reading, random.choice(_SIZES), random.choice(_COSTS), random.chance(1, 10), parent)
+        reading = Reading(sender, nonce, fee=random.choice(_FEES), gas=1, conflicts=tuple(coins))
+        order = _Order(
+            reading, random.choice(_SIZES), random.choice(_COSTS), futile=random.chance(1, 10), parent=parent
+        )
         self._transactions.append(Sent(order, (b"%d" % len(self._transactions)).ljust(order.size), reading))
         return self._transactions[-1]
 
     def _offer(self, sent: Sent) -> None:
-        self._pools.arrive([(sent, _decoded(sent))], _STATE, self._now, relayed=self._random.chance(1, 2))
+        self._comparison.arrive([(sent, _decoded(sent))], _STATE, self._now, relayed=self._random.chance(1, 2))
 
-    def _extend(self) -> None:
+    def _add_block(self) -> None:
         """Add a block of a few recent transactions, which the pool may lack, and of its best ones."""
-        random, model = self._random, self._pools.waiting
+        random, model = self._random, self._comparison.pool_model
         by_raw = {sent.raw: sent for sent in self._transactions}
         recent = [sent for sent in self._transactions[-8:] if random.chance(1, 4)]
         model.remember()
         block = []
         for sent in (*recent, *(by_raw[raw] for raw in model.order()[: random.below(4)])):
             if self._rules.is_executable(sent):
-                self._rules.toggle(sent)
+                self._rules.toggle_confirmed(sent)
                 block.append(sent)
         self._blocks.append(block)
-        self._pools.follow(_HEAD, list(map(_decoded, block)), _STATE)
+        self._comparison.follow(_HEAD, list(map(_decoded, block)), _STATE)
 
-    def _revert(self) -> None:
+    def _undo_block(self) -> None:
         block = self._blocks.pop()
         for sent in block:
-            self._rules.toggle(sent)
-        self._pools.revert(_HEAD, [(sent, _decoded(sent)) for sent in block], _STATE, self._now)
+            self._rules.toggle_confirmed(sent)
+        self._comparison.revert(_HEAD, [(sent, _decoded(sent)) for sent in block], _STATE, self._now)

@@ -34,12 +34,12 @@ from raclette.primitives.errors import InvalidBlock, Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random
 
-CHAIN = 21057
-MONEY = 10**18
-# Bytes by which a payment may write more to an owner of many outputs than to one of few: numbers become longer.
-LONGER_MAX = 64
+CHAIN_ID = 21057
+BALANCE = 10**18
+# A payment may write this many more bytes if its receiver owns many outputs, since the stored numbers are longer.
+EXTRA_BYTES_MAX = 64
 # Arguments that the author of a custom ledger's action does not expect.
-_ODD: tuple[Any, ...] = (-1, 0, 2**31, 10**15, 10**17, 10**79, "\ud800", "", None, [], {"a": [0]}, True)
+_ODD_ARGUMENTS: tuple[Any, ...] = (-1, 0, 2**31, 10**15, 10**17, 10**79, "\ud800", "", None, [], {"a": [0]}, True)
 
 
 class Unbounded(Exception):
@@ -60,7 +60,7 @@ class Probe:
 
 def _succeeds(ledger: Ledger, raw: bytes, state: DictState) -> bool:
     """Admit, propose and verify a transaction; return whether a block contains it as successful."""
-    context = BlockContext(1, 1, bytes(20), 0, GAS_LIMIT_DEFAULT)
+    context = BlockContext(number=1, timestamp=1, beneficiary=bytes(20), base_fee=0, gas_limit=GAS_LIMIT_DEFAULT)
     try:
         transaction = ledger.decode(raw)
         ledger.admit(transaction, state)
@@ -77,25 +77,25 @@ def _succeeds(ledger: Ledger, raw: bytes, state: DictState) -> bool:
 def _walk(entry: Entry, past: Past) -> bool:
     """Act as a user's validation rule that needs four stack frames for each nesting level of a value."""
 
-    def enter(level: int) -> int:
-        return look(level) if level else 0
+    def first_frame(level: int) -> int:
+        return second_frame(level) if level else 0
 
-    def look(level: int) -> int:
-        return into(level)
+    def second_frame(level: int) -> int:
+        return third_frame(level)
 
-    def into(level: int) -> int:
-        return leave(level)
+    def third_frame(level: int) -> int:
+        return fourth_frame(level)
 
-    def leave(level: int) -> int:
-        return enter(level - 1)
+    def fourth_frame(level: int) -> int:
+        return first_frame(level - 1)
 
-    return enter(entry.data.count(b"[")) == 0
+    return first_frame(entry.data.count(b"[")) == 0
 
 
-def _deep(size: int) -> None:
+def _probe_deep_nesting(size: int) -> None:
     """Submit `size` nested lists to a rule that walks them."""
-    ledger = Data(CHAIN, parameters={"rule": "walk"}, rule=_walk)
-    _succeeds(ledger, sign_entry(sample_key(0), chain_id=CHAIN, data=b"[" * size + b"]" * size), DictState({}))
+    ledger = Data(CHAIN_ID, parameters={"rule": "walk"}, rule=_walk)
+    _succeeds(ledger, sign_entry(sample_key(0), chain_id=CHAIN_ID, data=b"[" * size + b"]" * size), DictState({}))
 
 
 class _Own(OwnLedger):
@@ -107,6 +107,7 @@ class _Own(OwnLedger):
         book["at"] = datetime.fromtimestamp(value, UTC).isoformat()
 
     def do_repeat(self, book: OpenBook, who: str, value: Any) -> None:
+        # The list is either small, or so large that its allocation fails at once.
         book["all"] = ["x"] * (value if value > 10**12 else value % 100)
 
     def do_sum(self, book: OpenBook, who: str, value: Any) -> None:
@@ -119,66 +120,68 @@ class _Own(OwnLedger):
         return value + self._sum(value - 1) if value > 0 else 0
 
 
-def _odd(size: int) -> None:
+def _probe_odd_argument(size: int) -> None:
     """Submit the action and unusual argument that `size` selects."""
     actions = ("date", "repeat", "sum", "keep")
-    action = [actions[size % len(actions)], _ODD[size // len(actions) % len(_ODD)]]
-    _succeeds(_Own(CHAIN), sign_action(sample_key(0), chain_id=CHAIN, nonce=0, action=action), DictState({}))
+    action = [actions[size % len(actions)], _ODD_ARGUMENTS[size // len(actions) % len(_ODD_ARGUMENTS)]]
+    _succeeds(_Own(CHAIN_ID), sign_action(sample_key(0), chain_id=CHAIN_ID, nonce=0, action=action), DictState({}))
 
 
-def _dust(size: int) -> None:
-    """Check that a payment writes hardly more bytes after its receiver got `size` outputs of 1 than before."""
+def _probe_dust(size: int) -> None:
+    """Check that `size` tiny outputs of an owner hardly increase the bytes that a later payment to it writes."""
     payer, owner = sample_key(0), sample_key(1).address
-    ledger = Coins(CHAIN, parameters={"indexBySize": True})
-    state = DictState(ledger.genesis({text_of(0): {"balance": MONEY}}))
-    purse = Coin(genesis_hash(payer.address), 0, Output(MONEY, lock_to(payer.address)))
+    ledger = Coins(CHAIN_ID, parameters={"indexBySize": True})
+    state = DictState(ledger.genesis({text_of(0): {"balance": BALANCE}}))
+    payer_coin = Coin(genesis_hash(payer.address), 0, Output(BALANCE, lock_to(payer.address)))
     bytes_written = []
+    # Three blocks pay the owner one output, then `size` outputs, and then one again.
     for number, count in enumerate((1, size, 1), 1):
         raw, fee = b"", 0
         # Raise the fee until the hash begins with a zero byte, so that all outputs share a hash prefix.
         while not raw or keccak256(raw)[0]:
             fee += 1
-            change = Output(purse.output.amount - count - fee, lock_to(payer.address))
-            raw = sign_spend(CHAIN, [purse], [Output(1, lock_to(owner))] * count + [change], [[payer]])
-        purse, before = Coin(keccak256(raw), count, change), dict(state.entries)
-        context = BlockContext(number, number, bytes(20), 0, GAS_LIMIT_DEFAULT)
+            change = Output(payer_coin.output.amount - count - fee, lock_to(payer.address))
+            raw = sign_spend(CHAIN_ID, [payer_coin], [Output(1, lock_to(owner))] * count + [change], [[payer]])
+        payer_coin, before = Coin(keccak256(raw), count, change), dict(state.entries)
+        context = BlockContext(number, timestamp=number, beneficiary=bytes(20), base_fee=0, gas_limit=GAS_LIMIT_DEFAULT)
         ledger.execute(context, [ledger.decode(raw)], state, strict=True)
         bytes_written.append(sum(len(value) for key, value in state.entries.items() if before.get(key) != value))
-    if bytes_written[2] > bytes_written[0] + LONGER_MAX:
+    bytes_before, _, bytes_after = bytes_written
+    if bytes_after > bytes_before + EXTRA_BYTES_MAX:
         raise Unbounded(
-            f"a payment to an owner of {size + 1} outputs writes {bytes_written[2]} bytes, before {bytes_written[0]}"
+            f"a payment to an owner of {size + 1} outputs writes {bytes_after} bytes, before {bytes_before}"
         )
 
 
-def _elections(size: int) -> None:
+def _probe_closed_elections(size: int) -> None:
     """Open an election after `size` elections of another organiser have closed."""
-    listed = [
+    closed_elections = [
         {"id": f"e{number}", "question": "?", "choices": ["a", "b"], "voters": [], "closes": 1, "organiser": text_of(0)}
         for number in range(size)
     ]
-    ledger = Poll(CHAIN, parameters={"elections": listed, "keepFailed": True, "rules": 2})
+    ledger = Poll(CHAIN_ID, parameters={"elections": closed_elections, "keepFailed": True, "rules": 2})
     state = DictState(ledger.genesis({text_of(account): {"balance": 1} for account in (0, 1)}))
-    election = Election(b"new", b"?", (b"a", b"b"), 0, 9, 0, address(1))
-    raw = sign_election(sample_key(1), chain_id=CHAIN, nonce=0, action=Open(election, ()))
+    election = Election(b"new", b"?", (b"a", b"b"), opens=0, closes=9, reveals=0, organiser=address(1))
+    raw = sign_election(sample_key(1), chain_id=CHAIN_ID, nonce=0, action=Open(election, ()))
     if not _succeeds(ledger, raw, state):
         raise Unbounded(f"{size} closed elections of one organiser keep another from opening one")
 
 
-def _full_roll(size: int) -> None:
+def _probe_full_registry(size: int) -> None:
     """Check that the stake `size` can enter a roll that is full of stakes of 1 if and only if it is greater."""
     alloc: dict[str, Any] = {
         f"0x{number:040x}": {"balance": 1, "node": f"0x{number:064x}"} for number in range(1, MEMBERS_MAX + 1)
     }
-    ledger = Bank(CHAIN, parameters={"rollByStake": True})
+    ledger = Bank(CHAIN_ID, parameters={"rollByStake": True})
     state = DictState(ledger.genesis(alloc | {text_of(0): {"balance": size}}))
-    data = entry_data(0, address(0), CHAIN)
-    raw = sign_transaction(sample_key(0), chain_id=CHAIN, nonce=0, to=ROLL, data=data, gas=100_000)
+    data = entry_data(0, address(0), CHAIN_ID)
+    raw = sign_transaction(sample_key(0), chain_id=CHAIN_ID, nonce=0, to=ROLL, data=data, gas=100_000)
     if (enters := _succeeds(ledger, raw, state)) != (size > 1):
         raise Unbounded(f"the stake {size} {'displaces' if enters else 'is locked out by'} a full roll of stakes of 1")
 
 
 # Changes that leave a word looking the same.
-_ALIKE: tuple[Callable[[str], str], ...] = (
+_LOOK_ALIKE_EDITS: tuple[Callable[[str], str], ...] = (
     lambda text: text + " ",
     lambda text: "\u00a0" + text,
     lambda text: text[:1] + "\u200b" + text[1:],
@@ -190,35 +193,40 @@ _ALIKE: tuple[Callable[[str], str], ...] = (
 )
 
 
-def _alike(size: int) -> None:
+def _probe_look_alikes(size: int) -> None:
     """Check that an election with two look-alike choices, which `size` selects, cannot be opened."""
     choice = "Ann Zo\u00e9 Bo"
-    first, second = (_ALIKE[number % len(_ALIKE)](choice) for number in (size, size // len(_ALIKE)))
-    ledger = Poll(CHAIN, parameters={"keepFailed": True, "everyScript": True, "rules": 2})
+    first, second = (
+        _LOOK_ALIKE_EDITS[number % len(_LOOK_ALIKE_EDITS)](choice) for number in (size, size // len(_LOOK_ALIKE_EDITS))
+    )
+    ledger = Poll(CHAIN_ID, parameters={"keepFailed": True, "everyScript": True, "rules": 2})
     state = DictState(ledger.genesis({text_of(0): {"balance": 1}}))
     choices = tuple(text.encode() for text in (first, choice if second == first else second))
     raw = sign_election(
-        sample_key(0), chain_id=CHAIN, nonce=0, action=Open(Election(b"new", b"?", choices, 0, 9, 0, address(0)), ())
+        sample_key(0),
+        chain_id=CHAIN_ID,
+        nonce=0,
+        action=Open(Election(b"new", b"?", choices, opens=0, closes=9, reveals=0, organiser=address(0)), ()),
     )
     if _succeeds(ledger, raw, state):
         raise Unbounded(f"an election has the choices {choices[0].decode()!a} and {choices[1].decode()!a}")
 
 
 PROBES: Mapping[str, Callable[[int], None]] = {
-    "deep": _deep,
-    "odd": _odd,
-    "dust": _dust,
-    "elections": _elections,
-    "alike": _alike,
-    "roll": _full_roll,
+    "deep": _probe_deep_nesting,
+    "odd": _probe_odd_argument,
+    "dust": _probe_dust,
+    "elections": _probe_closed_elections,
+    "alike": _probe_look_alikes,
+    "roll": _probe_full_registry,
 }
 
 
 def draw_probes(random: Random, turn: int) -> tuple[Probe, ...]:
-    """Draw the cheap probes and one costly one, with sizes near the limits. The run's number `turn` selects that."""
+    """Draw the cheap probes and the costly one that the run's number `turn` selects, with sizes near the limits."""
     deep = Probe("deep", random.choice((1, 30, 150, 250, 1_000, 8_000)))
     cheap = (deep, *(Probe(name, random.below(1 << 16)) for name in ("odd", "odd", "alike")))
-    dust, roll = Probe("dust", random.between(1, 100)), Probe("roll", random.choice((1, 2, MONEY)))
+    dust, roll = Probe("dust", random.between(1, 100)), Probe("roll", random.choice((1, 2, BALANCE)))
     few, all_allowed = Probe("elections", random.between(1, 3)), Probe("elections", ELECTIONS_MAX)
     costly = (roll, dust, few, roll, dust, few, dust, all_allowed)
     return (*cheap, costly[turn % len(costly)])

@@ -28,20 +28,20 @@ from raclette.store.memory import MemoryStore
 
 # The number of tenants, the number of each one's rents, and the wages in wei.
 _TENANTS, _RENTS, _WAGES = 2, 2, 10**18
-# Periodic mempool sweeps (every 10 s) to wait for: one drops a transaction, which is retried within a minute.
+# Mempool sweeps (one every 10 s) to wait for. The first may drop a transaction, and the node retries within a minute.
 _SWEEPS = 7
 # A mempool capacity, in transactions, at which nothing is evicted.
-_ROOMY = 100
+_LARGE_CAPACITY = 100
 
 
 @cache
 def _payments(chain_id: int, tenant: int) -> tuple[bytes, bytes, tuple[bytes, ...]]:
     """Return a tenant's wages, a dearer payment with the same nonce to another account, and the tenant's rents."""
-    rich, poor = sample_key(tenant), sample_key(SAMPLE_ACCOUNTS + tenant)
-    wages = sign_transfer(rich, chain_id=chain_id, nonce=0, to=poor.address, value=_WAGES)
-    rival = sign_transfer(rich, chain_id=chain_id, nonce=0, to=rich.address, value=1, fee=1)
+    employer, tenant_key = sample_key(tenant), sample_key(SAMPLE_ACCOUNTS + tenant)
+    wages = sign_transfer(employer, chain_id=chain_id, nonce=0, to=tenant_key.address, value=_WAGES)
+    rival = sign_transfer(employer, chain_id=chain_id, nonce=0, to=employer.address, value=1, fee=1)
     # The rents of a later tenant pay more, and evict the others.
-    rent = partial(sign_transfer, poor, chain_id=chain_id, to=rich.address, value=1, fee=tenant)
+    rent = partial(sign_transfer, tenant_key, chain_id=chain_id, to=employer.address, value=1, fee=tenant)
     return wages, rival, tuple(rent(nonce=nonce) for nonce in range(_RENTS))
 
 
@@ -50,32 +50,32 @@ class PromiseTrial:
 
     def __init__(self, random: Random, claim: Claim) -> None:
         self._random, self._claim = random, claim
-        # The flags mean: a normal gas limit, and a fixed base fee.
-        self._fixture = fixture = fixture_of(DEFAULT_LEDGER, False, False)
-        self._limits = MempoolLimits(count_max=random.choice((2, 2, 3, _ROOMY)))
+        narrow_gas_limit = moving_base_fee = False
+        self._fixture = fixture = fixture_of(DEFAULT_LEDGER, narrow_gas_limit, moving_base_fee)
+        self._limits = MempoolLimits(count_max=random.choice((2, 2, 3, _LARGE_CAPACITY)))
         self._builder = builder_of(fixture, ChainLimits())
         self._node = NodeSubject(fixture, ChainLimits(), self._limits, MemoryStore())
         self._payments = [_payments(fixture.genesis.chain_id, tenant) for tenant in range(_TENANTS)]
         self._promised: set[bytes] = set()
         # Versions of one more payment, each of which replaces the one before. No block takes it.
-        self._versions: list[bytes] = []
+        self._replacements: list[bytes] = []
         self._block_ids = count()
         # The head's branch, from block 0.
         self._branch = [fixture.first]
 
     def step(self) -> None:
         """Move the head, and mostly let clients submit and time pass; sometimes restart the node."""
-        self._fork()
+        self._move_head()
         if self._random.chance(3, 4):
-            self._submit()
-        if self._limits.count_max == _ROOMY and self._random.chance(1, 2):
+            self._submit_rents()
+        if self._limits.count_max == _LARGE_CAPACITY and self._random.chance(1, 2):
             self._raise_fee()
         if self._random.chance(1, 8):
             self._node = NodeSubject(self._fixture, ChainLimits(), self._limits, self._node.store)
         if self._random.chance(3, 4):
-            self._wait()
+            self._sweep_and_check()
 
-    def _submit(self) -> None:
+    def _submit_rents(self) -> None:
         """Submit the rents that the node has never accepted."""
         for raw in [raw for _, _, rents in self._payments for raw in rents if raw not in self._promised]:
             with suppress(Refused):
@@ -84,11 +84,11 @@ class PromiseTrial:
 
     def _raise_fee(self) -> None:
         """Submit the next version, for twice the fee."""
-        key, chain_id, fee = sample_key(_TENANTS), self._fixture.genesis.chain_id, 1 << len(self._versions)
-        self._versions.append(sign_transfer(key, chain_id=chain_id, nonce=0, to=key.address, value=1, fee=fee))
-        self._node.submit(self._fixture.decode(self._versions[-1]))
+        key, chain_id, fee = sample_key(_TENANTS), self._fixture.genesis.chain_id, 1 << len(self._replacements)
+        self._replacements.append(sign_transfer(key, chain_id=chain_id, nonce=0, to=key.address, value=1, fee=fee))
+        self._node.submit(self._fixture.decode(self._replacements[-1]))
 
-    def _fork(self) -> None:
+    def _move_head(self) -> None:
         """Adopt a new block on the head or on block 0. It may pay each tenant's wages and rents, or the rival."""
         random, offered = self._random, list[Transaction]()
         for wages, rival, rents in self._payments:
@@ -105,7 +105,7 @@ class PromiseTrial:
         """Return a child's timestamp, and an id that makes the child differ from all other blocks."""
         return Plan(parent.header.timestamp + 1, b"%d" % next(self._block_ids))
 
-    def _wait(self) -> None:
+    def _sweep_and_check(self) -> None:
         """Let the node try a proposal and sweep; then each funded promise must be executed, or pooled if it fits."""
         node, head = self._node, self._branch[-1]
         node.chain.build(head.header, self._plan(head))
@@ -113,7 +113,7 @@ class PromiseTrial:
             node.sweep()
         executed = {raw for block in self._branch for raw in block.transactions}
         pooled = {transaction.raw for transaction, _ in node.pool.waiting()}
-        self._claim(pooled.issuperset(self._versions[-1:]), "ledger-pool", "an accepted replacement is lost")
+        self._claim(pooled.issuperset(self._replacements[-1:]), "ledger-pool", "an accepted replacement is lost")
         for tenant, (wages, _, rents) in enumerate(self._payments):
             lost = [nonce for nonce, raw in enumerate(rents) if raw in self._promised - executed - pooled]
             is_kept = not lost or wages not in executed or len(pooled) == self._limits.count_max

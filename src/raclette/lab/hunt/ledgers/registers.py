@@ -25,9 +25,8 @@ ROLL = bytes(16) + b"roll"
 GAS_REGISTRATION, GAS_ENTRY = 40_000, 20_000
 NODES = 3
 _LETTERS = "abcdefghijklmnopqrstuvwxyz0123456789"
-# Valid and invalid names.
 NAMES = ("a", "9-", "z" * 32, "ann")
-NO_NAMES = ("", "-a", "A", "a_b", "z" * 33, "é", "a\n")
+INVALID_NAMES = ("", "-a", "A", "a_b", "z" * 33, "é", "a\n")
 
 
 @lru_cache(maxsize=64)
@@ -48,7 +47,7 @@ def node_entered(data: bytes, owner: bytes, chain: int) -> bytes | None:
         return None
     for number in range(NODES):
         if data == entry_data(number, owner, chain):
-            return data[:32]
+            return data[:32]  # the node id, without the signature
     raise ValueError
 
 
@@ -87,12 +86,12 @@ class Registers:
         """
         if entered is not None and self.nodes.get(entered, owner) != owner:
             return False
-        after = {node_id: account for node_id, account in self.nodes.items() if account != owner}
+        new_nodes = {node_id: account for node_id, account in self.nodes.items() if account != owner}
         if entered is not None:
-            after[entered] = owner
-        if after == self.nodes:
+            new_nodes[entered] = owner
+        if new_nodes == self.nodes:
             return False
-        self.nodes = after
+        self.nodes = new_nodes
         return True
 
     def roll_record(self) -> dict[bytes, bytes | None]:
@@ -130,7 +129,7 @@ def draw_data(random: Random, signer: int, chain: int, to: bytes) -> bytes:
     """Draw mostly valid data for a transaction to the directory or the registry."""
     if to == DIRECTORY:
         key = sample_key(signer if random.chance(7, 8) else signer + 1).public_key
-        return key + random.choice((*NAMES, "a", "a", "a") if random.chance(3, 4) else NO_NAMES).encode()
+        return key + random.choice((*NAMES, "a", "a", "a") if random.chance(3, 4) else INVALID_NAMES).encode()
     owner = address(signer if random.chance(7, 8) else signer + 1)
     if random.chance(1, 4):
         return b""

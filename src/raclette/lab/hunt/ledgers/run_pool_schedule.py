@@ -18,7 +18,7 @@ from raclette.primitives.errors import Refused
 # Assertion: (condition, checker name, message if it fails).
 Claim: TypeAlias = Callable[[bool, str, str], None]
 # Transactions, each in the model's form and as the ledger has decoded it.
-Known: TypeAlias = Sequence[tuple[Sent, Transaction]]
+TransactionPairs: TypeAlias = Sequence[tuple[Sent, Transaction]]
 # Below this fill, in percent, a pool has room for transactions that it has refused.
 _ROOM_PERCENT = 90
 
@@ -26,14 +26,14 @@ _ROOM_PERCENT = 90
 class PoolComparison:
     """A mempool and its model, starting after the block `first`. Each method applies to both, and compares them.
 
-    `waiting` is the mempool's model, whereas the argument `model` is the ledger's. Times are in nanoseconds.
+    The argument `model` is the ledger's model. Times are in nanoseconds.
     """
 
     def __init__(
         self, ledger: Ledger, model: PoolRules, limits: Mapping[str, int], first: Header, claim: Claim
     ) -> None:
-        self._limits = chosen = MempoolLimits(**limits)
-        self._pool, self.waiting = Mempool(ledger, chosen), PoolModel(chosen, model)
+        self._limits = pool_limits = MempoolLimits(**limits)
+        self._pool, self.pool_model = Mempool(ledger, pool_limits), PoolModel(pool_limits, model)
         self._claim = claim
         # The hash of each transaction, by its raw bytes.
         self._hashes: dict[bytes, bytes] = {}
@@ -42,14 +42,14 @@ class PoolComparison:
     def expire(self, state: StateReader, now: int) -> None:
         """Drop the transactions that are too old."""
         self._pool.expire(now)
-        self.waiting.expire(now)
+        self.pool_model.expire(now)
         self._compare(state, "after the old ones have gone")
 
-    def arrive(self, known: Known, state: StateReader, now: int, *, relayed: bool = False) -> None:
+    def arrive(self, pairs: TransactionPairs, state: StateReader, now: int, *, relayed: bool = False) -> None:
         """Add the transactions in order, as from a client or, if `relayed`, from a peer."""
-        for sent, transaction in known:
+        for sent, transaction in pairs:
             self._hashes[sent.raw] = transaction.hash
-            admissible = self.waiting.add(sent, now, relayed=relayed)
+            admissible = self.pool_model.add(sent, now, relayed=relayed)
             try:
                 self._pool.add(transaction, state, now, relayed=relayed)
             except Refused as refused:
@@ -61,54 +61,57 @@ class PoolComparison:
     def discard(self, transaction: Transaction, state: StateReader) -> None:
         """Drop one transaction."""
         self._pool.discard(transaction.hash)
-        self.waiting.drop(lambda entry: entry.sent.raw == transaction.raw)
+        self.pool_model.drop(lambda entry: entry.sent.raw == transaction.raw)
         self._compare(state, "after one was discarded")
 
     def follow(self, head: Header, included: Sequence[Transaction], state: StateReader) -> None:
-        """Apply a block with these transactions. `waiting.remember` must precede its execution."""
+        """Apply a block with these transactions. `pool_model.remember` must precede its execution."""
         self._pool.follow(head, state, (), included)
-        self.waiting.follow((tx.raw for tx in included), (key for tx in included for key in tx.conflicts))
+        self.pool_model.follow((tx.raw for tx in included), (key for tx in included for key in tx.conflicts))
         self._compare(state, "after the block")
 
-    def revert(self, head: Header, block: Known, state: StateReader, now: int) -> None:
+    def revert(self, head: Header, block: TransactionPairs, state: StateReader, now: int) -> None:
         """Return to `head` from its child, which has these transactions."""
         self._hashes |= {sent.raw: transaction.hash for sent, transaction in block}
         self._pool.follow(head, state, [transaction for _, transaction in block], (), now)
-        self.waiting.revert([sent for sent, _ in block], now)
+        self.pool_model.revert([sent for sent, _ in block], now)
         self._compare(state, "after a block was undone")
 
     def _compare(self, state: StateReader, when: str) -> None:
         """Assert that the mempool answers each query as the model does. `when` names the operation in a failure."""
 
-        def same(what: str, actual: object, expected: object) -> None:
+        def expect_equal(what: str, actual: object, expected: object) -> None:
             if actual != expected:
                 self._claim(False, "ledger-pool", f"{what} {when}: {actual!r:.200}, by the rules {expected!r:.200}")
 
-        pool, model, hashes, limits = self._pool, self.waiting, self._hashes, self._limits
-        listed = [(entry.sent.raw, model.is_pending(entry)) for entry in model.all]
-        listed += [(entry.sent.raw, False) for entry in model.held]
-        pending, size = sum(is_pending for _, is_pending in listed), size_of((*model.all, *model.held))
+        pool, model, hashes, limits = self._pool, self.pool_model, self._hashes, self._limits
+        # Each pooled transaction, as (raw bytes, whether it is pending).
+        contents = [(entry.sent.raw, model.is_pending(entry)) for entry in model.all]
+        contents += [(entry.sent.raw, False) for entry in model.held]
+        pending, size = sum(is_pending for _, is_pending in contents), size_of((*model.all, *model.held))
         stats, order = pool.stats(), model.order()
-        same("the count", len(pool), len(model))
-        same("the contents", [(entry.raw, is_pending) for entry, is_pending in pool.waiting()], listed)
-        same("pending ones and bytes", (stats["pending"], stats["bytes"]), (pending, size))
-        same("the evicted ones", set(pool.take_evicted()), {hashes[entry.sent.raw] for entry in model.evicted})
+        expect_equal("the count", len(pool), len(model))
+        expect_equal("the contents", [(entry.raw, is_pending) for entry, is_pending in pool.waiting()], contents)
+        expect_equal("pending ones and bytes", (stats["pending"], stats["bytes"]), (pending, size))
+        expect_equal("the evicted ones", set(pool.take_evicted()), {hashes[entry.sent.raw] for entry in model.evicted})
         model.evicted.clear()
         has_room = (
             100 * len(model) < _ROOM_PERCENT * limits.count_max
             and 100 * size_of(model.all) < _ROOM_PERCENT * limits.bytes_max
         )
         # A full pool also has room if enough of its transactions wait behind nonce gaps.
-        same("room", pool.has_room(), has_room or 100 * pending < _ROOM_PERCENT * len(model.all))
-        same("the inclusion order", [entry.raw for entry in pool.candidates()], order)
-        executable = [raw for raw, _ in listed if pool.is_executable(hashes[raw])]
-        same("executable ones", set(order) - set(executable), set())
-        same("executable ones behind a gap", [raw for raw in executable if (raw, False) in listed], [])
+        expect_equal("room", pool.has_room(), has_room or 100 * pending < _ROOM_PERCENT * len(model.all))
+        expect_equal("the inclusion order", [entry.raw for entry in pool.candidates()], order)
+        executable = [raw for raw, _ in contents if pool.is_executable(hashes[raw])]
+        expect_equal("executable ones", set(order) - set(executable), set())
+        expect_equal("executable ones behind a gap", [raw for raw in executable if (raw, False) in contents], [])
         # A proposer skips what the parent block contains, even if the pool has not followed that block yet.
         in_parent = {hashes[raw] for raw in order[:1]}
-        same("the order after an unadopted block", [entry.raw for entry in pool.candidates(in_parent)], order[1:])
+        expect_equal(
+            "the order after an unadopted block", [entry.raw for entry in pool.candidates(in_parent)], order[1:]
+        )
         for sender in dict.fromkeys(entry.sender for entry in model.all if not entry.is_loose):
-            same("a next nonce", pool.next_nonce(sender, state), model.end(sender))
+            expect_equal("a next nonce", pool.next_nonce(sender, state), model.end(sender))
             nonces = [entry.nonce for entry in model.all if entry.sender == sender and entry.sent.raw in order]
-            same("a sender's executable nonces", list(pool.executable_nonces(sender)), sorted(nonces))
-            same("whether a sender has one", pool.has_pending_from(sender), bool(nonces))
+            expect_equal("a sender's executable nonces", list(pool.executable_nonces(sender)), sorted(nonces))
+            expect_equal("whether a sender has one", pool.has_pending_from(sender), bool(nonces))

@@ -58,7 +58,7 @@ class Disagreement(Exception):
 
     def __init__(self, checker: str, detail: str, number: int) -> None:
         super().__init__(detail)
-        self.breach = Breach(checker, detail, number * SECOND, 0)
+        self.breach = Breach(checker, detail, time=number * SECOND, node=0)
 
 
 def play(schedule: LedgerSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
@@ -70,14 +70,14 @@ def play(schedule: LedgerSchedule, tactic: str, sink: Sink | None = None) -> Out
         for version in MODELS[case.ledger].versions():
             runner = _CaseRunner(case, version, happened, sink)
             try:
-                runner.tell()
+                runner.run()
             except Disagreement as disagreement:
                 breaches.append(disagreement.breach)
             digest = keccak256(digest + runner.digest)
     for probe in schedule.probes:
         happened["ledger-probed"] += 1
         if finding := run_probe(probe):
-            breaches.append(Breach("ledger-input", finding, 0, 0))
+            breaches.append(Breach("ledger-input", finding, time=0, node=0))
     for trial in schedule.trials:
         happened[f"trial:{trial.name}"] += 1
         if (breach := run_trial(trial)) is not None:
@@ -94,10 +94,10 @@ class _CaseRunner:
     def __init__(self, case: LedgerCase, version: Mapping[str, Any], happened: Counter[str], sink: Sink | None) -> None:
         self._case, self._version, self._happened, self._sink = case, version, happened, sink
         self._model: Model = case.model()
-        self._block = Block(0, 0, bytes(20), 0)
+        self._block = Block(number=0, timestamp=0, beneficiary=bytes(20), reward=0)
         self.digest = b""
 
-    def tell(self) -> None:
+    def run(self) -> None:
         """Run the case. Raises Disagreement."""
         ledger = self._create_ledger()
         if ledger is None:
@@ -185,13 +185,13 @@ class _CaseRunner:
         if self._pool is not None:
             self._pool.expire(self._state, context.timestamp * SECOND)
             self._pool.arrive(decoded, self._state, context.timestamp * SECOND)
-            self._pool.waiting.remember()
-        before = dict(self._state.entries)
+            self._pool.pool_model.remember()
+        entries_before = dict(self._state.entries)
         transactions = [transaction for _, transaction in decoded]
         # A proposer (not strict) skips invalid transactions; a verifier (strict) rejects the block.
         proposed = ledger.execute(context, transactions, self._state, strict=False)
         self._check_execution(decoded, proposed)
-        verifier_state = DictState(before)
+        verifier_state = DictState(entries_before)
         try:
             verified = ledger.execute(context, proposed.included, verifier_state, strict=True)
         except InvalidBlock as invalid:
@@ -205,7 +205,7 @@ class _CaseRunner:
             "a transaction that the proposer left out changed the state",
         )
         if proposed.refused:
-            self._check_refusal(ledger, context, proposed, transactions, before)
+            self._check_refusal(ledger, context, proposed, transactions, entries_before)
         return proposed.included
 
     def _check_refusal(
@@ -214,13 +214,13 @@ class _CaseRunner:
         context: BlockContext,
         proposed: Execution,
         transactions: list[Transaction],
-        before: Mapping[bytes, bytes],
+        entries_before: Mapping[bytes, bytes],
     ) -> None:
         """Check that a block with the first refused transaction in its position is invalid."""
-        bad, reason = proposed.refused[0]
-        index = next(index for index, transaction in enumerate(transactions) if transaction is bad)
+        first_refused, reason = proposed.refused[0]
+        index = next(index for index, transaction in enumerate(transactions) if transaction is first_refused)
         try:
-            ledger.execute(context, transactions[: index + 1], DictState(before), strict=True)
+            ledger.execute(context, transactions[: index + 1], DictState(entries_before), strict=True)
         except InvalidBlock:
             return
         self._claim(False, "ledger-execution", f"a block may contain what its proposer had to refuse ({reason})")
@@ -241,7 +241,9 @@ class _CaseRunner:
             return None
         actual = (decoded.sender, decoded.nonce, decoded.fee, decoded.gas, decoded.conflicts)
         self._claim(
-            actual == reading, "ledger-form", f"read as {_shown(actual)}, by the rules {_shown(reading)}: {order}"
+            actual == reading,
+            "ledger-form",
+            f"read as {_format_value(actual)}, by the rules {_format_value(reading)}: {order}",
         )
         self._claim(decoded.raw == raw and decoded.hash == keccak256(raw), "ledger-form", f"another hash: {order}")
         return Sent(order, raw, reading), decoded
@@ -270,7 +272,7 @@ class _CaseRunner:
             id(transaction): receipt for transaction, receipt in zip(proposed.included, proposed.receipts, strict=True)
         }
         refused = {id(transaction): reason for transaction, reason in proposed.refused}
-        not_fitting = gas = 0
+        not_fitting = cumulative_gas = 0
         results: list[tuple[Sent, Done, Receipt]] = []
         for sent, transaction in decoded:
             # A proposer gives up after `patience` transactions that did not fit.
@@ -278,27 +280,37 @@ class _CaseRunner:
             not_fitting += predicted == FULL
             receipt, reason = receipts.get(id(transaction)), refused.get(id(transaction))
             outcome = "included" if receipt is not None else REFUSED if reason is not None else FULL
-            wanted = "included" if isinstance(predicted, Done) else predicted
-            why = f" ({reason})" if reason else ""
-            self._claim(outcome == wanted, "ledger-execution", f"{outcome}{why}, by the rules {wanted}: {sent.order}")
+            expected_outcome = "included" if isinstance(predicted, Done) else predicted
+            reason_text = f" ({reason})" if reason else ""
+            self._claim(
+                outcome == expected_outcome,
+                "ledger-execution",
+                f"{outcome}{reason_text}, by the rules {expected_outcome}: {sent.order}",
+            )
             self._log(outcome, hash=transaction.hash.hex()[:12], **({"reason": reason} if reason else {}))
             if isinstance(predicted, Done) and receipt is not None:
                 results.append((sent, predicted, receipt))
         failed = self._model.settle()
         for index, (sent, done, receipt) in enumerate(results):
-            gas += done.gas
+            cumulative_gas += done.gas
             actual, expected = (
                 (receipt.succeeded, receipt.cumulative_gas),
-                (done.succeeded and index not in failed, gas),
+                (done.succeeded and index not in failed, cumulative_gas),
             )
-            kind = sent.raw[0] if sent.raw[0] < 0x80 else 0  # EIP-2718
-            self._claim(receipt.type == kind, "ledger-execution", f"a receipt of type {receipt.type}: {sent.order}")
+            envelope_type = sent.raw[0] if sent.raw[0] < 0x80 else 0  # EIP-2718
+            self._claim(
+                receipt.type == envelope_type, "ledger-execution", f"a receipt of type {receipt.type}: {sent.order}"
+            )
             self._claim(
                 actual == expected,
                 "ledger-execution",
                 f"success and gas {actual}, by the rules {expected}: {sent.order}",
             )
-        self._claim(proposed.gas_used == gas, "ledger-execution", f"{proposed.gas_used} gas, by the rules {gas}")
+        self._claim(
+            proposed.gas_used == cumulative_gas,
+            "ledger-execution",
+            f"{proposed.gas_used} gas, by the rules {cumulative_gas}",
+        )
 
     def _check_odd_queries(self, ledger: Ledger) -> None:
         """Check that queries with unexpected arguments return a result or raise Misuse."""
@@ -323,16 +335,18 @@ class _CaseRunner:
                 stake = ledger.stake(arguments[0], self._state)
                 self._claim(stake == expected, "ledger-state", f"a stake of {stake}, by the rules {expected}")
             if actual != expected:
-                shown = ", ".join(map(_shown, arguments))
+                shown = ", ".join(map(_format_value, arguments))
                 self._claim(False, "ledger-state", f"{path}({shown}) is {actual}, by the rules {expected}")
         for key, record in self._model.records().items():
             stored = self._state.get(key)
             self._claim(
-                stored == record, "ledger-state", f"{key.hex()}: {_shown(stored)}, by the rules {_shown(record)}"
+                stored == record,
+                "ledger-state",
+                f"{key.hex()}: {_format_value(stored)}, by the rules {_format_value(record)}",
             )
 
 
-def _shown(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if isinstance(value, tuple):
-        return "(" + ", ".join(map(_shown, value)) + ")"
+        return "(" + ", ".join(map(_format_value, value)) + ")"
     return "0x" + value.hex() if isinstance(value, bytes) else str(value)

@@ -29,9 +29,9 @@ MODELS: Mapping[str, type[Model]] = PerLedger(lambda name: lab_of(name, "model")
 _STREAM, _STREAM_PROBE, _STREAM_CASES = 113, 134, 136
 ORDERS_MAX = 9
 # Drawing of a block ends after this many orders, counted from the first that did not fit.
-_TOO_LATE = 2
+_SURPLUS_ORDERS = 2
 # Cases of each ledger in one run.
-_CASES = 2
+_CASES_PER_LEDGER = 2
 
 
 def variant_models(ledger: str) -> Mapping[str, type[Model]]:
@@ -69,21 +69,21 @@ class LedgerCase:
     def with_orders(self, kept: Sequence[Any]) -> "LedgerCase":
         """Return a copy with only these (block index, order) pairs."""
         pages = (
-            replace(page, orders=tuple(order for block_index, order in kept if block_index == number))
-            for number, page in enumerate(self.pages)
+            replace(block, orders=tuple(order for block_index, order in kept if block_index == number))
+            for number, block in enumerate(self.pages)
         )
         return replace(self, pages=tuple(pages))
 
     @property
     def orders(self) -> list[tuple[int, Any]]:
         """All orders, each with its block's index."""
-        return [(number, order) for number, page in enumerate(self.pages) for order in page.orders]
+        return [(number, order) for number, block in enumerate(self.pages) for order in block.orders]
 
     def simpler(self) -> Iterator["LedgerCase"]:
         """Yield copies with a smaller genesis, fewer blocks, or simpler orders."""
         setting = self.setting
-        for page, pages in zip(self.pages, with_one_removed(self.pages), strict=True):
-            if not page.orders:
+        for block, pages in zip(self.pages, with_one_removed(self.pages), strict=True):
+            if not block.orders:
                 yield replace(self, pages=pages)
         settings = [replace(setting, pool={})] if setting.pool else []
         settings += [replace(setting, alloc=rest) for rest in with_one_key_removed(setting.alloc)]
@@ -91,15 +91,15 @@ class LedgerCase:
         variant_keys = variant_models(self.ledger).keys() & setting.parameters.keys()
         fewer = with_one_key_removed(setting.parameters)
         settings += [replace(setting, parameters=rest) for rest in fewer if variant_keys <= rest.keys()]
-        yield from (replace(self, setting=simple) for simple in (*settings, *_with_a_default(setting)))
+        yield from (replace(self, setting=simple) for simple in (*settings, *_with_one_field_reset(setting)))
         yield from (replace(self, pages=pages) for pages in with_one_replaced(self.pages, _simpler_blocks))
 
     def describe(self) -> list[str]:
         """Describe the case in lines of text."""
         setting = {name: value for name, value in codec.write(self.setting).items() if value}
         lines = [f"{self.ledger}: {format_pairs(setting)}"]
-        for number, page in enumerate(self.pages, 1):
-            values = codec.write(page)
+        for number, block in enumerate(self.pages, 1):
+            values = codec.write(block)
             orders = values.pop("orders")
             lines.append(f"  block {number}: {format_pairs(values)}".rstrip(": "))
             lines += [f"    {format_pairs(order) or 'the plainest order'}" for order in orders]
@@ -113,18 +113,18 @@ class LedgerCase:
         return self.with_orders(
             [
                 (number, codec.read(order_type, order, f"{path}.pages.{number}.orders.{index}"))
-                for number, page in enumerate(self.pages)
-                for index, order in enumerate(page.orders)
+                for number, block in enumerate(self.pages)
+                for index, order in enumerate(block.orders)
             ]
         )
 
 
-def _simpler_blocks(page: BlockSpec) -> Iterator[BlockSpec]:
-    yield from _with_a_default(page)
-    yield from (replace(page, orders=orders) for orders in with_one_replaced(page.orders, _with_a_default))
+def _simpler_blocks(block: BlockSpec) -> Iterator[BlockSpec]:
+    yield from _with_one_field_reset(block)
+    yield from (replace(block, orders=orders) for orders in with_one_replaced(block.orders, _with_one_field_reset))
 
 
-def _with_a_default(instance: Any) -> Iterator[Any]:
+def _with_one_field_reset(instance: Any) -> Iterator[Any]:
     """Yield copies with one field reset to its default."""
     for attribute in fields(instance):
         if attribute.default is not MISSING and getattr(instance, attribute.name) != attribute.default:
@@ -134,8 +134,8 @@ def _with_a_default(instance: Any) -> Iterator[Any]:
 def draw_case(ledger: str, seed: int, variant: str = "") -> LedgerCase:
     """Draw a case, running the model so that each order suits the state that it meets."""
     # A ledger's position in this list selects its random stream.
-    streams = sorted(MODELS, key=lambda name: (not traits_of(name).hunt_weight, name))
-    random = Random(seed, _STREAM + streams.index(ledger))
+    ledger_names = sorted(MODELS, key=lambda name: (not traits_of(name).hunt_weight, name))
+    random = Random(seed, _STREAM + ledger_names.index(ledger))
     model_type = variant_models(ledger)[variant] if variant else MODELS[ledger]
     setting = model_type.draw_setting(random)
     model = model_type(setting)
@@ -160,7 +160,7 @@ def _draw_orders(model: Model, random: Random) -> Iterator[Any]:
         reading = model.read(order, raw)
         if surplus or (reading is not None and model.take(Sent(order, raw, reading)) == FULL):
             surplus += 1
-        if surplus == _TOO_LATE:
+        if surplus == _SURPLUS_ORDERS:
             return
 
 
@@ -187,7 +187,7 @@ class LedgerSchedule(Schedule):
         trials = tuple(part for part in kept if isinstance(part, Trial))
         orders = [part for part in kept if not isinstance(part, Probe | Trial)]
         stories = (
-            case.with_orders([part[1:] for part in orders if part[0] == index])
+            case.with_orders([(block_index, order) for case_index, block_index, order in orders if case_index == index])
             for index, case in enumerate(self.stories)
         )
         kept_cases = (new for new, old in zip(stories, self.stories, strict=True) if new.orders or not old.orders)
@@ -232,7 +232,7 @@ def draw_schedule(protocol: str, seed: int) -> LedgerSchedule:
         # The order is part of a seed's run: alphabetical, with the slow ledgers that run contracts last.
         ledgers = sorted(BUILT_IN, key=lambda name: (traits_of(name).contracts, name))
         trials = draw_trials(salted_seed, turn)
-    cases = tuple(draw_case(name, random.below(1 << 32)) for name in ledgers for _ in range(_CASES))
+    cases = tuple(draw_case(name, random.below(1 << 32)) for name in ledgers for _ in range(_CASES_PER_LEDGER))
     cases += tuple(
         draw_case(name, random.below(1 << 32), variant) for name in ledgers for variant in variant_models(name)
     )

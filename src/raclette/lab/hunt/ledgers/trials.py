@@ -61,13 +61,13 @@ class Trial:
         return f"trial {self.name}: {self.steps} steps of seed {self.seed}"
 
 
-class _Broken(Exception):
+class _AssertionFailed(Exception):
     """A claim of a trial does not hold; the arguments are its invariant and what is wrong."""
 
 
 def _claim(holds: bool, checker: str, detail: str) -> None:
     if not holds:
-        raise _Broken(checker, detail)
+        raise _AssertionFailed(checker, detail)
 
 
 def draw_trials(seed: int, turn: int = 0, *, has_election: bool | None = None) -> tuple[Trial, ...]:
@@ -86,11 +86,11 @@ def draw_election(seed: int) -> Trial:
 
 def run_trial(trial: Trial) -> Breach | None:
     """Run a trial; return its finding, or None."""
-    running = TRIALS[trial.name](Random(trial.seed, _STREAM), _claim)
+    instance = TRIALS[trial.name](Random(trial.seed, _STREAM), _claim)
     for number in range(1, trial.steps + 1):
         try:
-            running.step()
-        except _Broken as broken:
-            checker, detail = broken.args
-            return Breach(checker, f"trial {trial.name}, step {number}: {detail}", 0, 0)
+            instance.step()
+        except _AssertionFailed as failure:
+            checker, detail = failure.args
+            return Breach(checker, f"trial {trial.name}, step {number}: {detail}", time=0, node=0)
     return None

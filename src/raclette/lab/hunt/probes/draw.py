@@ -30,7 +30,7 @@ _STREAM = 143
 # The first walk has no faults. The search learns from it which messages are the protocol's votes.
 _FIRST_WALK = FaultProfile(rounds=3, fault_free_rounds=3)
 # The work, in events, that is charged for setting up a walk.
-_WALK_EVENTS = 100
+_WALK_SETUP_EVENTS = 100
 
 
 def has_probes(protocol: str) -> bool:
@@ -40,14 +40,15 @@ def has_probes(protocol: str) -> bool:
 
 def draw_probes(protocol: str, seed: int) -> ProbeSchedule:
     """Return the first failing run that the seed's search meets, or else its last walk."""
+    # `skipped` will tell the user why a part of the search did not run.
     search, lemmas, skipped = Search(Sampler(seed, _STREAM)), lemmas_of(protocol), ""
     sizes = range(NODES, NODES_MAX - max(ODDS.extra_replicas) + 1)
     # The smallest committee that tolerates a liar.
     smallest = ProbeSchedule(protocol, seed, next(filter(find_adapter(protocol).liars_max, sizes), NODES))
     schedule, can_copy, unconfirmed = smallest, True, 0
-    while search.work < SHARES[PROBES].events:
-        is_first = not search.work
-        search.work += _WALK_EVENTS
+    while search.work < SHARES[PROBES].events:  # the budget of one seed
+        is_first = search.work == 0
+        search.work += _WALK_SETUP_EVENTS
         try:
             network = Network(smallest if is_first else _draw_committee(smallest, search.random), lemmas)
             walk = Walk(search, network, _FIRST_WALK if is_first else draw_faults(search.random))

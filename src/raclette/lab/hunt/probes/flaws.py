@@ -42,7 +42,7 @@ def with_flaw(forger: Forger, message: Word | Note, round: int, spared: str = ""
     elif shapes:
         names = list(shapes)
         name = random.weighted(names, map(possible_flaws, shapes.values()))
-        fields[name] = _changed(forger, shapes[name], fields[name], round)
+        fields[name] = _mutate_value(forger, shapes[name], fields[name], round)
         if random.percent(
             ODDS.refit_after_scalar_percent if shapes[name].is_scalar else ODDS.refit_after_proof_percent
         ):
@@ -53,12 +53,12 @@ def with_flaw(forger: Forger, message: Word | Note, round: int, spared: str = ""
     return forger.draft(kind, forger.fitted(kind, fields), author)
 
 
-def _changed(forger: Forger, shape: Shape, old: object, round: int) -> object:
+def _mutate_value(forger: Forger, shape: Shape, old: object, round: int) -> object:
     """Return a replacement for a field's value: the same with a flaw inside, zero, or a new draw."""
     if isinstance(old, Word | Note) and forger.random.percent(ODDS.inside_message_percent):
         return with_flaw(forger, old, round)
     if isinstance(old, tuple) and old and forger.random.percent(ODDS.inside_tuple_percent):
-        items = _changed_items(forger, shape_of(shape.item), list(old), round)
+        items = _mutate_items(forger, shape_of(shape.item), list(old), round)
         return tuple(items[: shape.size or forger.network.committee.size])
     is_nonzero = shape.is_scalar and isinstance(old, int | bytes) and old not in (0, NO_BLOCK)
     if is_nonzero and forger.random.percent(ODDS.zero_percent):
@@ -67,25 +67,29 @@ def _changed(forger: Forger, shape: Shape, old: object, round: int) -> object:
     return forger.value(shape, round) if new == old else new
 
 
-def _changed_items(forger: Forger, shape: Shape, items: list[object], round: int) -> list[object]:
+def _mutate_items(forger: Forger, shape: Shape, items: list[object], round: int) -> list[object]:
     """Falsify or add one item, or keep too few and perhaps pad them with repeated or unrelated ones."""
     random, first, victim_round = forger.random, items[0], forger.victim.round
     # Put a current word in front of an old certificate: the receiver may check only the first word's round.
     if isinstance(first, Word) and first.round < victim_round and random.percent(ODDS.new_first_word_percent):
-        head = forger.message(type(first), victim_round)
-        return [head, *(item for item in items if isinstance(item, Word) and item.sender != head.sender)]
+        current_word = forger.message(type(first), victim_round)
+        return [
+            current_word,
+            *(item for item in items if isinstance(item, Word) and item.sender != current_word.sender),
+        ]
     if random.chance(possible_flaws(shape), possible_flaws(shape) + ODDS.shorten_weight):
         liar_indexes = [index for index, item in enumerate(items) if forger.is_own(item)]
         index = random.choice(
             liar_indexes if liar_indexes and random.percent(ODDS.own_item_percent) else range(len(items))
         )
-        changed = _changed(forger, shape, items.pop(index), round)
+        changed = _mutate_value(forger, shape, items.pop(index), round)
         items.insert(random.choice((0, index, len(items))), changed)
         return items
-    # Shorten the tuple. Items with low numbers (`magnitude`) mostly restrict the next proposal least.
+    # Shorten the tuple. Low numbers mostly mean an old lock or none, which restricts the next proposal least.
     items = sorted(items, key=magnitude) if random.percent(ODDS.keep_lowest_percent) else random.shuffled(items)
     max_kept = max(1, len(items) - 1)
     kept = items[: random.choice((1, max_kept, random.between(1, max_kept)))]
+    # Padding restores the length, for a receiver that only counts the items.
     missing = max(0, max(len(items), forger.network.committee.quorum) - len(kept))
     padding = random.pick(ODDS.paddings)
     if padding == "repeated":

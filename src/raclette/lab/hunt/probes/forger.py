@@ -46,7 +46,7 @@ class CannotForge(Exception):
 class Forger:
     """Forger for one state of a network and one victim.
 
-    `keys` are the liars' node ids. Draws favour the block with the hash `subject`, if the caller sets it.
+    Draws favour the block with the hash `subject`, if the caller sets it.
     """
 
     def __init__(self, network: Network, victim: int, knowledge: Knowledge, random: Sampler) -> None:
@@ -56,7 +56,8 @@ class Forger:
         self.subject = b""
         self._quorums: dict[Kind, list[Quorum[Word]]] = {}
         # Blocks by (round, parent's hash, variant).
-        self._built: dict[tuple[int, bytes, int], Block] = {}
+        self._built_blocks: dict[tuple[int, bytes, int], Block] = {}
+        # Cache of `_candidates_for`.
         self._candidates: dict[Hashable, tuple[list[list[Any]], list[int]]] = {}
 
     # Messages
@@ -102,7 +103,7 @@ class Forger:
         if not issubclass(kind, Word):
             return kind(**fields)
         authors = (author, self.network.ids[self.victim.leader(fields["round"])], self.random.choice(self.keys))
-        claim = Claim(next(node_id for node_id in authors if node_id in self.keys), b"", b"")
+        claim = Claim(next(node_id for node_id in authors if node_id in self.keys), digest=b"", signature=b"")
         if issubclass(kind, BlockWord):
             return kind(**fields, claim=claim, block=self.network.blocks.block(fields["header"].hash))
         return kind(**fields, claim=claim)
@@ -117,24 +118,27 @@ class Forger:
                 return self.victim.codec.sign(value, self.network.signatures.signer(value.sender))
         return value
 
-    def echo(self, value: Any, original: bytes, author: bytes) -> Any:
-        """Return a draft in which the liar `author` replaces the signer `original`, outside tuples and quorums."""
-        if not (isinstance(value, Note) or (isinstance(value, Word) and value.sender == original)):
+    def echo(self, value: Any, old_author: bytes, author: bytes) -> Any:
+        """Return a draft in which the liar `author` replaces the signer `old_author`, outside tuples and quorums."""
+        if not (isinstance(value, Note) or (isinstance(value, Word) and value.sender == old_author)):
             return value
-        fields = {name: self.echo(field, original, author) for name, field in fields_of(value).items()}
+        fields = {name: self.echo(field, old_author, author) for name, field in fields_of(value).items()}
         return self.draft(type(value), fields, author)
 
     def block(self, round: int, parent_hash: bytes) -> Block:
-        """Return one of two valid blocks of the round's leader; on the final block if the parent is unknown."""
+        """Build a valid block of the round's leader. An unknown parent is replaced by the victim's final block.
+
+        The block is one of two variants that differ in their beneficiary, so that the leader can equivocate.
+        """
         network, variant = self.network, self.random.below(2)
         key = round, parent_hash, variant
-        if key not in self._built:
+        if key not in self._built_blocks:
             blocks = network.blocks
             parent = blocks.header(parent_hash) or blocks.header(self.victim.final.hash) or blocks.genesis
             extra, body = extra_data(network.ids[self.victim.leader(round)], round), tuple(network.submitted)
             draft = Draft(parent.timestamp, variant.to_bytes(ADDRESS_BYTES), extra_data=extra, transactions=body)
-            self._built[key] = blocks.build(parent, draft)
-        return self._built[key]
+            self._built_blocks[key] = blocks.build(parent, draft)
+        return self._built_blocks[key]
 
     # Values
 
@@ -143,13 +147,13 @@ class Forger:
         if shape.is_optional and self.random.percent(ODDS.absent_percent):
             return None
         try:
-            return self._scalar(shape, round) if shape.is_scalar else self._proof(shape, round)
+            return self._draw_scalar(shape, round) if shape.is_scalar else self._draw_proof(shape, round)
         except CannotForge:
             if shape.is_optional or shape.base is tuple:
                 return None if shape.is_optional else ()
             raise
 
-    def _scalar(self, shape: Shape, round: int) -> int | bytes | Header:
+    def _draw_scalar(self, shape: Shape, round: int) -> int | bytes | Header:
         random, proposed = self.random, self.knowledge.proposed
         if shape.base is int:
             numbers = {
@@ -168,22 +172,24 @@ class Forger:
             return block.hash
         return self.block(max(1, round - random.below(2)), block.hash).hash
 
-    def _proof(self, shape: Shape, round: int) -> object:
+    def _draw_proof(self, shape: Shape, round: int) -> object:
         random, base = self.random, shape.base
         if base is Quorum:
             quorums = self.quorums(shape.item)
             if not quorums:
                 raise CannotForge
-            fitting = [quorum for quorum in quorums if block_of(quorum.word) == self.subject]
-            if shape.is_optional and self.subject and not fitting and random.percent(ODDS.absent_quorum_percent):
+            for_subject = [quorum for quorum in quorums if block_of(quorum.word) == self.subject]
+            if shape.is_optional and self.subject and not for_subject and random.percent(ODDS.absent_quorum_percent):
                 return None
-            return random.recent(fitting if fitting and random.percent(ODDS.subject_quorum_percent) else quorums)
+            return random.recent(
+                for_subject if for_subject and random.percent(ODDS.subject_quorum_percent) else quorums
+            )
         if base is tuple:
             if random.percent(ODDS.empty_tuple_percent):
                 return ()
-            return self._items(shape.item, round)[: shape.size or None]
+            return self._draw_tuple(shape.item, round)[: shape.size or None]
         if issubclass(base, Word | Note):
-            round = self.round_with(base, round, ODDS.latest_nested_percent)
+            round = self.draw_round_of(base, round, ODDS.latest_nested_percent)
             known = self.examples(base, round)
             if known and random.percent(ODDS.known_nested_percent):
                 return random.recent(known)
@@ -196,7 +202,7 @@ class Forger:
         """Return the sent words of a kind and round, or all sent notes of a kind."""
         return self.knowledge.words[kind].get(round, ()) if issubclass(kind, Word) else self.knowledge.notes[kind]
 
-    def round_with(self, kind: Kind, round: int, latest_percent: int) -> int:
+    def draw_round_of(self, kind: Kind, round: int, latest_percent: int) -> int:
         """Draw a round up to `round` that has words of this kind; if none has, `round` or the one before."""
         rounds = sorted(earlier for earlier in self.knowledge.words[kind] if earlier <= round) or [
             round,
@@ -207,24 +213,24 @@ class Forger:
     # Certificates
 
     def quorums(self, kind: Kind) -> list[Quorum[Word]]:
-        """Return the quorums that the liars can complete, by round."""
+        """Return the quorums that the sent words form once the liars add their signatures, sorted by round."""
         if kind not in self._quorums:
             committee, signatures = self.network.committee, self.network.signatures
             self._quorums[kind] = []
             for _, words in sorted(self.knowledge.words[kind].items()):
                 for digest, word in {word.claim.digest: word for word in words}.items():
                     claims = [vote.claim for vote in words if vote.claim.digest == digest]
-                    claims += [Claim(key, digest, signatures.signer(key).sign(digest)) for key in self.keys]
+                    claims += [Claim(liar, digest, signatures.signer(liar).sign(digest)) for liar in self.keys]
                     votes = {committee.numbers[claim.author]: claim for claim in claims}
                     if committee.weigh(votes) >= committee.quorum:
-                        fewest = tuple(votes[number] for number in committee.fewest(votes))
-                        self._quorums[kind].append(Quorum(replace(word, claim=UNSIGNED), fewest))
+                        minimal_claims = tuple(votes[number] for number in committee.fewest(votes))
+                        self._quorums[kind].append(Quorum(replace(word, claim=UNSIGNED), minimal_claims))
         return self._quorums[kind]
 
     def certificate(self, kind: Kind, round: int) -> list[Word]:
-        """Return words of different authors, mostly of a bare quorum, with those of the liars first."""
+        """Return the liars' words, followed by honest ones up to a drawn voting weight, which is mostly a quorum."""
         random, committee = self.random, self.network.committee
-        round = self.round_with(kind, round, ODDS.latest_certificate_percent)
+        round = self.draw_round_of(kind, round, ODDS.latest_certificate_percent)
         sent = self.knowledge.words[kind].get(round, ())
         honest = random.shuffled(word for word in sent if word.sender not in self.keys)
         # Honest words are taken from the front. The sorts are stable, so a later one takes precedence.
@@ -236,16 +242,16 @@ class Forger:
             digest = honest[0].claim.digest
             honest.sort(key=lambda word: word.claim.digest != digest)
         if honest and random.percent(ODDS.echo_percent):
-            words = [self.echo(honest[0], honest[0].sender, key) for key in self.keys]
+            words = [self.echo(honest[0], honest[0].sender, liar) for liar in self.keys]
         else:
-            words = [self.message(kind, round, key) for key in self.keys]
+            words = [self.message(kind, round, liar) for liar in self.keys]
         sizes = {"quorum": committee.quorum, "all": committee.seats, "2f+1": 2 * committee.faults + 1}
-        seats = sizes[random.pick(ODDS.certificate_seats)]
-        while honest and self.victim.seats_of(words) < seats:
+        target_seats = sizes[random.pick(ODDS.certificate_seats)]
+        while honest and self.victim.seats_of(words) < target_seats:
             words.append(honest.pop(0))
         return words
 
-    def _items(self, item: Any, round: int) -> tuple[object, ...]:
+    def _draw_tuple(self, item: Any, round: int) -> tuple[object, ...]:
         """Draw a tuple with members of the type `item`. Words, or notes that each hold one, form a certificate."""
         random, shape = self.random, shape_of(item)
         note_shapes = shapes_of(shape.base) if issubclass(shape.base, Note) else {}

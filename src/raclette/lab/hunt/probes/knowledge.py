@@ -47,8 +47,8 @@ class ProtocolModel:
         self.of_followers: set[Kind] = set()
         # Whether blocks are proposed on parents that are not final.
         self.is_chained = False
-        # By `_case_of` and origin: the number of candidates, and how many equalled the honest value.
-        self._offered: defaultdict[Hashable, Counter[str]] = defaultdict(Counter)
+        # By `_statistics_key` and origin: the number of candidates, and how many equalled the honest value.
+        self._candidate_counts: defaultdict[Hashable, Counter[str]] = defaultdict(Counter)
         self._matches: defaultdict[Hashable, Counter[str]] = defaultdict(Counter)
 
     def is_of_leader(self, kind: Kind) -> bool:
@@ -56,24 +56,24 @@ class ProtocolModel:
         return issubclass(kind, Word) and kind not in self.of_followers
 
     def observe(self, kind: Kind, name: str, fields: Fields, origins: Origins, value: object) -> None:
-        """Count the origins that explain an honest value."""
-        case = _case_of(kind, name, fields)
+        """Count, for each origin, how many of its candidates equal the `value` that an honest replica has sent."""
+        key = _statistics_key(kind, name, fields)
         for origin, values in origins.items():
-            self._offered[case][origin] += len(values)
-            self._matches[case][origin] += values.count(value)
+            self._candidate_counts[key][origin] += len(values)
+            self._matches[key][origin] += values.count(value)
 
     def weights(self, kind: Kind, name: str, fields: Fields, origins: Origins) -> list[int]:
-        """Return a weight for each origin, which falls steeply with the honest values that it did not explain."""
-        case = _case_of(kind, name, fields)
-        matches, offered = self._matches[case], self._offered[case]
-        # Each origin starts with half a match in one offer.
+        """Return a weight for each origin, which grows steeply with the fraction of its candidates that matched."""
+        key = _statistics_key(kind, name, fields)
+        matches, candidate_counts = self._matches[key], self._candidate_counts[key]
+        # Add half a match and one candidate, so that an origin without statistics has a match rate of one half.
         scale = ODDS.origin_scale
-        match_rates = ((scale * matches[origin] + scale // 2) // (offered[origin] + 1) for origin in origins)
+        match_rates = ((scale * matches[origin] + scale // 2) // (candidate_counts[origin] + 1) for origin in origins)
         return [1 + rate**ODDS.origin_exponent for rate in match_rates]
 
 
-def _case_of(kind: Kind, name: str, fields: Fields) -> Hashable:
-    """Tell messages apart by the proofs that they hold, since an absent one changes the rule for the other fields."""
+def _statistics_key(kind: Kind, name: str, fields: Fields) -> Hashable:
+    """Return the key of a field's statistics. It says which proofs are present, since the value may depend on that."""
     return kind, name, *(bool(fields[other]) for other in shapes_of(kind) if other not in scalars_of(kind))
 
 
@@ -83,9 +83,9 @@ class Knowledge:
     def __init__(self, blocks: LightChain, model: ProtocolModel) -> None:
         self.blocks, self.model = blocks, model
         self.proposed = [Block(blocks.genesis)]
-        self.words: defaultdict[Kind, dict[int, list[Word]]] = defaultdict(dict)
+        self.words: defaultdict[Kind, dict[int, list[Word]]] = defaultdict(dict)  # by kind and round
         self.notes: defaultdict[Kind, list[Note]] = defaultdict(list)
-        self._claims: set[Claim] = set()
+        self._known_signatures: set[Claim] = set()
 
     def record(self, value: object, sender: Replica | None = None) -> None:
         """Record a message and all that it holds. If an engine `sender` has just sent it, also train the model."""
@@ -93,7 +93,9 @@ class Knowledge:
             for item in value:
                 self.record(item, sender)
         elif isinstance(value, Quorum):
-            self.record(tuple(replace(value.word, claim=vote) for vote in value.votes if vote not in self._claims))
+            self.record(
+                tuple(replace(value.word, claim=vote) for vote in value.votes if vote not in self._known_signatures)
+            )
         elif isinstance(value, Word | Note) and self._add(value):
             self.record(tuple(fields_of(value).values()), sender)
             if sender is not None and (isinstance(value, Note) or value.sender == sender.node_id):
@@ -106,9 +108,9 @@ class Knowledge:
                 return False
             self.notes[type(message)].append(message)
             return True
-        if message.claim in self._claims:
+        if message.claim in self._known_signatures:
             return False
-        self._claims.add(message.claim)
+        self._known_signatures.add(message.claim)
         self.words[type(message)].setdefault(message.round, []).append(message)
         if isinstance(message, BlockWord) and message.block is not None:
             with suppress(PeerFault):  # nobody builds on an invalid block
@@ -140,6 +142,7 @@ class Knowledge:
     def origins(self, kind: Kind, name: str, fields: Fields, engine: Replica) -> Origins:
         """Return the candidates for the scalar field `name`, given the other `fields` and a replica's state."""
         shape, round = shapes_of(kind)[name], fields.get("round") or engine.round
+        # A `path` names a field, perhaps a nested one. The origins' labels serve only as keys of the statistics.
         scalars = [scalar for other, value in fields.items() for scalar in scalars_in(value, other)]
         headers = [(path, self.blocks.header(value)) for path, value in scalars if isinstance(value, bytes)]
         candidates: list[tuple[str, object]] = [("absent", None)] if shape.is_optional else []

@@ -69,7 +69,7 @@ class Network(SteppedWorld):
         engine = self.engine(0)
         self.committee = engine.committee
         # The voting weight that liars may have together.
-        self._tolerated = self.committee.faults if engine.parameters.bears_liars else 0
+        self._liar_weight_limit = self.committee.faults if engine.parameters.bears_liars else 0
         # Copies of replicas share the objects of these classes.
         self._copier = Copier((Network, IdealSigner, type(engine.parameters), *engine.messages))
 
@@ -80,17 +80,17 @@ class Network(SteppedWorld):
 
     def branch(self) -> Self:
         """Return a copy, which is valid until this network moves. It copies each replica at its first move."""
-        other = copy(self)
-        other.instances, other._moves, other.liars = self.instances[:], self._moves[:], set(self.liars)
-        other.outbox, other.requests, other.accusations, other._queue = [], [], [], []
-        other.lemmas, other._agreement = self.lemmas.copy(), self._copier.copy(self._agreement)
-        other.checkers = [other.lemmas, other._agreement]
-        return other
+        clone = copy(self)
+        clone.instances, clone._moves, clone.liars = self.instances[:], self._moves[:], set(self.liars)
+        clone.outbox, clone.requests, clone.accusations, clone._queue = [], [], [], []
+        clone.lemmas, clone._agreement = self.lemmas.copy(), self._copier.copy(self._agreement)
+        clone.checkers = [clone.lemmas, clone._agreement]
+        return clone
 
     def corrupt(self, places: Iterable[int]) -> None:
         """Make each of these replicas a liar in turn, if the protocol tolerates it."""
         for place in places:
-            if self.committee.weigh({*self.liars, place}) <= self._tolerated:
+            if self.committee.weigh({*self.liars, place}) <= self._liar_weight_limit:
                 self.liars.add(place)
                 self.lemmas.history_of(self[place]).faulty.add(self.ids[place])
 
@@ -102,37 +102,38 @@ class Network(SteppedWorld):
 
     # Moves. Each raises SuspectedViolation or CannotCopy.
 
-    def give(self, place: int, what: Input, sender: int = 0) -> None:
+    def give(self, place: int, event: Input, sender: int = 0) -> None:
         """Give a replica an input, and then the blocks that it asks for."""
         self.requests = []
-        self._move(place, what, sender)
+        self._move(place, event, sender)
         for request in self.requests[:]:
-            self._serve(place, request.block_hash)
+            self._deliver_block(place, request.block_hash)
 
     def expire(self, place: int) -> None:
         """Fire a replica's next timer, if it has one, ignoring the retransmission timer `REPEAT`."""
         timers = [(due, name) for name, due in self[place].timers.items() if name != REPEAT]
         if timers:
-            self.give(place, min(timers)[1])
+            _, earliest_name = min(timers)
+            self.give(place, earliest_name)
 
     def restart(self, place: int) -> None:
         """Restart a replica, whose clients then repeat their transactions."""
-        for what in (None, *self[place].chain.pool):  # the input None is the restart
-            self.give(place, what)
+        for event in (None, *self[place].chain.pool):  # the input None is the restart
+            self.give(place, event)
 
-    def _serve(self, place: int, block_hash: bytes) -> None:
+    def _deliver_block(self, place: int, block_hash: bytes) -> None:
         """Deliver a requested block after its missing ancestors, from a liar or a replica that has it."""
         block = self.blocks.block(block_hash)
         if block is None or self[place].chain.header(block_hash):
             return
-        self._serve(place, block.parent_hash)
+        self._deliver_block(place, block.parent_hash)
         holders = [
             other.place for other in self.instances if other.place in self.liars or other.chain.header(block_hash)
         ]
         if holders and self[place].chain.header(block.parent_hash):
             self._move(place, block, holders[0])
 
-    def _move(self, place: int, what: Input, sender: int) -> None:
+    def _move(self, place: int, event: Input, sender: int) -> None:
         # Copy on write: the replica is still shared with the network from which this one branched.
         if self[place].world is not self:
             try:
@@ -140,7 +141,7 @@ class Network(SteppedWorld):
             except ConfigError as error:
                 raise CannotCopy from error
             self[place].world = self
-        self._moves.append(Move(self.now - self.start_time + _MOVE_NS, place, what, sender))
+        self._moves.append(Move(self.now - self.start_time + _MOVE_NS, place, event, sender))
         try:
             self.apply(self._moves[-1])
         except Exception as error:
@@ -154,15 +155,15 @@ class Network(SteppedWorld):
         return replace(self.schedule, liars=tuple(sorted(self.liars)), steps=steps)
 
     def _step_of(self, move: Move) -> Step:
-        time, place, what, sender = move
-        match what:
+        time, place, event, sender = move
+        match event:
             case None:
                 return Step(time, place, RESTART)
             case str():
-                return Step(time, place, TIMER, what)
+                return Step(time, place, TIMER, event)
             case bytes():
-                return Step(time, place, SUBMIT, data=what.hex())
+                return Step(time, place, SUBMIT, data=event.hex())
             case Block():
-                return Step(time, place, FETCH, sender=sender, block=what.encoded.hex())
-        block = what.block.encoded if carries_block(what) and what.block is not None else b""
-        return Step(time, place, RECEIVE, what.kind, sender, self.engine(place).encode(what).hex(), block.hex())
+                return Step(time, place, FETCH, sender=sender, block=event.encoded.hex())
+        block = event.block.encoded if carries_block(event) and event.block is not None else b""
+        return Step(time, place, RECEIVE, event.kind, sender, self.engine(place).encode(event).hex(), block.hex())

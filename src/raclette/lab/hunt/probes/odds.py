@@ -31,7 +31,8 @@ class Odds(NamedTuple):
 
     # --- draw: the committee of a walk ---
 
-    # Replicas beyond the fewest that tolerate a liar. Quorum formulas differ most at two; three may allow two liars.
+    # Replicas added to the smallest committee that tolerates a liar. Quorum formulas differ most with two extra
+    # replicas, and three may allow a second liar.
     extra_replicas: Mapping[int, int] = {0: 18, 1: 1, 2: 4, 3: 1}
     unequal_seats_percent: int = 25
 
@@ -104,7 +105,8 @@ class Odds(NamedTuple):
     opening_lie_percent: int = 65
     # A probe without an opening lie begins with a delivery, a restart and a timer, to test what the victim has stored.
     durability_percent: int = 45
-    # A probe continues after its opening. A vote counts only beside others, but a refused proposal mostly stays so.
+    # A probe continues after its opening. An ignored vote may still count once other votes arrive, whereas a refused
+    # proposal mostly stays refused.
     after_accepted_lie_percent: int = 45
     after_ignored_vote_percent: int = 50
     after_ignored_other_percent: int = 12
@@ -121,8 +123,8 @@ class Odds(NamedTuple):
 
     # --- prober and targets: the lies ---
 
-    # Weights for a lie's kind. A leader's kind depends on who leads; any other weighs its possible flaws, up to a
-    # limit.
+    # Weights for a lie's kind. For a kind that only leaders send, the weight depends on whether the leader is a liar.
+    # For any other kind it is the number of possible flaws, up to a limit.
     lying_leader_kind_weight: int = 7
     honest_leader_kind_weight: int = 1
     other_kind_weight_max: int = 6
@@ -190,9 +192,9 @@ class Odds(NamedTuple):
     inside_tuple_percent: int = 90
     # A number or hash becomes zero, which protocols treat as a special case.
     zero_percent: int = 30
-    # An old certificate gets a new first word, from which a receiver may read the meaning of all.
+    # An old certificate gets a new first word, since a receiver may check only the first word's round.
     new_first_word_percent: int = 20
-    # The weight of shortening a tuple. Changing one item weighs that item's number of flaws.
+    # The weight of shortening a tuple. The weight of changing an item instead is its number of possible flaws.
     shorten_weight: int = 4
     # The changed item is one that a liar has signed.
     own_item_percent: int = 85
@@ -210,7 +212,7 @@ class Odds(NamedTuple):
     origin_exponent: int = 6
     # The ways in which a tuple can be false, besides those of an item.
     tuple_flaws: int = 3
-    # A recent item is one of the last so many; None stands for all.
+    # A *recent* item is drawn from the last n items of a list. These are the choices for n; None means the whole list.
     recent_windows: tuple[int | None, ...] = (1, 2, 3, None)
 
 

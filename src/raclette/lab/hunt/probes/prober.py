@@ -43,19 +43,19 @@ class Search:
     work: int = 0
     visits: Counter[Hashable] = field(default_factory=Counter)
 
-    def budget(self, case: Hashable, first: int) -> int:
+    def budget(self, case: Hashable, first_visit_probes: int) -> int:
         """Count a visit of `case`, a class of similar states, and return how many probes to run there.
 
-        That is `first` at the first visit, and in general `first` / sqrt(visits), rounded up or down at random.
+        That is `first_visit_probes` / sqrt(visits), rounded up or down at random.
         """
         self.visits[case] += 1
         root_in_tenths = isqrt(100 * self.visits[case])
-        hundredths = 1_000 * first // root_in_tenths
+        hundredths = 1_000 * first_visit_probes // root_in_tenths
         return (hundredths + self.random.below(100)) // 100
 
 
 class Prober:
-    """Probes of one victim in one round, on a branch of the network. `waiting` are the undelivered messages.
+    """Probes of one victim in one round, on a branch of the network. `undelivered` are the undelivered messages.
 
     As many other replicas as the protocol tolerates become liars, the round's leader first. `accepted` collects the
     opening lies that made the victim send or store something.
@@ -66,11 +66,11 @@ class Prober:
         search: Search,
         network: Network,
         knowledge: Knowledge,
-        waiting: Sequence[Envelope],
+        undelivered: Sequence[Envelope],
         victim: int,
         round: int,
     ) -> None:
-        self._search, self._random, self._waiting = search, search.random, waiting
+        self._search, self._random, self._undelivered = search, search.random, undelivered
         self._victim, self._round = victim, round
         self.network = network = network.branch()
         leader = network.engine(victim).leader(round)
@@ -82,15 +82,15 @@ class Prober:
         if self._random.percent(ODDS.setup_percent):
             self._act(network, self._random.pick(ODDS.setup_actions))
         self._forger = Forger(network, victim, knowledge, self._random)
-        self._proposed: set[Word] = set()
+        self._tried_proposals: set[Word] = set()
         self.accepted: list[Word | Note] = []
 
     def probe_freely(self, count: int, kind: Kind | None = None) -> None:
-        """Run probes that mostly begin with a lie, of this kind or any."""
+        """Run probes that mostly open with a lie. Its class is `kind`, or a random one if that is None."""
         for _ in range(count):
             with suppress(CannotForge):
                 opens_with_lie = self.network.liars and (kind or self._random.percent(ODDS.opening_lie_percent))
-                self._probe(self._forge(kind or self._any_kind(), self._round) if opens_with_lie else None)
+                self._probe(self._forge(kind or self._draw_kind(), self._round) if opens_with_lie else None)
 
     def probe_targets(self) -> None:
         """Run probes that each open with a different proposal of a block for which a vote would break a lemma."""
@@ -102,8 +102,8 @@ class Prober:
                 with suppress(CannotForge):
                     self._search.work += _LIE_EVENTS
                     draft = proposal_of(target, self._forger, self._round)
-                    if draft not in self._proposed:
-                        self._proposed.add(draft)
+                    if draft not in self._tried_proposals:
+                        self._tried_proposals.add(draft)
                         self._probe(draft)
         self._forger.subject = b""
 
@@ -132,7 +132,7 @@ class Prober:
         return ODDS.after_ignored_vote_percent if is_vote else ODDS.after_ignored_other_percent
 
     def _open_without_lie(self, network: Network) -> int:
-        """Perhaps test durability, and return the probability in percent that the probe continues."""
+        """Perhaps restart the victim to test what it has stored; return the percent chance that the probe continues."""
         if not self._random.percent(ODDS.durability_percent):
             return 100
         self._deliver(network, self._victim)
@@ -142,9 +142,9 @@ class Prober:
 
     # Lies
 
-    def _any_kind(self) -> Kind:
+    def _draw_kind(self) -> Kind:
         victim = self._forger.victim
-        # A note without a handler is only a record.
+        # Skip the kinds of notes for which the victim has no handler.
         kinds: Sequence[Any] = victim.messages
         handled = [cls for cls in kinds if issubclass(cls, Word) or hasattr(victim, "on_" + cls.kind.replace("-", "_"))]
         kind: Kind = self._random.weighted(handled, map(self._weight_of, handled))
@@ -163,10 +163,10 @@ class Prober:
             round = max(0, round + random.pick(ODDS.round_offsets))
         examples = [*forger.examples(kind, round), *(lie for lie in self.accepted if type(lie) is kind)]
         if examples and random.percent(ODDS.copied_lie_percent):
-            lie, flaws = random.recent(examples), random.pick(ODDS.copied_lie_flaws)
+            lie, flaw_count = random.recent(examples), random.pick(ODDS.copied_lie_flaws)
         else:
-            lie, flaws = forger.message(kind, round), random.pick(ODDS.new_lie_flaws)
-        for _ in range(flaws):
+            lie, flaw_count = forger.message(kind, round), random.pick(ODDS.new_lie_flaws)
+        for _ in range(flaw_count):
             lie = with_flaw(forger, lie, round)
         return lie
 
@@ -184,18 +184,18 @@ class Prober:
             case "restart":
                 network.restart(self._victim)
             case "lie":
-                self._lie(network, self._victim)
+                self._send_new_lie(network, self._victim)
             case "certificate":
                 self._send_certificate(network, self._victim)
             case _:
                 assert_never(action)
 
-    def _lie(self, network: Network, index: int) -> None:
+    def _send_new_lie(self, network: Network, index: int) -> None:
         round = max(self._round, network.engine(index).round)
-        self._send(network, index, self._forge(self._any_kind(), round))
+        self._send(network, index, self._forge(self._draw_kind(), round))
 
     def _send_certificate(self, network: Network, index: int) -> None:
-        """Deliver the words of a certificate one by one; the first, a liar's, may be false."""
+        """Deliver the words of a certificate one by one; the first, which is a liar's, may get a flaw."""
         kinds = [kind for kind in self._forger.victim.messages if kind in self._search.model.of_followers]
         if not kinds:
             return
@@ -208,7 +208,7 @@ class Prober:
     def _deliver(self, network: Network, index: int) -> None:
         """Deliver honest messages that are on their way, mostly of one phase, until the replica's round ends."""
         envelopes = [
-            queued for queued in self._waiting if queued.receiver == index and queued.sender not in network.liars
+            queued for queued in self._undelivered if queued.receiver == index and queued.sender not in network.liars
         ]
         if envelopes and self._random.percent(ODDS.one_phase_percent):
             phase = self._random.recent(list(dict.fromkeys(map(phase_of, envelopes))))

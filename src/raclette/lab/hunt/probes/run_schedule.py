@@ -26,7 +26,7 @@ _NO_LIVENESS = "liveness: not asked in a run of probes"
 _UNCONFIRMED = "probes: the search met a violation that its replay from genesis did not confirm"
 
 
-class _Impossible(Exception):
+class _ImpossibleStep(Exception):
     """No network and no liar could cause this step."""
 
 
@@ -44,13 +44,13 @@ def play_probes(schedule: ProbeSchedule, tactic: str, sink: Sink | None = None) 
     counts |= {EXCUSED + reason: 1 for reason in (*world.excuses, _NO_LIVENESS, schedule.skipped) if reason}
     if schedule.unconfirmed:
         counts |= {"unconfirmed-violations": schedule.unconfirmed, EXCUSED + _UNCONFIRMED: 1}
-    happened = {key: count for key, count in sorted(counts.items()) if count}
+    nonzero_counts = {key: count for key, count in sorted(counts.items()) if count}
     digest, story = f"{world.digest:016x}", () if sink is None else world.story.lines()
     return Outcome(
         schedule.seed,
         tactic,
         breaches,
-        happened,
+        nonzero_counts,
         digest,
         story=story,
         unplayed=tuple(world.unplayed),
@@ -69,7 +69,7 @@ class _ReplayWorld(SteppedWorld):
         self.played = [False] * len(schedule.steps)
         self.undecodable = 0
         # When each (sender, receiver, message in hex) was first sent, in ns.
-        self._sent: dict[tuple[int, int, str], int] = {}
+        self._sent_at_ns: dict[tuple[int, int, str], int] = {}
         # The signatures that honest replicas have sent, which liars may therefore reuse.
         self._sent_signatures: set[Claim] = set()
 
@@ -81,14 +81,14 @@ class _ReplayWorld(SteppedWorld):
         for number, step in enumerate(self.schedule.steps):
             try:
                 event = self._input_of(step)
-            except (_Impossible, PeerFault) as reason:
+            except (_ImpossibleStep, PeerFault) as reason:
                 self.unplayed.append(f"{step}: {reason}")
                 self.undecodable += isinstance(reason, DecodeError)
                 continue
             self.played[number] = True
             self._narrate(step, event)
-            sent = self._sent.get((step.sender, step.place, step.data), 0)
-            self.apply(Move(step.time, step.place, event, step.sender), sent)
+            sent_at_ns = self._sent_at_ns.get((step.sender, step.place, step.data), 0)
+            self.apply(Move(step.time, step.place, event, step.sender), sent_at_ns)
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
         """Record the signatures of a message that an engine sends."""
@@ -99,7 +99,7 @@ class _ReplayWorld(SteppedWorld):
 
     def deliver(self, sender: Replica, receiver: Replica, message: Message) -> None:
         """Only record that the message was sent; it arrives if a later step says so."""
-        self._sent.setdefault((sender.place, receiver.place, sender.engine.encode(message).hex()), self.now)
+        self._sent_at_ns.setdefault((sender.place, receiver.place, sender.engine.encode(message).hex()), self.now)
 
     def on_finalize(self, replica: Replica, block: Block, certificate: bytes) -> None:
         self.story.add_final_block(
@@ -118,37 +118,37 @@ class _ReplayWorld(SteppedWorld):
             self.story.add_word(self.ids.index(event.sender), event)
 
     def _input_of(self, step: Step) -> Input:
-        """Decode a step's input, which is None for a restart. Raises _Impossible or PeerFault."""
+        """Decode a step's input, which is None for a restart. Raises _ImpossibleStep or PeerFault."""
         if step.action == RECEIVE:
             return self._message_of(step)
         if step.action == FETCH:
             block = self._block_of(step)
             if step.sender not in self.liars and self[step.sender].chain.block(block.hash) != block:
-                raise _Impossible("the sender lacks the block")
+                raise _ImpossibleStep("the sender lacks the block")
             if self[step.place].chain.header(block.parent_hash) is None:
-                raise _Impossible("the receiver lacks the block's parent")
+                raise _ImpossibleStep("the receiver lacks the block's parent")
             return block
         if step.action == TIMER:
             if step.name not in self[step.place].timers:
-                raise _Impossible("the timer is not set")
+                raise _ImpossibleStep("the timer is not set")
             return step.name
         return bytes.fromhex(step.data) if step.action == SUBMIT else None
 
     def _message_of(self, step: Step) -> Message:
         """Decode and verify a message, as a real node does, and check that its sender could have sent it."""
         message: Message = self[step.place].engine.decode(bytes.fromhex(step.data))
-        if step.sender not in self.liars and (step.sender, step.place, step.data) not in self._sent:
-            raise _Impossible("the sender is honest and has not sent it")
+        if step.sender not in self.liars and (step.sender, step.place, step.data) not in self._sent_at_ns:
+            raise _ImpossibleStep("the sender is honest and has not sent it")
         for claim in message.claims():
             if not self.signatures.holds(claim):
-                raise _Impossible("a signature is invalid")
+                raise _ImpossibleStep("a signature is invalid")
             if claim not in self._sent_signatures and self.ids.index(claim.author) not in self.liars:
-                raise _Impossible("it holds an honest signature that was never sent")
+                raise _ImpossibleStep("it holds an honest signature that was never sent")
         if not (step.block and carries_block(message)):
             return message
         block = self._block_of(step)
         if block.header != message.header:
-            raise _Impossible("its block has another header")
+            raise _ImpossibleStep("its block has another header")
         return message.with_block(block)
 
     def _block_of(self, step: Step) -> Block:

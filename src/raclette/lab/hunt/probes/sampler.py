@@ -14,14 +14,14 @@ T = TypeVar("T")
 class Sampler(Random):
     """Seeded draws, in integers only."""
 
-    def percent(self, share: int) -> bool:
-        """Return True with a probability of `share` percent."""
-        return self.below(100) < share
+    def percent(self, percentage: int) -> bool:
+        """Return True with a probability of `percentage` percent."""
+        return self.below(100) < percentage
 
     def weighted(self, items: Sequence[T], weights: Iterable[int]) -> T:
         """Return an item, with a probability in proportion to its weight."""
-        bounds = list(accumulate(weights))
-        return items[bisect(bounds, self.below(bounds[-1]))]
+        cumulative_weights = list(accumulate(weights))
+        return items[bisect(cumulative_weights, self.below(cumulative_weights[-1]))]
 
     def pick(self, weights: Mapping[T, int]) -> T:
         """Return a key, with a probability in proportion to its value."""

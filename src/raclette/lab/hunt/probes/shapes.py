@@ -30,11 +30,11 @@ def _cached(function: Callable[[A], R]) -> Callable[[A], R]:
 
 
 class Shape(NamedTuple):
-    """A field's type: its class `base`, the type `item` in a tuple or quorum, and a declared length or limit, or 0."""
+    """The declared type of a message's field."""
 
-    base: type
-    item: Any = None
-    size: int = 0
+    base: type  # the value's class
+    item: Any = None  # the type of the items of a tuple, or of a quorum's word
+    size: int = 0  # the declared length or limit of the length; 0 if there is none
     is_optional: bool = False
 
     @property
@@ -50,10 +50,10 @@ def shape_of(annotation: Any) -> Shape:
     if origin is None:
         return Shape(annotation)
     if origin is Annotated:
-        return shape_of(arguments[0])._replace(size=arguments[1])
+        return shape_of(arguments[0])._replace(size=arguments[1])  # Annotated[type, size]
     if origin in (tuple, Quorum):
         return Shape(origin, arguments[0])
-    return shape_of(present_type(annotation))._replace(is_optional=True)
+    return shape_of(present_type(annotation))._replace(is_optional=True)  # `present_type` turns `X | None` into X
 
 
 @_cached
@@ -78,7 +78,7 @@ def block_field(kind: Kind) -> str:
 
 @_cached
 def possible_flaws(shape: Shape) -> int:
-    """Return roughly in how many ways a value can be false."""
+    """Return roughly in how many ways the forger can make a value of this shape wrong."""
     if shape.base is tuple:
         return ODDS.tuple_flaws + possible_flaws(shape_of(shape.item))
     return 1 + sum(map(possible_flaws, shapes_of(shape.base).values())) if issubclass(shape.base, Word | Note) else 1

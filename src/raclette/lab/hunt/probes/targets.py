@@ -39,39 +39,40 @@ def targets_of(forger: Forger, round: int) -> Iterator[Target]:
     if not model.votes or victim.round > round:
         return
     vote_kind = model.votes[0]
-    earlier = [block.header for block in forger.knowledge.proposed if victim.round_of(block.header) < round][
-        -_BLOCKS_MAX:
-    ]
-    earlier = [header for header in earlier if header.number > final.number]
-    open_quorums = sum(victim.round_of(final) < quorum.word.round < round for quorum in forger.quorums(vote_kind))
+    earlier = [block.header for block in forger.knowledge.proposed if victim.round_of(block.header) < round]
+    earlier = [header for header in earlier[-_BLOCKS_MAX:] if header.number > final.number]
+    quorums_since_final = sum(
+        victim.round_of(final) < quorum.word.round < round for quorum in forger.quorums(vote_kind)
+    )
+    # Try a new block on the final block and on each earlier proposal, and then the earlier proposals themselves.
     for header in (*(forger.block(round, parent.hash).header for parent in (final, *earlier)), *earlier):
-        is_new, is_next = header not in earlier, header.parent_hash == final.hash
+        is_new, extends_final = header not in earlier, header.parent_hash == final.hash
         leader_kinds = [kind for kind in victim.messages if model.is_of_leader(kind)]
         kinds = [kind for kind in leader_kinds if issubclass(kind, BlockWord) == is_new]
-        if kinds and (broken := _broken_by_vote(forger, vote_kind, round, header)):
+        if kinds and (broken_lemmas := _lemmas_broken_by_vote(forger, vote_kind, round, header)):
             subject = header.parent_hash if is_new else header.hash
             has_quorum = subject in (final.hash, *(block_of(quorum.word) for quorum in forger.quorums(vote_kind)))
             # Only a chained protocol proposes on parents that are not final.
-            weight = ODDS.usual_height_weight if is_next or model.is_chained else ODDS.unusual_height_weight
+            weight = ODDS.usual_height_weight if extends_final or model.is_chained else ODDS.unusual_height_weight
             weight *= ODDS.certified_factor if has_quorum else ODDS.uncertified_factor
-            case = (*broken, is_new, is_next, has_quorum, min(open_quorums, ODDS.case_quorums_max))
-            # A block that is wrong in several ways would need several missing guards.
-            yield Target(header, kinds, subject, case, weight // len(broken))
+            case = (*broken_lemmas, is_new, extends_final, has_quorum, min(quorums_since_final, ODDS.case_quorums_max))
+            # A block that breaks several lemmas gets fewer attempts: the victim would have to lack several checks.
+            yield Target(header, kinds, subject, case, weight // len(broken_lemmas))
 
 
-def _broken_by_vote(forger: Forger, kind: Kind, round: int, header: Header) -> list[str]:
+def _lemmas_broken_by_vote(forger: Forger, kind: Kind, round: int, header: Header) -> list[str]:
     """Return the names of the lemmas that the victim would break by voting for this block. No replica runs."""
     try:
-        fields = forger.fitted(kind, forger.proofs(kind, round) | _naming(kind, header), likeliest=True)
+        fields = forger.fitted(kind, forger.proofs(kind, round) | _field_naming_block(kind, header), likeliest=True)
     except CannotForge:
         return []
     lemmas = forger.network.lemmas.copy()
     history = lemmas.history_of(forger.network[0])
     history.add_header(header)
-    return lemmas.broken_by(kind(**fields, claim=Claim(forger.victim.node_id, b"", b"")), history)
+    return lemmas.broken_by(kind(**fields, claim=Claim(forger.victim.node_id, digest=b"", signature=b"")), history)
 
 
-def _naming(kind: Kind, header: Header) -> Fields:
+def _field_naming_block(kind: Kind, header: Header) -> Fields:
     """Return the field by which a message of this kind names the block; empty if it has no such field."""
     name = block_field(kind)
     return {name: header if shapes_of(kind)[name].base is Header else header.hash} if name else {}
@@ -84,7 +85,7 @@ def proposal_of(target: Target, forger: Forger, round: int) -> Word:
     examples = forger.examples(kind, round)
     is_copy = examples and random.percent(ODDS.copied_proposal_percent)
     fields = fields_of(random.recent(examples)) if is_copy else forger.proofs(kind, round)
-    word: Word = forger.draft(kind, forger.fitted(kind, fields | _naming(kind, target.header)))
+    word: Word = forger.draft(kind, forger.fitted(kind, fields | _field_naming_block(kind, target.header)))
     for _ in range(random.pick(ODDS.proposal_flaws)):
         word = with_flaw(forger, word, round, spared=block_field(kind))
     return word

@@ -5,7 +5,7 @@ The rules are in spec/terms.md. The node runs alone on a `Bench`, whose `require
 - A *term* is the period of one validator set, in which one *instance* of the consensus protocol runs. A *record*
   describes the next set, and the *border* is the block that switches to it. *Newcomers* are only in the next set.
 - An *approval* is a signature of a record, as (signer, issued, expires, signature). With `expires` 0 it is a
-  *withdrawal*. Approvals are *complete* (`suffice`) with quorums of both sets and all newcomers.
+  *withdrawal*. Approvals are *complete* with quorums of both sets and all newcomers.
 - A node's *held* approvals are its complete ones, and its *offers* all that it passes on to peers. An open proposal is
   *listed*. *Signs of life* are signed heartbeats, which show that the next set runs.
 """
@@ -53,7 +53,7 @@ class ApprovalChecks:
             self.model.keep(approvals, now=0)  # the node reads its database before it has a clock
         effects = bench.start()
         # The stored approvals may combine into another complete set than the node held before, so adopt its choice.
-        self.model.held = self._complete(bench.engine.offers(bench.now))
+        self.model.held = self._complete_by_record(bench.engine.offers(bench.now))
         bench.require(self.model.held.keys() >= held_before.keys(), "complete approvals are forgotten")
         for record, approvals in self.model.held.items():
             known = {approval for message in stored if message.record == record for approval in message.signed}
@@ -63,17 +63,17 @@ class ApprovalChecks:
 
     def waited(self, effects: Sequence[Effect]) -> None:
         """Check an event that has brought no approval."""
-        self._check_held(effects, ())
+        self._check_held(effects, available=())
         self._check_state()
 
     def received(self, effects: Sequence[Effect], approvals: Approvals, *, is_local: bool) -> None:
-        """Check an event with approvals of a peer, or of a client."""
+        """Check an event with approvals from a peer or, if `is_local`, from the node's own client."""
         # Validators' approvals that are dated too far ahead count only in a message that is complete by itself.
-        is_whole = self._term.suffice(approvals.record, approvals.signers)
-        taken = approvals if is_whole else self.model.timely(approvals, self.now)
+        is_complete_alone = self._term.suffice(approvals.record, approvals.signers)
+        taken = approvals if is_complete_alone else self.model.timely(approvals, self.now)
         record, is_new = approvals.record, self.model.keep(taken, self.now)
         if is_local and is_new:
-            self._check_own(effects, approvals)
+            self._check_own_approval(effects, approvals)
         self._check_newcomer(effects, approvals)
         without_withdrawals = Approvals(record, tuple(approval for approval in taken.signed if approval.expires))
         is_complete = record in self._usable and self._term.suffice(record, without_withdrawals.signers)
@@ -87,35 +87,38 @@ class ApprovalChecks:
         if bench.own in self._term.seats:
             bench.require(all(held in sent for held in model.held.values()), "complete approvals are not repeated")
         model.reconsider(self.now)
-        just_approved = self._check_newcomer(effects, None)
+        just_approved = self._check_newcomer(effects, incoming=None)
         listed = model.listed(self.now)
         kept = [(record, model.kept(record)) for record in listed]
-        counting = [(record, (one for one in signed if model.counting([one], self.now))) for record, signed in kept]
+        counting = [
+            (record, (approval for approval in signed if model.counting([approval], self.now)))
+            for record, signed in kept
+        ]
         self._check_held(effects, [Approvals(record, tuple(signed)) for record, signed in counting])
         for record, signers in model.listed(self.now).items():
-            is_due = bench.own not in signers and self._may_join(record, signers)
+            is_due = bench.own not in signers and self._must_approve_as_newcomer(record, signers)
             bench.require(not is_due, "the newcomer does not approve")
-        self._check_signs(effects, just_approved)
+        self._check_signs_of_life(effects, just_approved)
         if model.held:
             self._check_woken()
         self._check_state()
 
-    def _complete(self, offers: Sequence[Approvals]) -> dict[TermRecord, Approvals]:
+    def _complete_by_record(self, offers: Sequence[Approvals]) -> dict[TermRecord, Approvals]:
         """Return the complete approvals among the offers, by record."""
         without_withdrawals = (offer for offer in offers if all(approval.expires for approval in offer.signed))
         return {offer.record: offer for offer in without_withdrawals if self._term.suffice(offer.record, offer.signers)}
 
     def _unexpired(self, record: TermRecord) -> Approvals:
-        return Approvals(record, tuple(one for one in self.model.kept(record) if self.now < one.expires))
+        return Approvals(record, tuple(approval for approval in self.model.kept(record) if self.now < approval.expires))
 
-    def _check_own(self, effects: Sequence[Effect], approvals: Approvals) -> None:
+    def _check_own_approval(self, effects: Sequence[Effect], approvals: Approvals) -> None:
         """Check that the node has stored its own approval and sent it to the validators of both sets."""
         bench = self._bench
         members = set(self._term.members(approvals.record)) - {bench.own}
         bench.expect(receivers(effects, approvals), members, "receivers of its own approval")
         bench.require(approvals.encode() in bench.records.values(), "its own approval is not on disk")
 
-    def _may_join(self, record: TermRecord, signers: Collection[bytes]) -> bool:
+    def _must_approve_as_newcomer(self, record: TermRecord, signers: Collection[bytes]) -> bool:
         """Return whether the node must approve as a newcomer: it is ready, and only newcomers are missing."""
         bench, newcomers = self._bench, self._term.newcomers(record)
         # 1 is the only known version of the rules.
@@ -129,24 +132,30 @@ class ApprovalChecks:
         signed = [message for message in sent if type(message) is Approvals and message is not incoming]
         for approvals in signed:
             signers = model.counting(model.kept(approvals.record), now)
-            is_due = bench.own not in signers and self._may_join(approvals.record, signers)
+            is_due = bench.own not in signers and self._must_approve_as_newcomer(approvals.record, signers)
             bench.require(is_due, "the node approves by itself, which is not due")
-            dates = [approval[:3] for approval in approvals.signed]
+            dates = [(approval.signer, approval.issued, approval.expires) for approval in approvals.signed]
             bench.expect(dates, [(bench.own, now, now + NEWCOMER_S)], "a newcomer's approval")
-            self._check_own(effects, approvals)
+            self._check_own_approval(effects, approvals)
             model.keep(approvals, now)
         return [approvals.record for approvals in signed]
 
     def _check_held(self, effects: Sequence[Effect], available: Sequence[Approvals]) -> None:
-        """Check that the node keeps complete approvals, and none that are worse than the `available` ones (TERM-14)."""
+        """Check the node's complete approvals (TERM-14), and copy them into the model.
+
+        The node must forget none, replace them only by better ones, and hold ones at least as good as `available`.
+        """
         bench, model, now = self._bench, self.model, self.now
         offers = bench.engine.offers(bench.now)
-        held = self._complete(offers)
+        held = self._complete_by_record(offers)
         bench.require(held.keys() >= model.held.keys(), "complete approvals are forgotten")
         for record, approvals in held.items():
             if approvals != (previous := model.held.get(record)):
                 candidates = (
-                    one for each in (previous, *available) if each and each.record == record for one in each.signed
+                    approval
+                    for message in (previous, *available)
+                    if message and message.record == record
+                    for approval in message.signed
                 )
                 is_known = {*candidates, *self._unexpired(record).signed}.issuperset(approvals.signed)
                 bench.require(is_known and record in self._usable, "approvals that do not count are complete")
@@ -179,11 +188,15 @@ class ApprovalChecks:
     def _check_offers(self, offers: Sequence[Approvals]) -> None:
         """Check what the node passes on, that it will repeat that, and that withdrawals are on disk (TERM-19)."""
         bench, model, now = self._bench, self.model, self.now
-        latest = model.withdrawals.values()
-        due = {one for one in latest if model.held or now < one.issued + WEEK_S}
-        bench.expect({one for offer in offers for one in offer.signed if not one.expires}, due, "offered withdrawals")
-        for one in latest:
-            is_stored = any(one.signature in value for value in bench.records.values())
+        withdrawals = model.withdrawals.values()
+        due_withdrawals = {approval for approval in withdrawals if model.held or now < approval.issued + WEEK_S}
+        bench.expect(
+            {approval for offer in offers for approval in offer.signed if not approval.expires},
+            due_withdrawals,
+            "offered withdrawals",
+        )
+        for approval in withdrawals:
+            is_stored = any(approval.signature in value for value in bench.records.values())
             bench.require(is_stored, "a withdrawal is not on disk")
         offered = {(offer.record, offer.signers) for offer in offers}
         for record, signers in model.listed(now).items():
@@ -191,7 +204,7 @@ class ApprovalChecks:
             bench.require(is_offered, "the approvals of an open proposal are not passed on")
         bench.require(not offers or bench.timers.get(TICK) == SECOND, "no repetition is due in a second")
 
-    def _check_signs(self, effects: Sequence[Effect], just_approved: Collection[TermRecord]) -> None:
+    def _check_signs_of_life(self, effects: Sequence[Effect], just_approved: Collection[TermRecord]) -> None:
         """Check the signs of life of a tick. Those of a record that the node has `just_approved` may come later."""
         bench, model, now = self._bench, self.model, self.now
         messages = (effect.message for effect in effects if isinstance(effect, Send))
@@ -209,7 +222,9 @@ class ApprovalChecks:
             if signs is not None:
                 known_signs = model.signs.get(record, {})
                 recent = {node_id: known_signs[node_id].issued for node_id in model.alive(known_signs, now - RECENT_S)}
-                bench.expect(dict(one[:2] for one in signs.signed), recent | {bench.own: now}, "signs of life")
+                bench.expect(
+                    {sign.signer: sign.issued for sign in signs.signed}, recent | {bench.own: now}, "signs of life"
+                )
                 bench.expect(verdict(signs.claims), ACCEPTED, "the signatures of signs of life")
         bench.require(not sent, "signs of life are sent without complete approvals")
 
@@ -218,15 +233,17 @@ class ApprovalChecks:
         bench, model, term, now = self._bench, self.model, self._term, self.now
         listed, proposals = model.listed(now), bench.engine.proposals(bench.now)
         expected = {record: frozenset(signers) for record, signers in listed.items()}
-        bench.expect({one.record: one.approvals.signers for one in proposals}, expected, "signers of proposals")
+        bench.expect(
+            {proposal.record: proposal.approvals.signers for proposal in proposals}, expected, "signers of proposals"
+        )
         for proposal in proposals:
             record = proposal.record
             timely = model.timely(proposal.approvals, now).signers
             waits = not (term.suffice(record, timely) and model.runs(record, now - RECENT_S))
             bench.expect(bool(proposal.shortfall), waits, "whether a proposal is said to wait")
         # The node links to newcomers only if more seats approve their record than can be Byzantine.
-        tolerated = faults_under(term.model, sum(term.seats.values()))
-        backed = (record for record, signers in listed.items() if weigh(term.seats, signers) > tolerated)
+        byzantine_seats = faults_under(term.model, sum(term.seats.values()))
+        backed = (record for record, signers in listed.items() if weigh(term.seats, signers) > byzantine_seats)
         bench.expect(set(bench.engine.newcomers()), set().union(*map(term.newcomers, backed)), "newcomers with links")
         # Through its `frame`, the instance asks whether it may vote for a header (`check`), which nonce and mix hash
         # its next block gets (`mark`), and whether to propose without transactions (`wanted`).
@@ -236,6 +253,10 @@ class ApprovalChecks:
             bench.expect(actual, ACCEPTED if model.may_vote(record, now) else POSTPONED, "a proposed border")
         for header in bench.built:
             model.built.setdefault(header.mix_hash, []).append(now)
-        due = sorted(record.hash for record in model.held if model.may_propose(record, now))
-        bench.expect(frame.mark(GENESIS, bench.now), Mark(due[0], BORDER) if due else UNMARKED, "its next block's mark")
-        bench.expect(frame.wanted(GENESIS), bool(due), "whether it wants a block")
+        proposable = sorted(record.hash for record in model.held if model.may_propose(record, now))
+        bench.expect(
+            frame.mark(GENESIS, bench.now),
+            Mark(proposable[0], BORDER) if proposable else UNMARKED,
+            "its next block's mark",
+        )
+        bench.expect(frame.wanted(GENESIS), bool(proposable), "whether it wants a block")

@@ -4,7 +4,7 @@
 
 A *term* is the period of one validator set (its `seats`). A *record* describes the next set, whose *newcomers* are no
 validators yet; the *border* is the block that switches to it. An *approval* is a signature of a record, or a
-*withdrawal* if its `expires` is 0. Approvals are *complete* (`suffice`) with quorums of both sets and all newcomers.
+*withdrawal* if its `expires` is 0. Approvals are *complete* with quorums of both sets and all newcomers.
 *Signs of life* are signed heartbeats in the format of approvals.
 """
 
@@ -13,10 +13,12 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from raclette.lab.hunt.term_rules.spec_terms import SpecTerm
 from raclette.protocols.terms.record import Approval, Approvals, TermRecord
 
-# From the specification, in this order: the tolerated clock error; how long approvals must still last when a leader
-# proposes their border; the greatest age of a sign of life; the lifetime of a newcomer's approval; and the time for
-# which a withdrawal is passed on.
-AHEAD_S, MARGIN_S, RECENT_S, NEWCOMER_S, WEEK_S = 60, 20, 5, 300, 7 * 86_400
+# These values come from the specification.
+AHEAD_S = 60  # the tolerated clock error
+MARGIN_S = 20  # how long approvals must still last when a leader proposes their border
+RECENT_S = 5  # the greatest age of a sign of life
+NEWCOMER_S = 300  # the lifetime of a newcomer's approval
+WEEK_S = 7 * 86_400  # how long a withdrawal is passed on
 # A leader's first and longest back-off after it has built a border.
 RETRY_S, RETRY_MAX_S = 60, 480
 
@@ -42,7 +44,7 @@ class ApprovalModel:
         self.seen: dict[bytes, int] = {}  # by node: when it last showed a sign of life
         # By record hash: when the node has built its borders.
         self.built: dict[bytes, list[int]] = {}
-        self._of_newcomers: dict[TermRecord, dict[bytes, Approval]] = {}  # by record and signer
+        self._newcomer_approvals: dict[TermRecord, dict[bytes, Approval]] = {}  # by record and signer
 
     def timely(self, approvals: Approvals, now: int) -> Approvals:
         """Return a message without the validators' approvals that are dated too far ahead (TERM-12)."""
@@ -55,57 +57,66 @@ class ApprovalModel:
         return Approvals(approvals.record, tuple(kept))
 
     def keep(self, approvals: Approvals, now: int) -> bool:
-        """Take in a message; return whether one of its approvals is new."""
+        """Store each approval of a message that supersedes its signer's previous one; return whether any did."""
         record, is_new = approvals.record, False
         if record not in self._usable:
             return False
         for approval in approvals.signed:
             if approval.signer in self._term.seats:
-                is_new |= self._keep_of_validator(record, approval, now)
+                is_new |= self._store_validator_approval(record, approval, now)
         # Newcomers' approvals are kept only for the records that some validator's latest approval names.
-        self._of_newcomers = {named: self._of_newcomers.get(named, {}) for named, _ in self.latest.values()}
-        for approval in approvals.signed if record in self._of_newcomers else ():
-            known = self._of_newcomers[record].get(approval.signer)
+        self._newcomer_approvals = {
+            named_record: self._newcomer_approvals.get(named_record, {}) for named_record, _ in self.latest.values()
+        }
+        for approval in approvals.signed if record in self._newcomer_approvals else ():
+            known = self._newcomer_approvals[record].get(approval.signer)
             if (
                 approval.signer not in self._term.seats
                 and approval.expires
                 and (known is None or known.issued < approval.issued)
             ):
-                self._of_newcomers[record][approval.signer], is_new = approval, True
+                self._newcomer_approvals[record][approval.signer], is_new = approval, True
         return is_new
 
     def reconsider(self, now: int) -> None:
         """Apply the `held` approvals again as single ones, since one that was dated ahead may rank highest by now."""
-        again = []
+        reapplied = []
         for held in sorted(self.held.values(), key=lambda approvals: approvals.record.hash):
             if self.allow(held, now):
                 lacking = self.counting(held.signed, now) - self.counting(self.kept(held.record), now)
-                again.append(Approvals(held.record, tuple(one for one in held.signed if one.signer in lacking)))
-        for approvals in again:
+                reapplied.append(
+                    Approvals(held.record, tuple(approval for approval in held.signed if approval.signer in lacking))
+                )
+        for approvals in reapplied:
             self.keep(approvals, now)
 
-    def _keep_of_validator(self, record: TermRecord, approval: Approval, now: int) -> bool:
+    def _store_validator_approval(self, record: TermRecord, approval: Approval, now: int) -> bool:
         known = self.withdrawals.get(approval.signer)
         if not approval.expires and (known is None or rank(approval, now) > rank(known, now)):
             self.withdrawals[approval.signer] = approval
-        if is_later := self._is_later(approval, now):
+        if is_later := self._outranks_latest(approval, now):
             self.latest[approval.signer] = record, approval
         return is_later
 
-    def _is_later(self, approval: Approval, now: int) -> bool:
-        return approval.signer not in self.latest or rank(approval, now) > rank(self.latest[approval.signer][1], now)
+    def _outranks_latest(self, approval: Approval, now: int) -> bool:
+        if approval.signer not in self.latest:
+            return True
+        _, latest = self.latest[approval.signer]
+        return rank(approval, now) > rank(latest, now)
 
     def counting(self, signed: Iterable[Approval], now: int) -> set[bytes]:
         """Return the signers whose approvals have neither expired nor been withdrawn."""
-        pairs = ((one, self.withdrawals.get(one.signer)) for one in signed if now < one.expires)
+        pairs = ((approval, self.withdrawals.get(approval.signer)) for approval in signed if now < approval.expires)
         return {
-            one.signer for one, withdrawal in pairs if withdrawal is None or rank(withdrawal, now) <= rank(one, now)
+            approval.signer
+            for approval, withdrawal in pairs
+            if withdrawal is None or rank(withdrawal, now) <= rank(approval, now)
         }
 
     def kept(self, record: TermRecord) -> list[Approval]:
         """Return the single approvals of the record that the node keeps."""
-        of_validators = (approval for named, approval in self.latest.values() if named == record)
-        return [*of_validators, *self._of_newcomers.get(record, {}).values()]
+        of_validators = (approval for named_record, approval in self.latest.values() if named_record == record)
+        return [*of_validators, *self._newcomer_approvals.get(record, {}).values()]
 
     def allow(self, approvals: Approvals, now: int) -> bool:
         """Return whether the approvals are complete without the expired and the withdrawn ones."""
@@ -113,15 +124,17 @@ class ApprovalModel:
 
     def worth(self, approvals: Approvals, now: int) -> int:
         """Return how many of three purposes the approvals serve: voting for, listing and proposing the change."""
-        return self._allow_vote(approvals, now) + self.allow(approvals, now) + self._are_due(approvals, now)
+        return self._allow_vote(approvals, now) + self.allow(approvals, now) + self._allow_proposal(approvals, now)
 
     def _allow_vote(self, approvals: Approvals, now: int) -> bool:
         """Return whether the unexpired approvals are complete. Voters ignore withdrawals (TERM-21)."""
-        return self._term.suffice(approvals.record, {one.signer for one in approvals.signed if now < one.expires})
+        return self._term.suffice(
+            approvals.record, {approval.signer for approval in approvals.signed if now < approval.expires}
+        )
 
-    def _are_due(self, approvals: Approvals, now: int) -> bool:
+    def _allow_proposal(self, approvals: Approvals, now: int) -> bool:
         """Return whether the approvals let a leader propose: they count, are timely, and outlast `MARGIN_S`."""
-        lasting = (one for one in self.timely(approvals, now).signed if now + MARGIN_S < one.expires)
+        lasting = (approval for approval in self.timely(approvals, now).signed if now + MARGIN_S < approval.expires)
         return self._term.suffice(approvals.record, self.counting(lasting, now))
 
     def listed(self, now: int) -> dict[TermRecord, set[bytes]]:
@@ -139,15 +152,18 @@ class ApprovalModel:
         """Return whether a client may submit the approvals: each would count, or repeats what is known."""
         record, seats = approvals.record, self._term.seats
         # A validator has named the record.
-        is_named = record in self._of_newcomers or not approvals.signers.isdisjoint(seats)
+        is_named = record in self._newcomer_approvals or not approvals.signers.isdisjoint(seats)
 
         def is_acceptable(approval: Approval) -> bool:
             if approval.issued > now + AHEAD_S or 0 < approval.expires <= now:
                 return False
             if approval.signer not in seats:
                 return is_named and approval.signer in record.validators and bool(approval.expires)
-            named, latest = self.latest.get(approval.signer, (record, approval))
-            return self._is_later(approval, now) or (named, bool(latest.expires)) == (record, bool(approval.expires))
+            named_record, latest = self.latest.get(approval.signer, (record, approval))
+            return self._outranks_latest(approval, now) or (named_record, bool(latest.expires)) == (
+                record,
+                bool(approval.expires),
+            )
 
         return record in self._usable and all(map(is_acceptable, approvals.signed))
 
@@ -173,7 +189,7 @@ class ApprovalModel:
 
     def may_propose(self, record: TermRecord, now: int) -> bool:
         """Return whether the node may propose the border of a held record, on an idle chain (TERM-20)."""
-        is_due = self._are_due(self.held[record], now) and now >= self._retry_at(record.hash)
+        is_due = self._allow_proposal(self.held[record], now) and now >= self._retry_at(record.hash)
         return is_due and self.runs(record, now - RECENT_S)
 
     def _retry_at(self, record_hash: bytes) -> int:
@@ -184,7 +200,7 @@ class ApprovalModel:
     def deadlines(self) -> Iterator[int]:
         """Yield the times at which a result of this model may change without a new message."""
         held = (approval for approvals in self.held.values() for approval in approvals.signed)
-        for approval in (*held, *(approval for record in self._of_newcomers for approval in self.kept(record))):
+        for approval in (*held, *(approval for record in self._newcomer_approvals for approval in self.kept(record))):
             yield from (approval.expires, approval.expires - MARGIN_S, approval.issued - AHEAD_S)
         yield from (withdrawal.issued + WEEK_S for withdrawal in self.withdrawals.values())
         yield from (seen + RECENT_S + 1 for seen in self.seen.values())

@@ -27,34 +27,51 @@ from raclette.sim.harness.world import NON_VALIDATOR
 
 # Dates of issue and lifetimes, in seconds from now. They surround the tolerated clock error (`AHEAD_S`), and the time
 # that approvals must still last when a leader acts on them (`MARGIN_S`).
-_ODD_DATES = (-WEEK_S + 2, -AHEAD_S - 1, -AHEAD_S, -1, 1, AHEAD_S, AHEAD_S + 1, AHEAD_S + 2, AHEAD_S + MARGIN_S + 1)
-_SHORT_LIVES = (0, 1, 2, MARGIN_S, MARGIN_S + 1, MARGIN_S + 2, 2 * MARGIN_S, 2 * AHEAD_S)
+_EDGE_OFFSETS_S = (
+    -WEEK_S + 2,
+    -AHEAD_S - 1,
+    -AHEAD_S,
+    -1,
+    1,
+    AHEAD_S,
+    AHEAD_S + 1,
+    AHEAD_S + 2,
+    AHEAD_S + MARGIN_S + 1,
+)
+_SHORT_LIFETIMES_S = (0, 1, 2, MARGIN_S, MARGIN_S + 1, MARGIN_S + 2, 2 * MARGIN_S, 2 * AHEAD_S)
 
 
 class ApprovalTrial:
-    """A node in term 0 that is no quorum by itself, so that the term goes on whatever it proposes."""
+    """A node in term 0 that is not a quorum by itself, so that the term goes on whatever it proposes."""
 
     def __init__(self, adapter: Adapter, random: Random) -> None:
-        self._random, drawn = random, adapter.draw_parameters(random)
-        founders, seats = draw_seats(random, 3, 5), draw_seats(random, 1, 4)  # the sets of genesis and of the next term
-        own = random.choice((*seats, *seats, *founders, random.choice(NODES)))
+        self._random, parameters = random, adapter.draw_parameters(random)
+        founders, next_seats = (
+            draw_seats(random, 3, 5),
+            draw_seats(random, 1, 4),
+        )  # the sets of genesis and of the next term
+        own = random.choice((*next_seats, *next_seats, *founders, random.choice(NODES)))
         # As a founder the node gets weight 1, so that it is no quorum. APPROVED names the invariant under test.
-        self.bench = bench = Bench(APPROVED, adapter, drawn, founders | dict.fromkeys(founders.keys() & {own}, 1), own)
+        self.bench = bench = Bench(
+            APPROVED, adapter, parameters, founders | dict.fromkeys(founders.keys() & {own}, 1), own
+        )
         bench.setup = bench.setup._replace(active=random.chance(7, 8))  # an inactive node only follows
         bench.linked.update(random.choice((NODES, NODES, ())))
         self._term = bench.first
-        first, rival = (self._term.next_record(each, drawn) for each in (seats, draw_seats(random, 1, 4)))
+        # Most inputs concern the record `first`, and some a `rival` with its own draw of validators.
+        first, rival = (self._term.next_record(each, parameters) for each in (next_seats, draw_seats(random, 1, 4)))
         # A record with an unknown parameter is ignored, unless its version of the rules is unknown too (TERM-13). So is
         # a record of another chain or term (TERM-10).
-        unknown = replace(first, settings=b'{"unknown":1}')
-        usable = first, rival, replace(unknown, rules=2)
-        unusable = unknown, replace(first, previous=first.hash), replace(first, number=2)
-        self._records = (*[first] * 12, *[rival] * 3, usable[2], *unusable)
+        unknown_parameter = replace(first, settings=b'{"unknown":1}')
+        unknown_rules = replace(unknown_parameter, rules=2)
+        usable = first, rival, unknown_rules
+        unusable = unknown_parameter, replace(first, previous=first.hash), replace(first, number=2)
+        self._records = (*[first] * 12, *[rival] * 3, unknown_rules, *unusable)
         self._checks = ApprovalChecks(bench, (*usable, *unusable), usable)
         self._sent: list[tuple[bytes, Approvals]] = []  # (message prefix, content), for replays
 
     def run(self, steps: int) -> None:
-        """Give the node so many drawn inputs. Raises Violation."""
+        """Give the node `steps` random inputs. Raises Violation."""
         inputs = (
             *[self._single_approval, self._many_approvals, self._waiting, self._waiting] * 2,
             *[self._withdrawal, self._signs_of_life] * 2,
@@ -62,30 +79,37 @@ class ApprovalTrial:
         )
         self._checks.start()
         for number in range(1, steps + 1):
-            give = self._random.choice(inputs)
-            self.bench.step = f"step {number} ({give.__name__.replace('_', ' ').strip()})"
-            give()
+            send_input = self._random.choice(inputs)
+            self.bench.step = f"step {number} ({send_input.__name__.replace('_', ' ').strip()})"
+            send_input()
 
-    def _date(self, signer: bytes) -> int:
-        """Draw the present, a date at a limit, or one next to the signer's latest."""
+    def _draw_issue_date(self, signer: bytes) -> int:
+        """Draw a date of issue: the present, a date at a rule's limit, or one near the signer's latest approval."""
         random, now, known = self._random, self._checks.now, self._checks.model.latest.get(signer)
-        latest = now if known is None else known[1].issued
+        latest = now if known is None else known[1].issued  # `known` is (record, approval)
         later = max(now, latest + 1) if latest <= now + AHEAD_S else now
-        return random.choice((later, later, later, latest + random.between(-1, 1), now + random.choice(_ODD_DATES)))
+        return random.choice(
+            (later, later, later, latest + random.between(-1, 1), now + random.choice(_EDGE_OFFSETS_S))
+        )
 
-    def _approval(self, record: TermRecord, signer: bytes, expires: int) -> Approval:
-        issued = self._date(signer)
+    def _sign_approval(self, record: TermRecord, signer: bytes, expires: int) -> Approval:
+        issued = self._draw_issue_date(signer)
         digest = digest_of("raclette/terms/approval", record.hash, issued, expires)
         return Approval(signer, issued, expires, SIGNATURES.signer(signer).sign(digest))
 
-    def _approvals(self, record: TermRecord, signers: Sequence[bytes]) -> Approvals:
+    def _sign_approvals(self, record: TermRecord, signers: Sequence[bytes]) -> Approvals:
         """Sign approvals, about one of which is short-lived."""
         random, now = self._random, self._checks.now
-        lives = [random.choice(_SHORT_LIVES) if random.chance(1, len(signers) + 1) else WEEK_S for _ in signers]
-        signed = (self._approval(record, signer, now + life) for signer, life in zip(signers, lives, strict=True))
+        lifetimes = [
+            random.choice(_SHORT_LIFETIMES_S) if random.chance(1, len(signers) + 1) else WEEK_S for _ in signers
+        ]
+        signed = (
+            self._sign_approval(record, signer, now + lifetime)
+            for signer, lifetime in zip(signers, lifetimes, strict=True)
+        )
         return Approvals(record, tuple(signed))
 
-    def _others(self, nodes: Sequence[bytes]) -> list[bytes]:
+    def _possible_signers(self, nodes: Sequence[bytes]) -> list[bytes]:
         """Return the nodes for which the trial may sign. The tested node is omitted unless it is a validator.
 
         As a newcomer, it must sign its approval by itself (TERM-15).
@@ -95,8 +119,8 @@ class ApprovalTrial:
     def _single_approval(self) -> None:
         random = self._random
         record = random.choice(self._records)
-        signer = random.choice(self._others([*self._term.members(record), random.choice(NODES)]))
-        self._deliver(APPROVALS, self._approvals(record, [signer]))
+        signer = random.choice(self._possible_signers([*self._term.members(record), random.choice(NODES)]))
+        self._deliver(APPROVALS, self._sign_approvals(record, [signer]))
 
     def _many_approvals(self) -> None:
         """Send just enough approvals, one too few or too many, or the newcomers'; together or one by one."""
@@ -105,22 +129,22 @@ class ApprovalTrial:
         enough, members = self._term.just_enough(record, random), self._term.members(record)
         fewer, more = random.sample(enough, len(enough) - 1), list(dict.fromkeys((*enough, random.choice(NODES))))
         newcomers = sorted(self._term.newcomers(record))
-        signers = self._others(random.choice((enough, enough, enough, members, fewer, more, newcomers)))
-        for some in random.choice(([signers], [signers], [[signer] for signer in signers])) if signers else ():
-            self._deliver(APPROVALS, self._approvals(record, some))
+        signers = self._possible_signers(random.choice((enough, enough, enough, members, fewer, more, newcomers)))
+        for batch in random.choice(([signers], [signers], [[signer] for signer in signers])) if signers else ():
+            self._deliver(APPROVALS, self._sign_approvals(record, batch))
 
     def _withdrawal(self) -> None:
         random, known = self._random, self._checks.model.withdrawals
         record = random.choice(self._records)
-        signer = random.choice(self._others([*self._term.members(record), *known, *known]))
-        self._deliver(APPROVALS, Approvals(record, (self._approval(record, signer, expires=0),)))
+        signer = random.choice(self._possible_signers([*self._term.members(record), *known, *known]))
+        self._deliver(APPROVALS, Approvals(record, (self._sign_approval(record, signer, expires=0),)))
 
     def _own_approval(self) -> None:
         """Submit an approval or withdrawal with the node's own key, as its operator does."""
         bench, record = self.bench, self._random.choice(self._records)
         expires = self._random.choice((0, *[self._checks.now + WEEK_S] * 2))
-        approvals = Approvals(record, (self._approval(record, bench.own, expires),))
-        if bench.own in self._term.seats and self._is_accepted(approvals):
+        approvals = Approvals(record, (self._sign_approval(record, bench.own, expires),))
+        if bench.own in self._term.seats and self._check_client_submission(approvals):
             self._checks.received(bench.handle(Received(bench.now, bench.own, approvals)), approvals, is_local=True)
 
     def _signs_of_life(self) -> None:
@@ -129,14 +153,14 @@ class ApprovalTrial:
         nodes = [node_id for node_id in self._term.members(record) if node_id != self.bench.own]
         signed = []
         for signer in random.choice((nodes, nodes, random.sample(nodes, 1), [NON_VALIDATOR])):
-            issued = now + random.choice((0, random.choice(_ODD_DATES)))
+            issued = now + random.choice((0, random.choice(_EDGE_OFFSETS_S)))
             signature = SIGNATURES.signer(signer).sign(digest_of("raclette/terms/life", record.hash, issued))
             signed.append(Approval(signer, issued, expires=0, signature=signature))
         self._deliver(SIGNS_OF_LIFE, Approvals(record, tuple(signed)))
 
     def _replay(self) -> None:
-        for kind, approvals in self._random.sample(self._sent, min(2, len(self._sent))):
-            self._deliver(kind, approvals)
+        for prefix, approvals in self._random.sample(self._sent, min(2, len(self._sent))):
+            self._deliver(prefix, approvals)
 
     def _change_of_links(self) -> None:
         bench, random = self.bench, self._random
@@ -167,33 +191,39 @@ class ApprovalTrial:
         else:
             self._checks.waited(bench.handle(Pending(bench.now)))
 
-    def _is_accepted(self, approvals: Approvals) -> bool:
+    def _check_client_submission(self, approvals: Approvals) -> bool:
         """Check and return the answer to a client that submits the approvals."""
         bench, accepts = self.bench, self._checks.model.accepts(approvals, self._checks.now)
         actual = verdict(lambda: bench.engine.check_approvals(approvals, bench.now))
         bench.expect(actual, ACCEPTED if accepts else REFUSED, "a client's approvals")
         return accepts
 
-    def _deliver(self, kind: bytes, approvals: Approvals) -> None:
-        """Send a frame, which the node must drop unverified exactly under TERM-10 and TERM-16."""
+    def _deliver(self, prefix: bytes, approvals: Approvals) -> None:
+        """Send a message from a peer, and check the node's reaction.
+
+        The node must drop it unverified unless it concerns the next term, all signers are members, and a validator is
+        among them if there are several (TERM-10, TERM-16).
+        """
         bench, checks, term, record = self.bench, self._checks, self._term, approvals.record
-        self._sent.append((kind, approvals))
+        self._sent.append((prefix, approvals))
         is_next = (record.number, record.previous) == (term.number + 1, term.id)
         is_of_members = approvals.signers.issubset(term.members(record))
-        is_read = is_next and is_of_members and (len(approvals.signed) == 1 or approvals.signers & term.seats.keys())
-        message = bench.engine.decode(kind + approvals.encode())
+        must_be_read = (
+            is_next and is_of_members and (len(approvals.signed) == 1 or approvals.signers & term.seats.keys())
+        )
+        message = bench.engine.decode(prefix + approvals.encode())
         # The engine decodes a message that it drops as a *closed* placeholder.
-        bench.expect(is_closed(message), not is_read, "whether the message is dropped unverified")
+        bench.expect(is_closed(message), not must_be_read, "whether the message is dropped unverified")
         bench.expect(verdict(message.claims), ACCEPTED, "the message's signatures")
-        if kind == APPROVALS:
-            self._is_accepted(approvals)
+        if prefix == APPROVALS:
+            self._check_client_submission(approvals)
         # Pass approvals of another term without the decoder, as if they had been decoded before the term changed.
         effects = bench.handle(
-            Received(bench.now, NON_VALIDATOR, message if is_next or kind != APPROVALS else approvals)
+            Received(bench.now, NON_VALIDATOR, message if is_next or prefix != APPROVALS else approvals)
         )
-        if is_read and kind == APPROVALS:
+        if must_be_read and prefix == APPROVALS:
             checks.received(effects, approvals, is_local=False)
             return
-        if is_read:
+        if must_be_read:
             checks.model.note_signs(approvals, checks.now)
         checks.waited(effects)

@@ -56,7 +56,7 @@ def receivers(effects: Iterable[Effect], message: object) -> set[bytes]:
     return {effect.peer for effect in effects if isinstance(effect, Send) and effect.message == message}
 
 
-class _Observed:
+class _ObservedProtocol:
     """A protocol whose instances show their setup, events and effects to the bench."""
 
     def __init__(self, protocol: Protocol, bench: "Bench") -> None:
@@ -69,10 +69,11 @@ class _Observed:
         engine, bench = self._protocol.make(setup), self._bench
         handle = engine.handle
 
-        def record(event: Event) -> tuple[Effect, ...]:
+        def record_event(event: Event) -> tuple[Effect, ...]:
             event, bench.instead = bench.instead or event, None
             bench.inner.append((event, handle(event)))
-            return bench.inner[-1][1]
+            _, effects = bench.inner[-1]
+            return effects
 
         build: Callable[[Header, Draft], Block]
 
@@ -84,26 +85,23 @@ class _Observed:
         # Observe only the engine that runs a term, which sees the chain through a `TermView`.
         if isinstance(setup.chain, TermView):
             build, setup.chain.build = setup.chain.build, record_build  # type: ignore[method-assign]
-            bench.inner_setup, engine.handle = setup, record  # type: ignore[method-assign]
+            bench.inner_setup, engine.handle = setup, record_event  # type: ignore[method-assign]
         return engine
 
 
 class Bench:
     """The node `own` of a chain with these `founders`. Its violations are those of the invariant `name`.
 
-    `inner` has the instance's events and effects within the last event, and `inner_setup` the instance's arguments.
-    If set, `instead` replaces the inner engine's next event.
-
     `founders` has the weights of the genesis validators, and `drawn` the protocol's parameters.
     """
 
     engine: TermsEngine
-    inner_setup: EngineSetup
+    inner_setup: EngineSetup  # the arguments of the current instance
 
     def __init__(
         self, name: str, adapter: Adapter, drawn: Mapping[str, Any], founders: Mapping[bytes, int], own: bytes
     ) -> None:
-        self._name, self.own = name, own
+        self._invariant, self.own = name, own
         self._protocol = find_protocol(adapter.protocol)
         weights = tuple(founders.values())
         parameters = adapter.parameters({**drawn, "weights": list(weights)}, list(founders))
@@ -118,10 +116,11 @@ class Bench:
         self.timers: dict[str, int] = {}
         self.linked: set[bytes] = set()  # the nodes that count as connected
         self.is_ready = True  # whether it may approve a set that it joins (TERM-15 in spec/terms.md)
+        # Each (event, effects) of the instance during the outer engine's last event.
         self.inner: list[tuple[Event, tuple[Effect, ...]]] = []
         # The blocks that the instance has built within the last event.
         self.built: list[Header] = []
-        self.instead: Event | None = None
+        self.instead: Event | None = None  # if set, the instance gets it in place of its next event
         self.events = 0
         # What the node was last given, for the text of a violation.
         self.step = "its start"
@@ -130,7 +129,7 @@ class Bench:
         """Start a new engine on the chain and the records."""
         self.timers.clear()
         self.engine = TermsEngine(
-            cast(Protocol, _Observed(self._protocol, self)),
+            cast(Protocol, _ObservedProtocol(self._protocol, self)),
             self.setup._replace(records=dict(sorted(self.records.items()))),
             is_ready=lambda record: self.is_ready,
             is_linked=self.linked.__contains__,
@@ -162,22 +161,22 @@ class Bench:
     def require(self, holds: object, fault: str) -> None:
         """Report `fault` unless the condition holds."""
         if not holds:
-            Violation(self._name, f"after {self.step}: {fault}", node=0).report()
+            Violation(self._invariant, f"after {self.step}: {fault}", node=0).report()
 
-    def expect(self, found: object, expected: object, what: str) -> None:
+    def expect(self, actual: object, expected: object, what: str) -> None:
         """Report a difference in `what`."""
-        if found != expected:
-            self.require(False, f"{what}: {_short(found)}; expected {_short(expected)}")
+        if actual != expected:
+            self.require(False, f"{what}: {_abbreviate(actual)}; expected {_abbreviate(expected)}")
 
 
-def _short(value: object) -> str:
+def _abbreviate(value: object) -> str:
     """Format a value with the beginnings of its hashes and ids."""
     if isinstance(value, bytes):
         return value.hex()[:8]
     if isinstance(value, TermRecord):
-        return f"record {_short(value.hash)}"
+        return f"record {_abbreviate(value.hash)}"
     if isinstance(value, Mapping):
-        return _short(set(value.items()))
+        return _abbreviate(set(value.items()))
     if isinstance(value, set | frozenset):
-        return f"{{{', '.join(sorted(map(_short, value)))}}}"
-    return f"({', '.join(map(_short, value))})" if isinstance(value, list | tuple) else str(value)
+        return f"{{{', '.join(sorted(map(_abbreviate, value)))}}}"
+    return f"({', '.join(map(_abbreviate, value))})" if isinstance(value, list | tuple) else str(value)

@@ -37,56 +37,62 @@ from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.world import NON_VALIDATOR
 
 # TERM-29: the least time before and between two answers to a validator of an earlier term.
-ANSWER_NS = 2 * SECOND
+ANSWER_INTERVAL_NS = 2 * SECOND
 
 
 class BorderTrial:
-    """A node that makes no block itself. `_final` is the height that it must have finalised."""
+    """Test of a node that only receives blocks. `_final_height` is the height that it must have finalised so far."""
 
     def __init__(self, adapter: Adapter, random: Random) -> None:
-        self._adapter, self._random, self._drawn = adapter, random, adapter.draw_parameters(random)
+        self._adapter, self._random, self._parameters = adapter, random, adapter.draw_parameters(random)
         founders = draw_seats(random, 1, 3)
-        self.bench = bench = Bench(BORDERS, adapter, self._drawn, founders, random.choice((*founders, *NODES)))
+        self.bench = bench = Bench(BORDERS, adapter, self._parameters, founders, random.choice((*founders, *NODES)))
         # A proven ancestor without a certificate becomes final once it is `descendants_max` blocks deep (TERM-36).
         bench.setup = bench.setup._replace(descendants_max=random.choice((0, 0, 1, 2, bench.setup.descendants_max)))
         bench.linked.update(NODES)
         self._stages: Sequence[Stage] = ()
         self._headers = {bench.first.base.hash: bench.first.base}
-        self._ordered: list[Border] = []  # the resets that the node has been given
+        self._ordered_resets: list[Border] = []  # the resets that the node has been given
         # The certificates that the node has made for borders, by their hash.
-        self._made: dict[bytes, bytes] = {}
-        self._final = 0
+        self._own_certificates: dict[bytes, bytes] = {}
+        self._final_height = 0
 
     def run(self, steps: int) -> None:
-        """Take the node through so many terms. Raises Violation."""
+        """Take the node through `steps` terms. Raises Violation."""
         bench, random = self.bench, self._random
-        self._stages = draw_history(bench, self._adapter, self._drawn, random, steps)
+        self._stages = draw_history(bench, self._adapter, self._parameters, random, steps)
         for stage in self._stages:
-            self._headers |= {one.header.hash: one.header for one in (*stage.ordinary, stage.marked, *stage.above)}
+            self._headers |= {
+                certified.header.hash: certified.header for certified in (*stage.ordinary, stage.marked, *stage.above)
+            }
         bench.start()
         check_borders(bench, self._stages, random)
         if random.chance(1, 2):  # a joining node is given all resets at its start
             for stage in self._stages:
-                self._order(stage.end)
+                self._order_if_reset(stage.end)
         for stage in self._stages:
-            if self._terms()[-1] == stage.term:  # a reset may have ended this term already
+            if self._expected_terms()[-1] == stage.term:  # a reset may have ended this term already
                 bench.step = f"the start of term {stage.term.number}"
-                self._follow(stage)
+                self._run_term(stage)
             self._check_ended(stage)
 
-    def _terms(self) -> list[SpecTerm]:
+    def _expected_terms(self) -> list[SpecTerm]:
         """Return the terms that the node must have begun."""
         terms = [self.bench.first]
         for end in (stage.end for stage in self._stages):
-            if end.header.number > self._final or (end.is_reset and end not in self._ordered):
+            if end.header.number > self._final_height or (end.is_reset and end not in self._ordered_resets):
                 break
             terms.append(terms[-1].following(end))
         return terms
 
     # --- inputs -------------------------------------------------------------------------------------------------------
 
-    def _follow(self, stage: Stage) -> None:
-        """Take the node from the start of the stage's term to its end, by a random route."""
+    def _run_term(self, stage: Stage) -> None:
+        """Take the node from the start of the stage's term to its end, by a random route.
+
+        The node may first get the approvals or the reset. Then it gets each ordinary block, with a certificate or as a
+        proven ancestor. The term ends by the reset, by the instance's own decision, or by a border from a peer.
+        """
         bench, random, term, end = self.bench, self._random, stage.term, stage.end
         is_approved = False
         if stage.is_stopped:
@@ -99,28 +105,28 @@ class BorderTrial:
         if is_approved:
             self._approve(stage, bench.now // SECOND)
         if random.chance(1, 2):
-            self._order(end)
+            self._order_if_reset(end)
         for certified in stage.ordinary[: end.header.number - term.base.number]:
             is_reset_block = certified.header == end.header
-            if is_reset_block and end in self._ordered:
+            if is_reset_block and end in self._ordered_resets:
                 above = next(
                     other for other in (*stage.ordinary, stage.marked) if other.header.number > end.header.number
                 )
                 self._check_header("a header above a reset's block", above.header, POSTPONED)
-            if random.chance(1, 2) or (is_reset_block and end not in self._ordered):
-                self._offer(
+            if random.chance(1, 2) or (is_reset_block and end not in self._ordered_resets):
+                self._deliver_block(
                     "a certified block", certified.block, term.certificate(certified.inner), certified.header.number
                 )
             else:
                 depth = 0 if is_reset_block else bench.setup.descendants_max
-                self._offer("an ancestor", certified.block, None, certified.header.number - depth)
+                self._deliver_block("an ancestor", certified.block, None, certified.header.number - depth)
         if end.is_reset:
-            self._order(end)
+            self._order_if_reset(end)
         # The node ignores approvals of a record with an unknown parameter, so it cannot complete that border itself.
         elif UNKNOWN not in end.record.parameters and random.chance(1, 2):  # TERM-13
-            self._decide(stage, is_approved=is_approved)
+            self._end_by_own_decision(stage, is_approved=is_approved)
         else:
-            self._pass_border(stage)
+            self._end_by_peer(stage)
 
     def _approve(self, stage: Stage, issued: int) -> tuple[Effect, ...]:
         """Give the node approvals of the next record from all validators of both sets, dated `issued` (s)."""
@@ -129,10 +135,10 @@ class BorderTrial:
             Received(bench.now, NON_VALIDATOR, approvals_of(record, stage.term.members(record), issued))
         )
 
-    def _decide(self, stage: Stage, *, is_approved: bool) -> None:
+    def _end_by_own_decision(self, stage: Stage, *, is_approved: bool) -> None:
         """Let the instance itself get the certificate of the border or of its filler (TERM-23, TERM-24)."""
         bench, random, border = self.bench, self._random, stage.marked.header
-        witness = random.choice((stage.marked, *[*stage.above[:1]] * 3))
+        witness = random.choice((stage.marked, *[*stage.above[:1]] * 3))  # mostly the filler, if there is one
         bench.step = f"the instance's certificate of block {witness.header.number}"
         bench.chain.check(stage.marked.block)  # this also stores the block
         # The bench passes this event to the instance in place of the `Pending`, bypassing the outer engine.
@@ -144,71 +150,74 @@ class BorderTrial:
             bench.require(not bench.inner, "the instance goes on")
             # The approvals may have expired or be dated ahead. That does not matter once a quorum has voted (TERM-30).
             effects = self._approve(stage, bench.now // SECOND + random.choice((0, -2 * WEEK_S, WEEK_S)))
-        self._final, certificate = border.number, bench.chain.certificate(border.hash)
+        self._final_height, certificate = border.number, bench.chain.certificate(border.hash)
         bench.expect(bench.chain.head.number, border.number, "the head")
         check_case(bench, stage, Case("the node's own certificate of the border", border, certificate, ACCEPTED))
-        self._made[border.hash] = certificate
-        self._settle(effects)
+        self._own_certificates[border.hash] = certificate
+        self._start_due_terms(effects)
 
-    def _order(self, end: Border) -> None:
+    def _order_if_reset(self, end: Border) -> None:
         """Order the reset as the node's operator; do nothing if `end` is an ordinary border."""
         bench = self.bench
         if end.is_reset:
             bench.step = f"the reset to term {end.record.number}"
             bench.expect(verdict(partial(bench.engine.check_reset, end)), ACCEPTED, "the reset")
-            self._ordered.append(end)
-            self._settle(bench.handle(Received(bench.now, bench.own, Reset(end))))
+            self._ordered_resets.append(end)
+            self._start_due_terms(bench.handle(Received(bench.now, bench.own, Reset(end))))
 
-    def _offer(self, what: str, block: Block, certificate: bytes | None, final: int = 0) -> None:
-        """Deliver a block, after which the height `final` must be final.
+    def _deliver_block(self, what: str, block: Block, certificate: bytes | None, final_height: int = 0) -> None:
+        """Deliver a block, after which the height `final_height` must be final.
 
         If `certificate` is None, the block comes as one that sync has proven by a descendant's certificate.
         """
         bench = self.bench
-        bench.step, self._final = f"{what} at height {block.number}", max(self._final, final)
+        bench.step, self._final_height = f"{what} at height {block.number}", max(self._final_height, final_height)
         kind = AncestorReceived if certificate is None else BlockReceived
-        self._settle(bench.handle(kind(bench.now, NON_VALIDATOR, block, certificate or b"")))
+        self._start_due_terms(bench.handle(kind(bench.now, NON_VALIDATOR, block, certificate or b"")))
 
-    def _pass_border(self, stage: Stage) -> None:
+    def _end_by_peer(self, stage: Stage) -> None:
         """Deliver the border with its certificate from a peer: as a synced block, or in a handover."""
         bench, random, end, block = self.bench, self._random, stage.end, stage.marked.block
         handover = Received(bench.now, NON_VALIDATOR, bench.engine.decode(HANDOVER + end.encode()))
         if bench.chain.block(block.hash) is None:
             bench.step = "a handover without its block"
             bench.require(Fetch(NON_VALIDATOR, block.hash) in bench.handle(handover), "the block is not fetched")
-        is_reset_block = any(reset.header == block.header for reset in self._ordered)
+        is_reset_block = any(reset.header == block.header for reset in self._ordered_resets)
         # Neither a border nor a block above it may become final as a mere ancestor.
         for certified in (stage.marked, *stage.above[:3]) if random.chance(1, 2) and not is_reset_block else ():
-            self._offer("a false ancestor", certified.block, None)
+            self._deliver_block("a false ancestor", certified.block, certificate=None)
         if random.chance(1, 2):
-            self._offer("a border", block, end.certificate, block.number)
+            self._deliver_block("a border", block, end.certificate, block.number)
         else:
             bench.chain.check(block)
-            bench.step, self._final = "a handover", block.number
-            self._settle(bench.handle(handover))
+            bench.step, self._final_height = "a handover", block.number
+            self._start_due_terms(bench.handle(handover))
 
-    def _settle(self, effects: tuple[Effect, ...]) -> None:
+    def _start_due_terms(self, effects: tuple[Effect, ...]) -> None:
         """Start any term that is due, by the timer BEGIN or by a restart, and check the node's terms and database."""
-        bench, terms = self.bench, self._terms()
-        bench.expect(bench.chain.finalized.number, self._final, "the last final block")
+        bench, terms = self.bench, self._expected_terms()
+        bench.expect(bench.chain.finalized.number, self._final_height, "the last final block")
         # The instance's genesis is its term's base, so this holds while the next instance has not started.
-        is_at_border = bench.chain.finalized.nonce == BORDER and bench.inner_setup.chain.genesis.number < self._final
+        is_at_border = (
+            bench.chain.finalized.nonce == BORDER and bench.inner_setup.chain.genesis.number < self._final_height
+        )
         if is_at_border and BEGIN in bench.timers:
             self._check_nothing_deleted(effects)
-        begun = bench.start() if self._random.chance(1, 5) else None
+        start_effects = bench.start() if self._random.chance(1, 5) else None
         while BEGIN in bench.timers:
-            begun = (*(begun or ()), *bench.fire(BEGIN))
+            start_effects = (*(start_effects or ()), *bench.fire(BEGIN))
         actual = [(term.record, term.base.hash, term.domain) for term in bench.engine.terms.all]
         bench.expect(actual, [(term.record, term.base.hash, term.domain) for term in terms], "the terms")
-        if begun is not None and len(terms) > 1:
-            self._check_handover(self._stages[len(terms) - 2], (*effects, *begun))
+        if start_effects is not None and len(terms) > 1:
+            last_ended = self._stages[len(terms) - 2]
+            self._check_handover(last_ended, (*effects, *start_effects))
         self._check_records(terms)
 
     # --- checks -------------------------------------------------------------------------------------------------------
 
     def _check_nothing_deleted(self, effects: Sequence[Effect]) -> None:
         """Check that the event which ends a term deletes only what the instance has deleted (TERM-25)."""
-        inner = (effect for _, done in self.bench.inner for effect in done)
+        inner = (effect for _, event_effects in self.bench.inner for effect in event_effects)
         deleted_by_instance = tuple(
             effect.key for effect in inner if isinstance(effect, Persist) and effect.value is None
         )
@@ -219,17 +228,21 @@ class BorderTrial:
         )
 
     def _check_handover(self, ended: Stage, effects: Sequence[Effect]) -> None:
-        """Check the handovers of a term's start (TERM-26)."""
+        """Check that a member of either set sends a new border to all other members when the term starts (TERM-26)."""
         bench, end, members = self.bench, ended.end, set(ended.term.members(ended.end.record))
-        is_due = bench.own in members and not end.is_reset and self._final == end.header.number
+        is_due = bench.own in members and not end.is_reset and self._final_height == end.header.number
         bench.expect(
-            self._handed(effects, end), members - {bench.own} if is_due else set(), "receivers of the handover"
+            self._handover_receivers(effects, end),
+            members - {bench.own} if is_due else set(),
+            "receivers of the handover",
         )
 
     def _check_records(self, terms: Sequence[SpecTerm]) -> None:
         """Check that the node's database has its resets, and no entry of an earlier term (TERM-25)."""
         bench, records = self.bench, self.bench.records
-        bench.require(all(reset.encode() in records.values() for reset in self._ordered), "a reset is not on disk")
+        bench.require(
+            all(reset.encode() in records.values() for reset in self._ordered_resets), "a reset is not on disk"
+        )
         if any(not stage.end.is_reset for stage in self._stages[: len(terms) - 1]):
             # This key raises the database's format version.
             bench.require(TERMS_BEGUN in records, "earlier releases would still open the database")
@@ -282,7 +295,9 @@ class BorderTrial:
                 bench.expect(actual, ACCEPTED if header is filler else REFUSED, "a proposal above a border")
         actual = verdict(partial(frame.check, filler, stage.term.base, bench.now))
         bench.expect(actual, REFUSED, "a filler without a border")
-        bench.expect([frame.worth(Block(one)) for one in (border, filler)], [True, False], "worth of border and filler")
+        bench.expect(
+            [frame.worth(Block(header)) for header in (border, filler)], [True, False], "worth of border and filler"
+        )
 
     def _check_stopped(self, stage: Stage) -> None:
         """Check that the node accepts no block of a term that it cannot follow (TERM-40)."""
@@ -293,8 +308,8 @@ class BorderTrial:
         check_case(bench, stage, Case("a certificate of unknown rules", first.header, certificate, POSTPONED))
         # A *closed* message is the placeholder for one that the engine drops unread.
         bench.require(is_closed(bench.engine.decode(ENVELOPE + stage.term.label)), "a message of unknown rules is read")
-        self._offer("a block of unknown rules", first.block, certificate)
-        self._offer("an ancestor of unknown rules", first.block, None)
+        self._deliver_block("a block of unknown rules", first.block, certificate)
+        self._deliver_block("an ancestor of unknown rules", first.block, certificate=None)
 
     def _check_ended(self, stage: Stage) -> None:
         """Check that the term's blocks stay valid, and that its validators can add none (TERM-32, TERM-34)."""
@@ -303,45 +318,56 @@ class BorderTrial:
         blocks = (*stage.ordinary, stage.marked, *stage.above)
         is_next_stopped = bool(bench.engine.terms.current.problem)
         # The term's last block, and the one above it.
-        for one in blocks[: end.header.number - term.base.number + 1][-2:]:
-            certificate = term.certificate(one.inner)
-            if one.header == end.header:
-                valid = Case("a term's last block", one.header, end.certificate or certificate, ACCEPTED)
+        for certified in blocks[: end.header.number - term.base.number + 1][-2:]:
+            certificate = term.certificate(certified.inner)
+            if certified.header == end.header:
+                valid = Case("a term's last block", certified.header, end.certificate or certificate, ACCEPTED)
                 check_case(bench, stage, valid)
-                self._offer("a term's last block again", one.block, valid.certificate)
-            elif one.header.number > end.header.number:
+                self._deliver_block("a term's last block again", certified.block, valid.certificate)
+            elif certified.header.number > end.header.number:
                 expected = POSTPONED if is_next_stopped else REFUSED
-                check_case(bench, stage, Case("a block of retired validators", one.header, certificate, expected))
-                self._offer("a block of retired validators", one.block, certificate)
-        for one in () if end.is_reset else stage.above[:1]:
-            self._check_header("a filler of a term that has ended", one.header, POSTPONED)
+                check_case(bench, stage, Case("a block of retired validators", certified.header, certificate, expected))
+                self._deliver_block("a block of retired validators", certified.block, certificate)
+        for certified in () if end.is_reset else stage.above[:1]:
+            self._check_header("a filler of a term that has ended", certified.header, POSTPONED)
 
     def _check_answers(self, ended: Stage) -> None:
         """Check the answers to messages of other terms, from the start of a term on (TERM-7, TERM-29)."""
-        bench, current, began = self.bench, self._terms()[-1], self.bench.now
+        bench, current, began = self.bench, self._expected_terms()[-1], self.bench.now
         validator = ended.term.record.validators[0]
 
-        def answered(peer: bytes, term_label: bytes, after: int) -> set[bytes]:
-            """Send a message with this label, `after` ns into the term; return who gets a handover in reply."""
-            bench.now, bench.step = began + after, f"a message of another term, {after} ns into term {current.number}"
+        def send_labelled(peer: bytes, term_label: bytes, after_ns: int) -> set[bytes]:
+            """Send a message with this label, `after_ns` ns into the term; return who gets a handover in reply."""
+            bench.now, bench.step = (
+                began + after_ns,
+                f"a message of another term, {after_ns} ns into term {current.number}",
+            )
             message = bench.engine.decode(ENVELOPE + term_label + b"unread")
             bench.require(is_closed(message), "it is read")
             effects = bench.handle(Received(bench.now, peer, message))
             bench.require(not any(isinstance(event, Received) for event, _ in bench.inner), "the instance gets it")
-            return self._handed(effects, ended.end)
+            return self._handover_receivers(effects, ended.end)
 
+        # Only a validator of the ended term gets the handover, and at most once in `ANSWER_INTERVAL_NS`.
         due = set() if ended.end.is_reset else {validator}
-        bench.expect(answered(NON_VALIDATOR, ended.term.label, ANSWER_NS), set(), "receivers of the handover")
-        for after, expected in ((ANSWER_NS, due), (2 * ANSWER_NS - 1, set()), (2 * ANSWER_NS, due)):
-            bench.expect(answered(validator, ended.term.label, after), expected, "receivers of the handover")
+        bench.expect(
+            send_labelled(NON_VALIDATOR, ended.term.label, ANSWER_INTERVAL_NS), set(), "receivers of the handover"
+        )
+        for after_ns, expected in (
+            (ANSWER_INTERVAL_NS, due),
+            (2 * ANSWER_INTERVAL_NS - 1, set()),
+            (2 * ANSWER_INTERVAL_NS, due),
+        ):
+            bench.expect(send_labelled(validator, ended.term.label, after_ns), expected, "receivers of the handover")
         bench.expect(bench.engine.peers_ahead, set(), "peers in a later term")
-        answered(validator, label(current.number + 1, base=0, domain=0), 2 * ANSWER_NS)
+        # A message of a later term must mark its sender as being ahead.
+        send_labelled(validator, label(current.number + 1, base=0, domain=0), 2 * ANSWER_INTERVAL_NS)
         bench.expect(bench.engine.peers_ahead, {validator}, "peers in a later term")
         bench.require(bench.engine.heard_term > current.number, "the later term is not noted")
         bench.engine.peers_ahead.clear()
 
-    def _handed(self, effects: Sequence[Effect], end: Border) -> set[bytes]:
+    def _handover_receivers(self, effects: Sequence[Effect], end: Border) -> set[bytes]:
         """Return the peers to which the effects send a handover of this border."""
-        border = end._replace(certificate=self._made.get(end.header.hash, end.certificate))
+        border = end._replace(certificate=self._own_certificates.get(end.header.hash, end.certificate))
         sent = (effect for effect in effects if isinstance(effect, Send))
         return {peer for peer, message in sent if isinstance(message, Handover) and message.border == border}

@@ -1,4 +1,4 @@
-"""Certificates and lists of borders that a verifier must accept, and those just beyond a rule (TERM-30 to TERM-33).
+"""Valid certificates and lists of borders, and ones that narrowly break a rule (TERM-30 to TERM-33).
 
 These are test cases for the rules in spec/terms.md. A *term* is the period of one validator set. It starts above its
 `base` block and ends at a *border*, whose certificate includes *approvals* of the next set's *record*. A *reset* is a
@@ -28,7 +28,7 @@ from raclette.protocols.terms.record import BORDER, FILLER, Approvals, Border
 
 
 class Case(NamedTuple):
-    """A header with a certificate, and the verdict of a verifier in the term of the stage."""
+    """A header with a certificate, and the verdict that it must get. `what` describes the case in a violation."""
 
     what: str
     header: Header
@@ -88,6 +88,7 @@ def _cases_of_border(stage: Stage, random: Random) -> Iterator[Case]:
     rival_header = replace(marked.header, timestamp=marked.header.timestamp + 1)
     yield Case("a rival of the border with its certificate", rival_header, valid.certificate)
     for index, certified in enumerate(stage.above):
+        # Only the true filler, at index 0, can prove the border.
         certificate = term.border_certificate(minimal, certified.inner, certified.header)
         yield Case(
             f"a border with the block {index + 1} above it", marked.header, certificate, REFUSED if index else ACCEPTED
@@ -138,8 +139,8 @@ def check_borders(bench: Bench, stages: Sequence[Stage], random: Random) -> None
         }
         if term.base.number:
             wrong_resets["below its term"] = Border(replace(term.base, number=term.base.number - 1), end.record)
-        for what, wrong in wrong_resets.items():
-            check(f"a trusted reset {what}", [*before, wrong], [*resets, wrong])
+        for what, wrong_reset in wrong_resets.items():
+            check(f"a trusted reset {what}", [*before, wrong_reset], [*resets, wrong_reset])
         others = [reset for reset in resets if reset != end]
         check("a reset that is not trusted", [*before, end._replace(certificate=b"")], others)
         if not end.is_reset:

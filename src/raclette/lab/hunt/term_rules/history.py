@@ -43,18 +43,14 @@ class Certified(NamedTuple):
 
 
 class Stage(NamedTuple):
-    """A term with its `ordinary` blocks, the `marked` block after them, and the blocks `above` that one.
-
-    It has its `end` at the marked block, or by a reset at or below the last ordinary one. A term that `is_stopped` has
-    unknown rules or parameters, and is reset at its base.
-    """
+    """A term with the blocks that its validators have certified, in the order of the chain."""
 
     term: SpecTerm
     ordinary: Sequence[Certified]
-    marked: Certified
-    above: Sequence[Certified]
-    end: Border
-    is_stopped: bool
+    marked: Certified  # the block that is marked as the border
+    above: Sequence[Certified]  # the blocks after it; `_ScriptedFrame.mark` lists them
+    end: Border  # the marked block, or a reset at or below the last ordinary one
+    is_stopped: bool  # the term has unknown rules or parameters, and is reset at its base
 
 
 def approvals_of(record: TermRecord, signers: Sequence[bytes], now_s: int) -> Approvals:
@@ -67,8 +63,8 @@ def foreign(record: TermRecord) -> TermRecord:
     return replace(record, previous=record.hash)
 
 
-class _Script:
-    """A frame that marks the first block above `height` as the record's border, and then makes `ABOVE` more blocks.
+class _ScriptedFrame:
+    """A frame that marks the first block above `height` as the record's border, and then wants `ABOVE` more blocks.
 
     A *frame* is the hook through which an engine learns how to mark its blocks, which marks to accept, whether an empty
     block is allowed (`worth`), and whether to propose one (`wanted`).
@@ -78,7 +74,7 @@ class _Script:
 
     def __init__(self, record: TermRecord, height: int) -> None:
         self._record, self._height = record, height
-        self._marks: dict[Mark, Mark] = {}  # a parent's mark -> its child's, from the border on
+        self._child_marks: dict[Mark, Mark] = {}  # a parent's mark -> its child's, from the border on
 
     def mark(self, parent: Header, now: int) -> Mark:
         record = self._record
@@ -95,10 +91,10 @@ class _Script:
                 Mark(parent.hash, ZERO_NONCE),
             ]
             marks += Mark(record.hash, ZERO_NONCE), Mark(foreign(record).hash, BORDER), UNMARKED
-            self._marks.update(pairwise(marks))
+            self._child_marks.update(pairwise(marks))
         # Some protocols derive a block's mark from earlier proposals, so the border may come late. Ask for it until
         # then.
-        return self._marks.get(parent_mark, UNMARKED if self._marks else Mark(record.hash, BORDER))
+        return self._child_marks.get(parent_mark, UNMARKED if self._child_marks else Mark(record.hash, BORDER))
 
     def check(self, header: Header, parent: Header, now: int) -> None:
         """Accept every mark."""
@@ -110,14 +106,14 @@ class _Script:
         return parent.number <= self._height + self.ABOVE
 
 
-def _certify(
-    bench: Bench, adapter: Adapter, term: SpecTerm, script: _Script, drawn: Mapping[str, Any]
+def _certify_blocks(
+    bench: Bench, adapter: Adapter, term: SpecTerm, script: _ScriptedFrame, drawn: Mapping[str, Any]
 ) -> list[Certified]:
     """Simulate the term's validators under the script, and return their certified blocks in order."""
     parameters = {**drawn, **term.record.parameters}
     parameters.pop(UNKNOWN, None)
-    make = adapter.factory()
-    world = EngineWorld(lambda setup: make(setup._replace(frame=script)), parameters, term.record.validators)
+    make_engine = adapter.factory()
+    world = EngineWorld(lambda setup: make_engine(setup._replace(frame=script)), parameters, term.record.validators)
     world.wire, world.now = False, bench.now  # messages pass as objects, without encoding
     # A term signs with its `domain` as the chain id, and treats its base as genesis.
     world.new_chain = lambda: LightChain(term.domain, term.base)  # type: ignore[method-assign]
@@ -126,10 +122,12 @@ def _certify(
     chain, certified = world[0].chain, list[Certified]()
 
     def has_certified(above: int) -> bool:
-        """Return whether a border and so many blocks above it have certificates."""
+        """Return whether a border and the next `above` blocks have certificates."""
         while (header := chain.canonical(term.base.number + len(certified) + 1)) and chain.certificate(header.hash):
             certified.append(Certified(chain.block(header.hash) or Block(header), chain.certificate(header.hash)))
-        return any(one.header.nonce == BORDER and index + above < len(certified) for index, one in enumerate(certified))
+        return any(
+            block.header.nonce == BORDER and index + above < len(certified) for index, block in enumerate(certified)
+        )
 
     if not world.run_actions(ACTIONS_MAX, partial(has_certified, 0)):
         raise Violation("liveness", f"the validators of term {term.number} certify no marked block")
@@ -146,20 +144,22 @@ def draw_history(bench: Bench, adapter: Adapter, drawn: Mapping[str, Any], rando
     for _ in range(terms):
         record = term.next_record(draw_seats(random, 1, 3), drawn)
         is_reset = is_stopped or random.chance(1, 3)
-        stops = not is_reset and random.chance(1, 5)  # the next term gets unknown rules or parameters
-        if stops:
+        next_is_stopped = not is_reset and random.chance(1, 5)  # the next term gets unknown rules or parameters
+        if next_is_stopped:
             record = random.choice(
                 (replace(record, rules=2), replace(record, settings=encode_parameters({UNKNOWN: 1})))
             )
-        blocks = _certify(bench, adapter, term, _Script(record, term.base.number + random.between(1, 4)), drawn)
-        border_index = [one.header.nonce for one in blocks].index(BORDER)
+        blocks = _certify_blocks(
+            bench, adapter, term, _ScriptedFrame(record, term.base.number + random.between(1, 4)), drawn
+        )
+        border_index = [block.header.nonce for block in blocks].index(BORDER)
         ordinary, marked, above = (
             blocks[:border_index],
             blocks[border_index],
-            blocks[border_index + 1 :][: _Script.ABOVE],
+            blocks[border_index + 1 :][: _ScriptedFrame.ABOVE],
         )
         if is_reset:
-            headers = [term.base, *(one.header for one in ordinary if not is_stopped)]
+            headers = [term.base, *(block.header for block in ordinary if not is_stopped)]
             end = Border(random.choice(headers), record)
         else:
             approvals = approvals_of(record, term.just_enough(record, random), bench.now // SECOND)
@@ -167,5 +167,5 @@ def draw_history(bench: Bench, adapter: Adapter, drawn: Mapping[str, Any], rando
             proof = (above[0].inner, above[0].header) if above and random.chance(1, 3) else (marked.inner, None)
             end = Border(marked.header, record, term.border_certificate(approvals, *proof))
         stages.append(Stage(term, ordinary, marked, above, end, is_stopped))
-        term, is_stopped = term.following(end), stops
+        term, is_stopped = term.following(end), next_is_stopped
     return stages

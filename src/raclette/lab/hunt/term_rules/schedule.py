@@ -58,7 +58,7 @@ class RuleSchedule(Schedule):
 
 def draw_rules(protocol: str, seed: int) -> RuleSchedule:
     """Return the schedule of this seed."""
-    plan = [("approvals", 40)] * 3 + [("borders", 3)] * 2
+    plan = [("approvals", 40)] * 3 + [("borders", 3)] * 2  # (name, steps)
     return RuleSchedule(protocol, seed, tuple(Trial(name, stream, steps) for stream, (name, steps) in enumerate(plan)))
 
 
