@@ -94,9 +94,9 @@ class Ring:
 
 def test_search_reports_cycle_shared_by_two_paths_as_liveness_violation(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "Moves", Ring)
-    ring = search.Search(Ring(), enough=lambda: False)  # type: ignore[arg-type]
+    ring = search.Search(Ring(), should_stop=lambda: False)  # type: ignore[arg-type]
     assert list(ring.begin()) == []
-    part = ring.try_part(0, is_true=lambda found: False)
+    part = ring.try_part(0, recurs=lambda found: False)
     assert [(found.breach.checker, found.timed_moves[0].move.kind) for found in part.found] == [("liveness", "late")]
     assert sorted(part.states) == [1, 2, 3, 4]
 
@@ -212,7 +212,7 @@ def test_explore_does_not_pass_after_a_failure_of_its_own(
     monkeypatch: pytest.MonkeyPatch, failure: str, said: str
 ) -> None:
     def each(function: object, items: list[object], jobs: int) -> Iterator[tuple[object, object]]:
-        false = [search.Found(Breach("agreement", "not real"), ())] * (failure == "replay")
+        false = [search.Finding(Breach("agreement", "not real"), ())] * (failure == "replay")
         yield items[0], Died(-9) if failure == "worker" else search.Part(false, array("q"), failure != "time")
 
     monkeypatch.setattr(exploring, "WIDE", 0)

@@ -50,7 +50,7 @@ def is_frozen(kind: type) -> bool:
     return issubclass(kind, BaseModel) and bool(kind.model_config.get("frozen"))
 
 
-def cannot_change(kind: type) -> bool:
+def is_immutable_type(kind: type) -> bool:
     """Return whether all objects of a type are immutable."""
     if is_frozen(kind) and kind.__module__.startswith(TRUSTED):
         return True
@@ -60,7 +60,7 @@ def cannot_change(kind: type) -> bool:
 def is_constant(value: Any) -> bool:
     """Return whether a value and all that it holds are immutable, apart from cached properties."""
     kind = type(value)
-    if kind in _ATOMIC_TYPES or cannot_change(kind):
+    if kind in _ATOMIC_TYPES or is_immutable_type(kind):
         return True
     if isinstance(value, tuple | frozenset):
         return all(map(is_constant, value))
@@ -83,7 +83,7 @@ def is_opaque(kind: type) -> bool:
     )
 
 
-def refusal(kind: type) -> ConfigError:
+def unsupported_state_error(kind: type) -> ConfigError:
     """Return the error for state that cannot be copied or compared."""
     return ConfigError(
         f"the engine's state has a {kind.__qualname__}, which explore cannot copy or compare; accepted: numbers, text, "
@@ -136,7 +136,7 @@ class Copier:
             return existing_clone
         copy_function = self._copy_functions.get(kind)
         if copy_function is None:
-            if cannot_change(kind):
+            if is_immutable_type(kind):
                 self._shared_types.add(kind)
                 return value
             copy_function = self._copy_functions[kind] = self._choose_copy_function(kind)
@@ -253,11 +253,19 @@ def _deep_copy(value: Any, memo: Memo) -> Any:
     try:
         return copy.deepcopy(value, memo)
     except TypeError as error:
-        raise refusal(type(value)) from error
+        raise unsupported_state_error(type(value)) from error
 
 
 def _is(one: object, other: object) -> bool:
     return one is other
 
 
-__all__ = ["Copier", "cannot_change", "is_constant", "is_frozen", "is_opaque", "refusal", "slots_of"]
+__all__ = [
+    "Copier",
+    "is_constant",
+    "is_frozen",
+    "is_immutable_type",
+    "is_opaque",
+    "slots_of",
+    "unsupported_state_error",
+]

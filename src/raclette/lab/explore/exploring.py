@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from raclette.lab.explore.plan import TACTIC, Plan, make_plan
-from raclette.lab.explore.search import FOUND_MAX, Found, Part, Search, patience_of
+from raclette.lab.explore.search import FOUND_MAX, Finding, Part, Search, calm_rounds_limit
 from raclette.lab.explore.single_replica import ReplicaHost
 from raclette.lab.explore.transitions import Machine
 from raclette.lab.hunt.finding import REPLAY, Replay, write_finding
@@ -169,13 +169,13 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
     started = time.monotonic()
     limits = Limits(config.seconds, jobs)
 
-    def enough() -> bool:
+    def should_stop() -> bool:
         if progress is not None:
             progress(search)
         return limits.reached()
 
     with planted(config.protocol, config.mutant), omitting(config.without):
-        search = _make_search(config.protocol, enough)
+        search = _make_search(config.protocol, should_stop)
         try:
             _deepen(search, report, jobs, limits)
         except KeyboardInterrupt:
@@ -195,9 +195,9 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
     return report
 
 
-def _make_search(protocol: str, enough: Callable[[], bool]) -> Search:
+def _make_search(protocol: str, should_stop: Callable[[], bool]) -> Search:
     host = ReplicaHost(find_adapter(protocol), NODES, declaration_of(protocol).explore)
-    return Search(Machine(host), enough, patience_of(host.slots))
+    return Search(Machine(host), should_stop, calm_rounds_limit(host.slots))
 
 
 def _deepen(search: Search, report: ExploreReport, jobs: int, limits: Limits) -> None:
@@ -234,7 +234,7 @@ def _try_parts(search: Search, report: ExploreReport, jobs: int, limits: Limits)
             seen.update(part.states)
             report.seen, is_complete = len(seen), is_complete and part.whole
             search.share = number / NODES
-            search.enough()  # reports progress
+            search.should_stop()  # reports progress
     if is_complete:
         report.states.append(len(seen))
     elif not limits.reached():
@@ -276,24 +276,24 @@ def try_part(item: tuple[Task, int]) -> Part:
 def _explore_part(search: Search, task: Task, place: int) -> Part:
     """Explore a part under its own limits; only the parent process reports progress."""
 
-    def recurs(found: Found) -> bool:
+    def recurs(found: Finding) -> bool:
         _, outcome = _replay(found, task.protocol, task.without)
         return outcome.failed
 
-    original_should_stop, search.enough = search.enough, task.limits.for_part(place, task.jobs).reached
+    original_should_stop, search.should_stop = search.should_stop, task.limits.for_part(place, task.jobs).reached
     try:
         with omitting(task.without):
             return search.try_part(place, recurs)
     finally:
-        search.enough = original_should_stop
+        search.should_stop = original_should_stop
 
 
-def _replay_until_decided(findings: Iterable[Found], report: ExploreReport) -> bool:
+def _replay_until_decided(findings: Iterable[Finding], report: ExploreReport) -> bool:
     """Replay findings; return True as soon as one recurs, or once FOUND_MAX have failed to recur."""
     return any(_confirm(finding, report) or len(report.unconfirmed) >= FOUND_MAX for finding in findings)
 
 
-def _confirm(found: Found, report: ExploreReport) -> bool:
+def _confirm(found: Finding, report: ExploreReport) -> bool:
     """Replay a finding, record the result in `report`, and return whether the violation recurred."""
     plan, outcome = _replay(found, report.config.protocol, report.config.without)
     if not outcome.failed:
@@ -303,7 +303,7 @@ def _confirm(found: Found, report: ExploreReport) -> bool:
     return True
 
 
-def _replay(found: Found, protocol: str, without: tuple[str, ...]) -> tuple[Plan, Outcome]:
+def _replay(found: Finding, protocol: str, without: tuple[str, ...]) -> tuple[Plan, Outcome]:
     """Replay a finding's schedule, with any planted bug still active."""
     plan = make_plan(protocol, NODES, declaration_of(protocol).explore, found.timed_moves)
     return plan, run_schedule(TACTICS[TACTIC], plan, without=without)

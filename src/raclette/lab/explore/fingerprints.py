@@ -22,7 +22,14 @@ from hashlib import blake2b
 from types import BuiltinFunctionType, CellType, FunctionType, MappingProxyType, MethodType
 from typing import Any, TypeAlias
 
-from raclette.lab.explore.copying import cannot_change, is_constant, is_frozen, is_opaque, refusal, slots_of
+from raclette.lab.explore.copying import (
+    is_constant,
+    is_frozen,
+    is_immutable_type,
+    is_opaque,
+    slots_of,
+    unsupported_state_error,
+)
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim, IdealSignatures
@@ -57,7 +64,7 @@ class Fingerprints:
 
     def __init__(self, signatures: Signatures, stateless_types: Iterable[type] = ()) -> None:
         self._signed = signatures.signed
-        self._string_hashes: dict[bytes | str, int] = {}  # cache of `word`
+        self._string_hashes: dict[bytes | str, int] = {}  # cache of `hash_string`
         # Hashes of immutable objects by id; each object is kept so that its id is not reused.
         self._immutable_hashes: dict[int, tuple[object, int]] = {}
         self._clock = 0
@@ -69,8 +76,8 @@ class Fingerprints:
             int: self._hash_int,
             bool: lambda value: _TRUE if value else _FALSE,
             type(None): lambda _: _NONE,
-            bytes: self.word,
-            str: self.word,
+            bytes: self.hash_string,
+            str: self.hash_string,
             float: hash,
             dict: self._hash_dict,
             list: self._hash_sequence,
@@ -79,7 +86,7 @@ class Fingerprints:
             set: self._hash_set,
             frozenset: self._hash_set,
             # A `Claim` is a signature with its author and digest.
-            Claim: lambda claim: self.word(claim.signature),
+            Claim: lambda claim: self.hash_string(claim.signature),
             MappingProxyType: self._hash_dict,
             FunctionType: lambda value: (
                 self._hash_sequence(value.__closure__)
@@ -94,7 +101,7 @@ class Fingerprints:
             **dict.fromkeys(stateless_types, lambda _: _STATELESS),
         }
 
-    def teach(self, kind: type, hasher: _Hasher) -> None:
+    def register_hasher(self, kind: type, hasher: _Hasher) -> None:
         """Register the hash function of a type."""
         self._hashers[kind] = hasher
 
@@ -109,7 +116,7 @@ class Fingerprints:
         hasher = self._hashers.get(type(value))
         return (hasher or self._choose_hasher(type(value)))(value)
 
-    def word(self, value: bytes | str) -> int:
+    def hash_string(self, value: bytes | str) -> int:
         """Hash text or bytes."""
         cached = self._string_hashes.get(value)
         if cached is None:
@@ -132,14 +139,14 @@ class Fingerprints:
     def _choose_hasher(self, kind: type) -> _Hasher:
         """Choose and register the hash function of a type that is met for the first time."""
         if issubclass(kind, Enum):
-            hasher: _Hasher = lambda value: self.word(value.name)  # noqa: E731
+            hasher: _Hasher = lambda value: self.hash_string(value.name)  # noqa: E731
         elif issubclass(kind, tuple):
             hasher = self._named_tuple_hasher()
         elif issubclass(kind, dict):
             hasher = self._hash_dict
         elif issubclass(kind, int):
             hasher = self._hash_int
-        elif cannot_change(kind):
+        elif is_immutable_type(kind):
             hasher = self._object_hasher(kind, immutable=True)
         elif is_frozen(kind):
             hasher = self._frozen_hasher(kind)
@@ -174,7 +181,7 @@ class Fingerprints:
             try:
                 return int.from_bytes(blake2b(pickle.dumps(value), digest_size=7).digest(), "big")
             except (TypeError, AttributeError, pickle.PicklingError) as error:
-                raise refusal(kind) from error
+                raise unsupported_state_error(kind) from error
 
         return hasher
 
@@ -236,7 +243,7 @@ class Fingerprints:
 
     def _object_hasher(self, kind: type, *, immutable: bool) -> _Hasher:
         """Return a function that hashes an object's attributes; only once for each object if it is `immutable`."""
-        slots, name = slots_of(kind), self.word(kind.__qualname__)
+        slots, name = slots_of(kind), self.hash_string(kind.__qualname__)
         cached, visited = self._immutable_hashes, self._visited_ids
 
         def hash_attributes(value: Any) -> int:
@@ -276,7 +283,7 @@ class Fingerprints:
         digest = self._digest_in(items[0])
         if digest is None or any(self._digest_in(item) != digest for item in items):
             return None
-        return hash((_CERTIFICATE, self.word(digest), len(items)))
+        return hash((_CERTIFICATE, self.hash_string(digest), len(items)))
 
     def _digest_in(self, item: Any) -> bytes | None:
         """Return the digest behind a signature, a `Claim` or a (signer, signature) pair; None for anything else."""
@@ -293,7 +300,7 @@ class Fingerprints:
         if len(data) % SIGNATURE_BYTES == 0 and data[:SIGNATURE_BYTES] in self._signed:
             digests = {self._signed.get(data[at : at + SIGNATURE_BYTES]) for at in range(0, len(data), SIGNATURE_BYTES)}
             if len(digests) == 1:
-                return hash((_CERTIFICATE, self.word(digests.pop() or b""), len(data) // SIGNATURE_BYTES))
+                return hash((_CERTIFICATE, self.hash_string(digests.pop() or b""), len(data) // SIGNATURE_BYTES))
         try:
             items = rlp.decode(data)
         except DecodeError:
@@ -303,7 +310,7 @@ class Fingerprints:
     def _hash_rlp(self, items: rlp.Item) -> int:
         """Hash decoded RLP. The item before concatenated signatures names their signers, and is left out."""
         if isinstance(items, bytes):
-            return self.word(items)
+            return self.hash_string(items)
         hashes: list[int] = []
         for item in items:
             is_signatures = (

@@ -17,8 +17,8 @@ from typing import Any, NamedTuple
 
 from raclette.engine.message import Message, carries_block
 from raclette.engine.message_mutation import signed_mutants
-from raclette.lab.explore.single_replica import FOUND, OFFER, ExploredReplica, Find, Wait
-from raclette.lab.explore.transitions import CLIENT, NOTHING, Broken, Inbox, Machine, State, pack, unpack
+from raclette.lab.explore.single_replica import MINING_TIMER, OFFER_TIMER, ExploredReplica, Find, Wait
+from raclette.lab.explore.transitions import CLIENT, EMPTY, Broken, Inbox, Machine, State, pack, unpack
 from raclette.lab.hunt.outcome import Breach
 from raclette.sim.harness.checker import is_omitted
 
@@ -107,8 +107,10 @@ class Moves:
         next_net = self._nets.get(cache_key)
         if next_net is None:
             net = machine.nets[state[places]]
-            late = machine.inbox((*machine.inboxes[net[places]], *result.late))
-            next_net = self._nets[cache_key] = machine.net((*net[:place], result.inbox, *net[place + 1 : places], late))
+            late = machine.intern_inbox((*machine.inboxes[net[places]], *result.late))
+            next_net = self._nets[cache_key] = machine.intern_net(
+                (*net[:place], result.inbox, *net[place + 1 : places], late)
+            )
         return (
             *state[:place],
             result.local,
@@ -130,7 +132,7 @@ class Moves:
             return
         for place in receivers:
             if only_place in (ALL_PLACES, place):
-                alone = [box if at == place else NOTHING for at, box in enumerate(net[:places])]
+                alone = [box if at == place else EMPTY for at, box in enumerate(net[:places])]
                 yield Move("alone", place), self._with_net(state, (*alone, net[places]))
         _, liar = unpack(state[places + 1])
         for place in range(places) if self._may_lie and liar == NO_LIAR else ():
@@ -140,7 +142,7 @@ class Moves:
     def _with_net(self, state: State, net: tuple[int, ...], liar: int = NO_LIAR) -> State:
         """Return the state with other messages in flight."""
         places = self.machine.places
-        return (*state[:places], self.machine.net(net), _with_liar(state[places + 1], liar))
+        return (*state[:places], self.machine.intern_net(net), _with_liar(state[places + 1], liar))
 
     def _delay_past_timeouts(self, state: State, only_place: int) -> Iterator[tuple[Move, State]]:
         """Yield the move that delays all messages until each replica with a timeout has reached its first one.
@@ -155,11 +157,17 @@ class Moves:
             else []
         )
         if waits:
-            late = [(place, machine.inbox((item,))) for place in range(places) for item in machine.inboxes[net[place]]]
-            wait = machine.inbox(((CLIENT, machine.item(Wait(max(waits)))),))
+            late = [
+                (place, machine.intern_inbox((item,)))
+                for place in range(places)
+                for item in machine.inboxes[net[place]]
+            ]
+            wait = machine.intern_inbox(((CLIENT, machine.intern_item(Wait(max(waits)))),))
             yield (
                 Move("slow", 0),
-                self._with_net(state, (*(wait,) * places, machine.inbox((*machine.inboxes[net[places]], *late)))),
+                self._with_net(
+                    state, (*(wait,) * places, machine.intern_inbox((*machine.inboxes[net[places]], *late)))
+                ),
             )
 
     def _false_proposals(self, state: State, place: int) -> Iterator[tuple[Move, State]]:
@@ -175,7 +183,7 @@ class Moves:
                 # Skip forgeries whose header differs at most in its timestamp.
                 if carries_block(lie) and replace(lie.header, timestamp=original.header.timestamp) != original.header:
                     forged_inboxes = [
-                        self._replace_in_inbox(box, (place, item), (place, machine.item(lie))) for box in boxes
+                        self._replace_in_inbox(box, (place, item), (place, machine.intern_item(lie))) for box in boxes
                     ]
                     yield (
                         Move("false", place, str(forgery_number)),
@@ -184,7 +192,9 @@ class Moves:
 
     def _replace_in_inbox(self, inbox: int, original: tuple[int, int], lie: tuple[int, int]) -> int:
         """Return the inbox with the (sender, message) pair `original` replaced by `lie`."""
-        return self.machine.inbox(tuple(lie if pair == original else pair for pair in self.machine.inboxes[inbox]))
+        return self.machine.intern_inbox(
+            tuple(lie if pair == original else pair for pair in self.machine.inboxes[inbox])
+        )
 
     def _forgeries_of(self, author: int, local: int, original: Message) -> list[Message]:
         """Return forgeries of `original` by `author`, made for a receiver in state `local`."""
@@ -201,14 +211,14 @@ class Moves:
         replica = self.machine.replica(state[place])
         net = self.machine.nets[state[self.machine.places]]
         names = [result.move.what for result in self._early_timer_moves(place, state[place], net[place])]
-        # `age` is the replica's clock. `FOUND` is no timeout: it is the timer at which a miner finds a block.
-        return [max(0, replica.timers[name] - replica.age) for name in names if name != FOUND]
+        # `age` is the replica's clock. `MINING_TIMER` is no timeout: it is the timer at which a miner finds a block.
+        return [max(0, replica.timers[name] - replica.age) for name in names if name != MINING_TIMER]
 
     # --- one place ------------------------------------------------------------------------------------------------
 
     def _delays(self, place: int, local: int, inbox: int) -> Iterator[MoveResult]:
         for number, group, rest in self._removable_groups(local, inbox):
-            later = tuple((place, self.machine.inbox((item,))) for item in group)
+            later = tuple((place, self.machine.intern_inbox((item,))) for item in group)
             yield MoveResult(Move("late", place, str(number)), local, rest, later)
         yield from self._early_timer_moves(place, local, inbox)
 
@@ -224,13 +234,13 @@ class Moves:
             yield MoveResult(Move("crash", place), local, inbox, breach=broken.breach)
             return
         for number, (after, output) in enumerate(crashes):
-            yield MoveResult(Move("crash", place, str(number)), after, NOTHING, self._as_delayed(place, output))
+            yield MoveResult(Move("crash", place, str(number)), after, EMPTY, self._as_delayed(place, output))
 
     def _removable_groups(self, local: int, inbox: int) -> Iterator[tuple[int, Inbox, int]]:
         """Yield (number, messages, remaining inbox) for each group whose absence changes the step."""
         machine = self.machine
         for number, group in self._groups(local, inbox):
-            rest = machine.inbox(tuple(item for item in machine.inboxes[inbox] if item not in group))
+            rest = machine.intern_inbox(tuple(item for item in machine.inboxes[inbox] if item not in group))
             if self._outcome(local, rest) != self._outcome(local, inbox):
                 yield number, group, rest
 
@@ -245,7 +255,7 @@ class Moves:
         index = items.index(item)
         known_outcomes = {self._outcome(local, inbox)}
         for forgery_number, lie in enumerate(self._forgeries_of(sender, local, machine.items[message_index])):
-            forged_inbox = machine.inbox((*items[:index], (sender, machine.item(lie)), *items[index:]))
+            forged_inbox = machine.intern_inbox((*items[:index], (sender, machine.intern_item(lie)), *items[index:]))
             outcome = self._outcome(local, forged_inbox)
             if outcome is None or outcome not in known_outcomes:
                 known_outcomes.add(outcome)
@@ -256,8 +266,10 @@ class Moves:
         results = self._early_timer_results.get((local, inbox))
         if results is None:
             replica = self.machine.replica(local)
-            # `OFFER` is the harness's timer for announcing the head, not one of the engine.
-            remaining = {name: max(0, at - replica.age) for name, at in sorted(replica.timers.items()) if name != OFFER}
+            # `OFFER_TIMER` is the harness's timer for announcing the head, not one of the engine.
+            remaining = {
+                name: max(0, at - replica.age) for name, at in sorted(replica.timers.items()) if name != OFFER_TIMER
+            }
             results = self._early_timer_results[local, inbox] = [
                 result
                 for name, wait_ns in remaining.items()
@@ -268,9 +280,9 @@ class Moves:
     def _fire_early(self, move: Move, local: int, inbox: int, wait_ns: int) -> Iterator[MoveResult]:
         """Yield the move that fires a timer before this round's messages, if the replica then sends something."""
         machine = self.machine
-        item = machine.item(Find() if move.what == FOUND else Wait(wait_ns))
+        item = machine.intern_item(Find() if move.what == MINING_TIMER else Wait(wait_ns))
         try:
-            after, output = machine.step(local, machine.inbox(((CLIENT, item),)))
+            after, output = machine.step(local, machine.intern_inbox(((CLIENT, item),)))
         except Broken as broken:
             yield MoveResult(move, local, inbox, breach=broken.breach)
             return
@@ -290,13 +302,15 @@ class Moves:
 
     def _signs_or_sends_block(self, replica: ExploredReplica, output: int) -> bool:
         """Return whether the replica signed a message or sent a block."""
-        signers = (claim.author for sent in self.machine.words[output] for claim in sent.message.claims())
-        return replica.node_id in signers or any(carries_block(sent.message) for sent in self.machine.words[output])
+        signers = (claim.author for sent in self.machine.outputs[output] for claim in sent.message.claims())
+        return replica.node_id in signers or any(carries_block(sent.message) for sent in self.machine.outputs[output])
 
     def _as_delayed(self, place: int, output: int) -> Inbox:
         """Return this replica's `output` as delayed messages, which arrive in the next round."""
         machine = self.machine
-        return tuple((receiver, machine.inbox((envelope,))) for receiver, envelope in machine.envelopes(place, output))
+        return tuple(
+            (receiver, machine.intern_inbox((envelope,))) for receiver, envelope in machine.envelopes(place, output)
+        )
 
     def _groups(self, local: int, inbox: int) -> list[tuple[int, Inbox]]:
         """Return the numbered groups of signed messages; votes that count only together form one group."""

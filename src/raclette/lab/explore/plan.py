@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from raclette.lab.explore.moves import FAULTS, Move, Moves
-from raclette.lab.explore.search import TimedMove, patience_of
+from raclette.lab.explore.search import TimedMove, calm_rounds_limit
 from raclette.lab.explore.single_replica import ReplicaHost
 from raclette.lab.explore.transitions import Broken, Machine
 from raclette.lab.hunt.engines.schedule import NODES_MAX
@@ -121,7 +121,9 @@ def play(plan: Plan, sink: Sink | None = None) -> Outcome:
                 break
             state, rounds = after, rounds + 1
             host.now += ROUND_NS
-            if rounds > patience_of(host.slots) + max((deviation.round for deviation in plan.deviations), default=0):
+            if rounds > calm_rounds_limit(host.slots) + max(
+                (deviation.round for deviation in plan.deviations), default=0
+            ):
                 raise Broken(Breach("liveness", f"{rounds} rounds, and not everything is final"))
     except Broken as broken:
         breaches = (replace(broken.breach, time=host.now - host.start_time).named(plan.name_of),)

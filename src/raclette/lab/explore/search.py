@@ -19,7 +19,7 @@ from math import gcd
 from typing import NamedTuple
 
 from raclette.lab.explore.moves import ALL_PLACES, Move, Moves
-from raclette.lab.explore.transitions import FOR_EVER, Broken, Machine, State
+from raclette.lab.explore.transitions import NEVER_IN_PLACE, Broken, Machine, State
 from raclette.lab.hunt.outcome import Breach
 from raclette.sim.harness.checker import is_omitted
 from raclette.sim.harness.slots import Slots
@@ -34,7 +34,7 @@ CLOCKED_UNITS, ROUNDS_PER_SLOT, MS_PER_ROUND = 24, 8, 80
 FOUND_MAX = 5
 
 
-def patience_of(slots: Slots | None) -> int:
+def calm_rounds_limit(slots: Slots | None) -> int:
     """Return the fault-free rounds allowed until all is final. `slots` is None for a protocol without time slots."""
     if slots is None:
         return CALM_ROUNDS_LIMIT
@@ -49,7 +49,7 @@ class TimedMove(NamedTuple):
     move: Move
 
 
-class Found(NamedTuple):
+class Finding(NamedTuple):
     """A violation and the deviations that lead to it."""
 
     breach: Breach
@@ -59,7 +59,7 @@ class Found(NamedTuple):
 class Part(NamedTuple):
     """Result of one more deviation at one place: findings, keys of new states, and whether it completed."""
 
-    found: list[Found]
+    found: list[Finding]
     states: "array[int]"
     whole: bool
 
@@ -77,14 +77,16 @@ class Continuation:
 
 
 class Search:
-    """Search over one machine. `enough` is polled to stop early; `level` is the current number of deviations."""
+    """Search over one machine. `should_stop` is polled to stop early; `level` is the current number of deviations."""
 
-    def __init__(self, machine: Machine, enough: Callable[[], bool], rounds_limit: int = CALM_ROUNDS_LIMIT) -> None:
+    def __init__(
+        self, machine: Machine, should_stop: Callable[[], bool], rounds_limit: int = CALM_ROUNDS_LIMIT
+    ) -> None:
         self._rounds_limit = rounds_limit
         self.machine = machine
         self.level = 0
         self.is_level_complete = True
-        self.enough = enough
+        self.should_stop = should_stop
         # The fraction of this level that is done, for the progress bar.
         self.share = 0.0
         self._moves = Moves(machine)
@@ -107,7 +109,7 @@ class Search:
         """The number of states in the last level."""
         return len(self._states) - self._level_starts[-1]
 
-    def begin(self) -> Iterator[Found]:
+    def begin(self) -> Iterator[Finding]:
         """Explore the calm schedule."""
         try:
             state = self.machine.start()
@@ -116,14 +118,14 @@ class Search:
             return
         yield from self._follow(self._begin_path(state, origin=-1, move=None), keep=True)
 
-    def deepen(self) -> Iterator[Found]:
+    def deepen(self) -> Iterator[Finding]:
         """Explore the next level: apply delays to the last level's states, and faults to the level before it."""
         origins = self._next_origins()
         self._level_starts.append(len(self._states))
         self.level, self.is_level_complete = self.level + 1, False
         for number, (origin, faults) in enumerate(origins):
             self.share = number / len(origins)
-            if self.enough():
+            if self.should_stop():
                 return
             yield from self._deviate(origin, ALL_PLACES, faults=faults, keep=True)
         self.is_level_complete = True
@@ -137,19 +139,19 @@ class Search:
             *((index, False) for index in _scattered(last, end)),
         ]
 
-    def try_part(self, place: int, is_true: Callable[[Found], bool]) -> Part:
+    def try_part(self, place: int, recurs: Callable[[Finding], bool]) -> Part:
         """Explore one more deviation at `place` until a finding is confirmed, then discard the new states.
 
-        `is_true` replays a finding and returns whether the violation recurs.
+        `recurs` replays a finding and returns whether the violation recurs.
         """
-        machine, findings, is_complete = self.machine, list[Found](), True
+        machine, findings, is_complete = self.machine, list[Finding](), True
         tables = [(table, len(table)) for table in (*machine.tables(), *self._moves.tables(), self.seen)]
-        # Replicas in local states from `fleeting` on are modified in place instead of being copied.
-        machine.fleeting = locals_before = len(machine.locals)
+        # Replicas in local states from `in_place_from` on are modified in place instead of being copied.
+        machine.in_place_from = locals_before = len(machine.locals)
         states_before = len(self.seen)
         for batch in self._search_part(place):
             findings += batch
-            if len(findings) >= FOUND_MAX or any(map(is_true, batch)) or self.enough():
+            if len(findings) >= FOUND_MAX or any(map(recurs, batch)) or self.should_stop():
                 is_complete = False
                 break
         self._deferred.clear()
@@ -162,10 +164,10 @@ class Search:
                 else:
                     del table[size:]
         machine.forget(locals_before)
-        machine.fleeting = FOR_EVER
+        machine.in_place_from = NEVER_IN_PLACE
         return part
 
-    def _search_part(self, place: int) -> Iterator[list[Found]]:
+    def _search_part(self, place: int) -> Iterator[list[Finding]]:
         """Yield a part's findings in small batches, expanding states with a new coarse hash first."""
         self._coarse_hashes = {self.machine.coarse_hash(state) for state in self._states}
         distinct: dict[tuple[int, bool], tuple[int, bool]] = {}
@@ -179,7 +181,7 @@ class Search:
         while self._deferred:
             yield list(self._follow(self._deferred.popleft(), keep=False))
 
-    def _deviate(self, origin: int, place: int, *, faults: bool, keep: bool) -> Iterator[Found]:
+    def _deviate(self, origin: int, place: int, *, faults: bool, keep: bool) -> Iterator[Finding]:
         """Apply each delay (or fault) to a state and follow the results; `keep` stores their states for expansion."""
         successors = self._moves.after(self._states[origin], place, faults=faults)
         while True:
@@ -197,7 +199,7 @@ class Search:
         self._path_count += 1
         return Continuation(self._path_count, state, origin, move)
 
-    def _follow(self, path: Continuation, *, keep: bool) -> Iterator[Found]:
+    def _follow(self, path: Continuation, *, keep: bool) -> Iterator[Finding]:
         """Follow a path up to a known state. Without `keep`, defer it whenever it resembles a known one."""
         machine, seen, origin, move = self.machine, self.seen, path.origin, path.move
         try:
@@ -252,10 +254,10 @@ class Search:
         return tuple(timed_moves)
 
 
-def _finding_unless_omitted(broken: Broken, timed_moves: tuple[TimedMove, ...]) -> Iterator[Found]:
+def _finding_unless_omitted(broken: Broken, timed_moves: tuple[TimedMove, ...]) -> Iterator[Finding]:
     """Yield the violation as a finding, unless the user has turned its invariant off."""
     if not is_omitted(broken.breach.checker):
-        yield Found(broken.breach, timed_moves)
+        yield Finding(broken.breach, timed_moves)
 
 
 def _liveness_violation(path: Continuation) -> Broken:
@@ -269,4 +271,4 @@ def _scattered(first: int, end: int) -> Iterator[int]:
     return (first + number * step % count for number in range(count))
 
 
-__all__ = ["Found", "Part", "Search", "TimedMove", "patience_of"]
+__all__ = ["Finding", "Part", "Search", "TimedMove", "calm_rounds_limit"]

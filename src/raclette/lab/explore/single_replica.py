@@ -32,7 +32,7 @@ from raclette.sim.harness.slots import slots_of
 from raclette.sim.harness.world import Checker, EngineWorld, Violation, describe
 
 # Names of the host's own timers. At the first a miner finds a nonce; at the second it announces its head.
-FOUND, OFFER = "(found)", "(offer)"
+MINING_TIMER, OFFER_TIMER = "(found)", "(offer)"
 # Mining time of the miner whose turn it is, and the extra time of each following miner.
 MINING_NS, TURN_NS = SECOND, SECOND // 4
 OFFER_NS = 2 * SECOND
@@ -113,7 +113,7 @@ class Submit(NamedTuple):
     transaction: bytes
 
 
-class Said(NamedTuple):
+class SentMessage(NamedTuple):
     """A sent message, for the node `to` or for all nodes (None)."""
 
     to: bytes | None
@@ -155,17 +155,17 @@ class ExploredReplica(Replica):
 
     def carry_out(self, effect: Effect) -> None:
         if isinstance(effect, StopSealing):
-            self.timers.pop(FOUND, None)
+            self.timers.pop(MINING_TIMER, None)
             return
         super().carry_out(effect)
         if isinstance(effect, Accuse) and effect.evidence:
-            self.world.heard.append(Said(b"", Blame(effect.peer)))  # no node has the empty id
+            self.world.outbox.append(SentMessage(b"", Blame(effect.peer)))  # no node has the empty id
 
     def _seal(self, effect: Seal) -> None:
         """Start mining, or swap the header without resetting the timer. Miners find blocks in turn."""
         self.mining_header = effect.header
         turn = (self.number - effect.header.number) % len(self.world.ids)
-        self.timers.setdefault(FOUND, self.age + MINING_NS + turn * TURN_NS)
+        self.timers.setdefault(MINING_TIMER, self.age + MINING_NS + turn * TURN_NS)
 
     def wait(self, duration_ns: int) -> None:
         """Advance the clock, firing timers in order."""
@@ -184,7 +184,7 @@ class ExploredReplica(Replica):
 
     def find_nonce(self) -> None:
         """Seal the header that is being mined."""
-        self.timers.pop(FOUND, None)
+        self.timers.pop(MINING_TIMER, None)
         if self.mining_header is not None:
             header = self.world.seal.seal(self.mining_header)
             self.world.note(self, "found", {"height": header.number, "block": header.hash.hex()[:12]}, (header,))
@@ -198,13 +198,13 @@ class ExploredReplica(Replica):
 
     def _fire_timer(self, name: str) -> None:
         """Handle the expiry of the timer `name`."""
-        if name == FOUND:
+        if name == MINING_TIMER:
             self.find_nonce()
-        elif name == OFFER:
-            self.timers[OFFER] = self.age + OFFER_NS
+        elif name == OFFER_TIMER:
+            self.timers[OFFER_TIMER] = self.age + OFFER_NS
             greeting = self.world.adapter.greeting(self)  # the message that announces the head
             if greeting is not None:
-                self.world.heard.append(Said(None, Offer(greeting)))
+                self.world.outbox.append(SentMessage(None, Offer(greeting)))
         else:
             self.handle(TimerFired(self.clock, name))
 
@@ -219,7 +219,7 @@ class CrashPoint(NamedTuple):
 
 
 class ReplicaHost(EngineWorld):
-    """Host of the running replica. `heard` collects its messages, and `crash_points`, if not None, its crash points."""
+    """Host of the running replica. `outbox` collects its messages, and `crash_points`, if a list, its crash points."""
 
     def __init__(self, adapter: Adapter, nodes: int, overrides: Mapping[str, Any]) -> None:
         """Set up `nodes` replicas of the protocol that `adapter` describes; `overrides` overrides its parameters."""
@@ -236,8 +236,8 @@ class ReplicaHost(EngineWorld):
         self.signatures = Signatures(b"world")
         self.copier = Copier((ReplicaHost, IdealSigner, Signatures))
         self.fingerprints = Fingerprints(self.signatures, (ReplicaHost, IdealSigner, Signatures))
-        self.fingerprints.teach(Chain, self._hash_chain)
-        self.heard: list[Said] = []
+        self.fingerprints.register_hasher(Chain, self._hash_chain)
+        self.outbox: list[SentMessage] = []
         # All messages sent so far, maintained by `transitions.Machine`.
         self.items: Sequence[Any] = ()
         self.crash_points: list[CrashPoint] | None = None
@@ -258,11 +258,11 @@ class ReplicaHost(EngineWorld):
         self._switch_to(replica)
         replica.start()
         if self.adapter.seals:
-            replica.timers[OFFER] = OFFER_NS + place * MILLISECOND
+            replica.timers[OFFER_TIMER] = OFFER_NS + place * MILLISECOND
         self._run_queued()
         return replica
 
-    def revive(self, crashed: ExploredReplica, point: CrashPoint) -> ExploredReplica:
+    def restart_from(self, crashed: ExploredReplica, point: CrashPoint) -> ExploredReplica:
         """Restart a replica from its disk at a crash point; clients resubmit their transactions."""
         transactions = (*crashed.chain.included, *crashed.chain.pool)
         replica = copy(crashed)  # memory is lost, so nothing else need be copied
@@ -271,14 +271,14 @@ class ReplicaHost(EngineWorld):
         self._switch_to(replica)
         replica.start()
         if self.adapter.seals:
-            replica.timers[OFFER] = replica.age + OFFER_NS
+            replica.timers[OFFER_TIMER] = replica.age + OFFER_NS
         self._run_queued()
         for transaction in transactions:
             replica.submit(transaction)
             self._run_queued()
         return replica
 
-    def deal(self, replica: ExploredReplica, items: Sequence[tuple[int, Any]]) -> None:
+    def deliver_inbox(self, replica: ExploredReplica, items: Sequence[tuple[int, Any]]) -> None:
         """Deliver (sender's place, message or other input) to a replica, in order."""
         self._switch_to(replica)
         if self.crash_points is not None:
@@ -292,7 +292,7 @@ class ReplicaHost(EngineWorld):
 
     def _switch_to(self, replica: ExploredReplica) -> None:
         self.checkers = replica.checkers
-        self.heard = []
+        self.outbox = []
         self._queued_actions.clear()
 
     def _run_queued(self) -> None:
@@ -332,7 +332,7 @@ class ReplicaHost(EngineWorld):
             path.append((block, replica.chain.certificate(block.hash)))
             block = replica.chain.block(block.parent_hash)
         if path:
-            self.heard.append(Said(self.instances[sender].node_id, Answer(tuple(reversed(path)))))
+            self.outbox.append(SentMessage(self.instances[sender].node_id, Answer(tuple(reversed(path)))))
 
     def _import_blocks(self, replica: ExploredReplica, sender: int, path: Sequence[tuple[Block, bytes]]) -> None:
         """Import the unknown blocks of an answer, up to the first that the replica does not store."""
@@ -384,22 +384,22 @@ class ReplicaHost(EngineWorld):
             self.wire = True
             self.gate(sender, message)
             self.wire = False
-        self.heard.append(Said(effect.peer if isinstance(effect, Send) else None, message))
+        self.outbox.append(SentMessage(effect.peer if isinstance(effect, Send) else None, message))
         if self.crash_points is not None:
             self._record_crash_point(sender)
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
-        self.heard.append(Said(effect.peer, Ask(effect.block_hash)))
+        self.outbox.append(SentMessage(effect.peer, Ask(effect.block_hash)))
 
     def _record_crash_point(self, replica: ExploredReplica) -> None:
         """Record a crash point if the disk or the sent messages changed."""
         if self.crash_points is None:
             return
         last = self.crash_points[-1] if self.crash_points else None
-        if last is None or last.out != len(self.heard) or last.disk != replica.disk:
+        if last is None or last.out != len(self.outbox) or last.disk != replica.disk:
             disk, checkers, votes = self.copier.copy((replica.disk, replica.checkers, replica.votes))
             disk.journal.clear()  # a crash loses the unsynced writes
-            self.crash_points.append(CrashPoint(disk, checkers, votes, len(self.heard)))
+            self.crash_points.append(CrashPoint(disk, checkers, votes, len(self.outbox)))
 
     def ballot(self, replica: ExploredReplica, message: Message) -> VoteInfo | None:
         """Return a vote's author, position in the protocol (`place`) and statement; None for other messages."""
@@ -418,7 +418,7 @@ class ReplicaHost(EngineWorld):
 
     # --- fingerprints ---------------------------------------------------------------------------------------------
 
-    def number_of(self, replica: ExploredReplica) -> int:
+    def fingerprint_of(self, replica: ExploredReplica) -> int:
         """Return a fingerprint that is equal for equivalent replicas."""
         hash_of = self.fingerprints.hash_part
         disk = replica.disk
@@ -439,7 +439,7 @@ class ReplicaHost(EngineWorld):
         return fingerprint if self.slots is None else hash((fingerprint, replica.age))
 
     def _hash_chain(self, chain: Any) -> int:
-        hash_of = self.fingerprints.word
+        hash_of = self.fingerprints.hash_string
         return hash(
             (
                 hash_of(chain.head.hash),
@@ -464,7 +464,7 @@ __all__ = [
     "Find",
     "Offer",
     "ReplicaHost",
-    "Said",
+    "SentMessage",
     "Submit",
     "Until",
     "Wait",

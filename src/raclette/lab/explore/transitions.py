@@ -19,7 +19,7 @@ from raclette.lab.explore.single_replica import (
     CrashPoint,
     ExploredReplica,
     ReplicaHost,
-    Said,
+    SentMessage,
     Submit,
     Until,
     Wait,
@@ -39,13 +39,13 @@ Inbox: TypeAlias = tuple[tuple[int, int], ...]
 # Client transactions, each sent when the previous one is final.
 TRANSACTIONS = 2
 # The index of the empty inbox, the empty net and the empty list of sent messages.
-NOTHING = 0
+EMPTY = 0
 # The sender of inputs that come from no replica: transactions and the passing of time.
 CLIENT = -1
 # Most replica objects cached, about 20 KB each.
 REPLICAS_MAX = 20_000
-# A value of `Machine.fleeting` that no local state reaches.
-FOR_EVER = 1 << 62
+# A value of `Machine.in_place_from` that no local state reaches.
+NEVER_IN_PLACE = 1 << 62
 _MASK = (1 << 64) - 1
 
 
@@ -123,14 +123,14 @@ class Machine:
         self._item_keys: list[int] = []
         self._net_keys: list[int] = [0]
         # Local states from this number on are rarely needed twice, so their replicas are modified in place.
-        self.fleeting = FOR_EVER
+        self.in_place_from = NEVER_IN_PLACE
         self.items: list[Any] = []  # messages and other inputs
         host.items = self.items
         self.inboxes: list[Inbox] = [()]
         # Messages in flight: (inbox of each place..., messages that come a round later). The last entry is interned
         # like an inbox, but its pairs are (receiver, inbox that holds only the delayed message).
-        self.nets: list[tuple[int, ...]] = [(NOTHING,) * (self.places + 1)]
-        self.words: list[tuple[Said, ...]] = [()]  # what one replica sends in one round
+        self.nets: list[tuple[int, ...]] = [(EMPTY,) * (self.places + 1)]
+        self.outputs: list[tuple[SentMessage, ...]] = [()]  # what one replica sends in one round
         self._steps: dict[tuple[int, int], tuple[int, int]] = {}  # (local, inbox) -> (next local, output)
         self._routes: dict[tuple[int, ...], int] = {}  # (output of each place..., delayed messages) -> net
         # Places convicted by a round's messages, if any.
@@ -138,14 +138,14 @@ class Machine:
         # The reverse of the tables above: a value's index by its key.
         self._local_of: dict[int, int] = {}
         self._item_of: dict[Hashable, int] = {}
-        self._inbox_of: dict[Inbox, int] = {(): NOTHING}
-        self._net_of: dict[tuple[int, ...], int] = {self.nets[0]: NOTHING}
-        self._output_of: dict[tuple[Any, ...], int] = {(): NOTHING}
+        self._inbox_of: dict[Inbox, int] = {(): EMPTY}
+        self._net_of: dict[tuple[int, ...], int] = {self.nets[0]: EMPTY}
+        self._output_of: dict[tuple[Any, ...], int] = {(): EMPTY}
         self._agreed: set[tuple[tuple[int, ...], ...]] = set()  # combinations of final chains that are known to agree
 
     # --- interning ------------------------------------------------------------------------------------------------
 
-    def item(self, item: Any) -> int:
+    def intern_item(self, item: Any) -> int:
         """Intern a message or another input of a replica; return its number."""
         key = id(item) if self.exact else self.host.fingerprints.of(item, self.host.start_time)
         number = self._item_of.get((type(item), key))
@@ -155,7 +155,7 @@ class Machine:
             self._item_keys.append(key)
         return number
 
-    def inbox(self, inbox: Inbox) -> int:
+    def intern_inbox(self, inbox: Inbox) -> int:
         """Intern an inbox; return its number."""
         number = self._inbox_of.get(inbox)
         if number is None:
@@ -163,7 +163,7 @@ class Machine:
             self.inboxes.append(inbox)
         return number
 
-    def net(self, net: tuple[int, ...]) -> int:
+    def intern_net(self, net: tuple[int, ...]) -> int:
         """Intern the messages in flight; return their number."""
         number = self._net_of.get(net)
         if number is None:
@@ -186,19 +186,19 @@ class Machine:
         places, locals = self.places, self.locals
         return hash((*[locals[local] for local in state[:places]], self._net_keys[state[places]], state[places + 1]))
 
-    def intern_output(self, messages: Sequence[Said]) -> int:
+    def intern_output(self, messages: Sequence[SentMessage]) -> int:
         """Intern the messages that a replica sends in a round; return their number."""
-        key = tuple((sent.to, self.item(sent.message)) for sent in messages)
+        key = tuple((sent.to, self.intern_item(sent.message)) for sent in messages)
         number = self._output_of.get(key)
         if number is None:
-            number = self._output_of[key] = len(self.words)
-            self.words.append(tuple(messages))
+            number = self._output_of[key] = len(self.outputs)
+            self.outputs.append(tuple(messages))
         return number
 
     def _intern_local(self, replica: ExploredReplica, origin: Origin) -> int:
         """Intern a replica's state and cache the replica object; return the state's number."""
         # An exact run gives each state a new key, so that none are merged.
-        key = -len(self.locals) if self.exact else self.host.number_of(replica)
+        key = -len(self.locals) if self.exact else self.host.fingerprint_of(replica)
         number = self._local_of.get(key)
         if number is None:
             number = self._local_of[key] = len(self.locals)
@@ -218,7 +218,7 @@ class Machine:
 
     def _summarise(self, replica: ExploredReplica) -> LocalSummary:
         """Summarise a replica. A transaction is settled if it is final or, without finality, in the head's chain."""
-        chain, hash_of = replica.chain, self.host.fingerprints.word
+        chain, hash_of = replica.chain, self.host.fingerprints.hash_string
         has_finality = replica.engine.needs_certificate
         settled_height = chain.finalized.number if has_finality else chain.head.number
         settled_mask = 0
@@ -236,7 +236,7 @@ class Machine:
 
     def tables(self) -> list[Any]:
         """Return the append-only lists and dictionaries, so that the search can truncate them."""
-        numbered = (self.locals, self.items, self.inboxes, self.nets, self.words, self._origins)
+        numbered = (self.locals, self.items, self.inboxes, self.nets, self.outputs, self._origins)
         keys = (self._local_keys, self._item_keys, self._net_keys)
         indices = (self._local_of, self._item_of, self._inbox_of, self._net_of, self._output_of)
         return [*numbered, *keys, *indices, self._steps, self._routes, self._blamed]
@@ -253,9 +253,9 @@ class Machine:
         outputs, local_states = [], []
         for place, instance in enumerate(self.host.instances):
             replica = self.host.boot(place, instance.number)
-            outputs.append(self.intern_output(self.host.heard))
+            outputs.append(self.intern_output(self.host.outbox))
             local_states.append(self._intern_local(replica, Origin(local=-1, inbox=place)))
-        return self._next_state(tuple(local_states), self._route(tuple(outputs), NOTHING), pack(sent=0, liar=-1))
+        return self._next_state(tuple(local_states), self._route(tuple(outputs), EMPTY), pack(sent=0, liar=-1))
 
     def replica(self, local: int) -> ExploredReplica:
         """Return a replica in this local state. The caller must not modify it."""
@@ -267,7 +267,7 @@ class Machine:
 
     def _mutable_replica(self, local: int) -> ExploredReplica:
         """Return a replica in this local state that the caller may modify."""
-        if local >= self.fleeting:
+        if local >= self.in_place_from:
             cached = self._replicas.pop(local, None)
             return cached if cached is not None else self._rebuild(local)
         return self.host.copier.copy(self.replica(local))
@@ -290,7 +290,7 @@ class Machine:
                 self.deliver(replica, origin.inbox)
             else:
                 crash_points, _ = self._run_with_crash_points(replica, origin.inbox)
-                replica = self.host.revive(replica, crash_points[origin.crash])
+                replica = self.host.restart_from(replica, crash_points[origin.crash])
         return replica
 
     def step(self, local: int, inbox: int) -> tuple[int, int]:
@@ -303,13 +303,13 @@ class Machine:
     def _run(self, local: int, inbox: int) -> tuple[int, int]:
         replica = self._mutable_replica(local)
         self.deliver(replica, inbox)
-        output = self.intern_output(self.host.heard)
+        output = self.intern_output(self.host.outbox)
         return self._intern_local(replica, Origin(local, inbox)), output
 
     def deliver(self, replica: ExploredReplica, inbox: int) -> None:
         """Deliver an inbox to a replica. Raises Broken."""
         with _errors_as_broken(replica.place):
-            self.host.deal(replica, [(sender, self.items[item]) for sender, item in self.inboxes[inbox]])
+            self.host.deliver_inbox(replica, [(sender, self.items[item]) for sender, item in self.inboxes[inbox]])
 
     def crashes(self, local: int, inbox: int) -> list[tuple[int, int]]:
         """Return (local state, sent messages) after a restart from each crash point of this round."""
@@ -318,18 +318,20 @@ class Machine:
         results: dict[tuple[int, int], None] = {}
         for number, point in enumerate(crash_points):
             with _errors_as_broken(replica.place):
-                restarted = self.host.revive(replica, point)
-            output = self.intern_output([*messages[: point.out], *self.host.heard])
+                restarted = self.host.restart_from(replica, point)
+            output = self.intern_output([*messages[: point.out], *self.host.outbox])
             results[self._intern_local(restarted, Origin(local, inbox, number)), output] = None
         return list(results)
 
-    def _run_with_crash_points(self, replica: ExploredReplica, inbox: int) -> tuple[list[CrashPoint], list[Said]]:
+    def _run_with_crash_points(
+        self, replica: ExploredReplica, inbox: int
+    ) -> tuple[list[CrashPoint], list[SentMessage]]:
         """Run a round; return its crash points and the messages sent without a crash."""
         host = self.host
         host.crash_points = []
         try:
             self.deliver(replica, inbox)
-            return host.crash_points, host.heard
+            return host.crash_points, host.outbox
         finally:
             host.crash_points = None
 
@@ -342,21 +344,21 @@ class Machine:
             for receiver, item in self.inboxes[late]:
                 sender, message_index = self.inboxes[item][0]
                 boxes[receiver].append((sender, message_index))
-            messages = [sent.message for output in outputs for sent in self.words[output]]
+            messages = [sent.message for output in outputs for sent in self.outputs[output]]
             blamed = [message.node_id for message in messages if isinstance(message, Blame)]
             if blamed:
                 self._blamed[key] = frozenset(map(self.host.ids.index, blamed))
             for sender, output in enumerate(outputs):
                 for receiver, envelope in self.envelopes(sender, output):
                     boxes[receiver].append(envelope)
-            net = self._routes[key] = self.net((*(self.inbox(tuple(box)) for box in boxes), NOTHING))
+            net = self._routes[key] = self.intern_net((*(self.intern_inbox(tuple(box)) for box in boxes), EMPTY))
         return net
 
     def envelopes(self, sender: int, output: int) -> list[tuple[int, tuple[int, int]]]:
         """Return (receiver, (sender, message)) for each delivery of these messages."""
         deliveries = []
-        for sent in self.words[output]:
-            item = self.item(sent.message)
+        for sent in self.outputs[output]:
+            item = self.intern_item(sent.message)
             for receiver, instance in enumerate(self.host.instances):
                 if receiver != sender and sent.to in (None, instance.node_id):
                     deliveries.append((receiver, (sender, item)))
@@ -390,16 +392,16 @@ class Machine:
         sent, liar = unpack(packed)
         honest = local_states if liar < 0 else local_states[:liar] + local_states[liar + 1 :]
         self._check_agreement(honest)
-        if net == NOTHING:
+        if net == EMPTY:
             if not self._all_settled(honest, sent):
                 item: Any = self._next_timer(local_states)
             elif sent < TRANSACTIONS:
                 item = Submit(transaction_of(sent))
                 sent += 1
             else:
-                return (*local_states, NOTHING, packed)
+                return (*local_states, EMPTY, packed)
             # Every replica gets this one input, and no message is delayed.
-            net = self.net((self.inbox(((CLIENT, self.item(item)),)),) * self.places + (NOTHING,))
+            net = self.intern_net((self.intern_inbox(((CLIENT, self.intern_item(item)),)),) * self.places + (EMPTY,))
         return (*local_states, net, pack(sent, liar))
 
     def _next_timer(self, local_states: Sequence[int]) -> Wait | Until:
@@ -409,7 +411,7 @@ class Machine:
         return Wait(first) if self.host.slots is None else Until(first)
 
     def _fingerprint_of(self, local: int) -> int:
-        return self.host.number_of(self.replica(local))
+        return self.host.fingerprint_of(self.replica(local))
 
     def _all_settled(self, local_states: Sequence[int], sent: int) -> bool:
         """Return whether all submitted transactions are settled on all these replicas."""
@@ -431,4 +433,4 @@ class Machine:
         self._agreed.add(finals)
 
 
-__all__ = ["CLIENT", "NOTHING", "TRANSACTIONS", "Broken", "Inbox", "LocalSummary", "Machine", "State", "pack", "unpack"]
+__all__ = ["CLIENT", "EMPTY", "TRANSACTIONS", "Broken", "Inbox", "LocalSummary", "Machine", "State", "pack", "unpack"]

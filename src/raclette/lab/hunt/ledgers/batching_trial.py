@@ -1,6 +1,6 @@
 """The trial `batching`: a random test of `BlockBatching`, which delays proposals under load to get larger blocks.
 
-`trials.py` calls `step` repeatedly, and `claim(condition, checker name, failure message)` asserts. Each answer of the
+`trials.py` calls `step` repeatedly, and `require(condition, checker name, failure message)` asserts. Each answer of the
 policy must keep `WaitBounds`. A consensus engine that had to wait must also be woken within the longest wait plus one
 interval of the timer with which the policy polls the mempool.
 
@@ -11,7 +11,7 @@ from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
+from raclette.lab.hunt.ledgers.run_pool_schedule import Require
 from raclette.node.consensus.block_batching import BatchingLimits, BlockBatching
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -56,8 +56,8 @@ class _FakeNode:
 class BatchingTrial:
     """Random steps: add a block, query the policy, change the node's state, or let time pass."""
 
-    def __init__(self, random: Random, claim: Claim) -> None:
-        self._random, self._claim = random, claim
+    def __init__(self, random: Random, require: Require) -> None:
+        self._random, self._require = random, require
         self._limits = BatchingLimits(many=random.between(1, 3), enough=random.between(3, 6))
         max_delay_ns = random.choice((3, 5, 7, 10, 15)) * MILLISECOND
         self._node = _FakeNode()
@@ -86,7 +86,7 @@ class BatchingTrial:
             case _:
                 self._wait(random.choice((1, 1, 2, 5)) * MILLISECOND)
         asleep_ns = 0 if node.asleep_since is None else node.now - node.asleep_since
-        self._claim(
+        self._require(
             asleep_ns <= self._bounds.longest + _POLL_INTERVAL_NS, "batching", "the engine is not woken after a wait"
         )
 
@@ -96,7 +96,7 @@ class BatchingTrial:
         if waits := self._policy.holds(node, parent.header):
             node.asleep_since = node.now
         violation = self._bounds.judge(node.now, parent.header, len(parent.transactions), waits=waits)
-        self._claim(not violation, "batching", violation)
+        self._require(not violation, "batching", violation)
 
     def _wait(self, duration_ns: int) -> None:
         """Let time pass, at most until the policy's timer fires."""

@@ -1,6 +1,6 @@
 """The trial `blocks`: a chain accepts a proposer's block if and only if it is valid and within the limits.
 
-A *trial* is a seeded random test of one component; `trials.py` calls its `step`. It asserts through `claim(condition,
+A *trial* is a seeded random test of one component; `trials.py` calls its `step`. It asserts through `require(condition,
 checker name, failure message)`.
 """
 
@@ -12,7 +12,7 @@ from raclette.chain.chain import Chain
 from raclette.chain.limits import ChainLimits
 from raclette.exams.ledger.equivalence import Plan
 from raclette.lab.hunt.ledger_seeds import ledgers_for
-from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
+from raclette.lab.hunt.ledgers.run_pool_schedule import Require
 from raclette.lab.hunt.reorganisations.world import builder_of, fixture_of
 from raclette.ledgers import BUILT_IN
 from raclette.primitives.errors import InvalidBlock
@@ -28,8 +28,8 @@ _OFFERED_MIN, _OFFERED_MAX = 3, 6
 class BlockTrial:
     """Blocks on the genesis of a random ledger."""
 
-    def __init__(self, random: Random, claim: Claim) -> None:
-        self._random, self._claim = random, claim
+    def __init__(self, random: Random, require: Require) -> None:
+        self._random, self._require = random, require
         # Seed 0 selects the ledgers of ordinary hunts.
         narrow_gas_limit, moving_base_fee = False, True
         self._fixture = fixture_of(random.choice(ledgers_for(0, BUILT_IN)), narrow_gas_limit, moving_base_fee)
@@ -52,13 +52,13 @@ class BlockTrial:
         count, size = len(block.transactions), sum(map(len, block.transactions))
         chain = self._chain_with_limits(count, size)
         for flaw, forged in (*_forgeries(block), *_forgeries(empty)):
-            self._claim(not _accepts(chain, forged), "validity", f"a block with {flaw} is accepted")
-        self._claim(_accepts(chain, block), "validity", "a true block at the limits is refused after its forgeries")
+            self._require(not _accepts(chain, forged), "validity", f"a block with {flaw} is accepted")
+        self._require(_accepts(chain, block), "validity", "a true block at the limits is refused after its forgeries")
         for unit, stricter_chain in (
             ("transaction", self._chain_with_limits(count - 1, size)),
             ("byte", self._chain_with_limits(count, size - 1)),
         ):
-            self._claim(
+            self._require(
                 not _accepts(stricter_chain, block), "block-limits", f"a block with one {unit} too many is accepted"
             )
 

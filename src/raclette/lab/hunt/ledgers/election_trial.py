@@ -1,6 +1,6 @@
 """The trial `election`: a random secret election on a ledger alone, whose blocks no mempool has filtered.
 
-`trials.py` calls `step`, and `claim(condition, checker name, failure message)` asserts for two checkers:
+`trials.py` calls `step`, and `require(condition, checker name, failure message)` asserts for two checkers:
 - `secret-election`: the decrypted count is the sum of each voter's last choices times that voter's weight.
 - `permissions`: no block executes an action whose sender lacks the permission or role for it.
 
@@ -17,7 +17,7 @@ from typing import Any
 from raclette.chain.dict_state import DictState
 from raclette.chain.ledger import BlockContext
 from raclette.chain.transaction import sign_transaction
-from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
+from raclette.lab.hunt.ledgers.run_pool_schedule import Require
 from raclette.ledgers import BUILT_IN, ledger_of, traits_of
 from raclette.ledgers.permissions import ADMIN, ORGANISE, PERMISSIONS, PERMISSIONS_ADDRESS, SEND, Change
 from raclette.ledgers.poll import Election, Open, sign_action
@@ -49,12 +49,12 @@ _Action = actions.SecretAction | Open | Change
 class _Chain:
     """A ledger that validates blocks of one transaction each. `holders` lists who has each permission at genesis."""
 
-    def __init__(self, random: Random, claim: Claim, holders: dict[str, list[AccountKey]]) -> None:
+    def __init__(self, random: Random, require: Require, holders: dict[str, list[AccountKey]]) -> None:
         config = SimConfig(ledger=random.choice(_LEDGERS), nodes=1, accounts=2, usage=Usage(election=1))
         genesis = make_genesis(config, [bytes(NODE_ID_BYTES)])
         lists = {name: ["0x" + key.address.hex() for key in keys] for name, keys in holders.items()}
         self._genesis = replace(genesis, ledger_parameters={**genesis.ledger_parameters, PERMISSIONS: lists})
-        self._ledger, self._claim, self._height = ledger_of(self._genesis), claim, 0
+        self._ledger, self._require, self._height = ledger_of(self._genesis), require, 0
         self._state = DictState(self._ledger.genesis(genesis.alloc))
 
     def query(self, path: str, argument: bytes = _NAME) -> Any:
@@ -64,12 +64,14 @@ class _Chain:
     def expect_success(self, key: AccountKey, action: _Action) -> None:
         """Assert that the action succeeds."""
         failure = self._execute(key, action)
-        self._claim(not failure, _CHECKER, f"{self._genesis.ledger}: a valid {type(action).__name__} fails: {failure}")
+        self._require(
+            not failure, _CHECKER, f"{self._genesis.ledger}: a valid {type(action).__name__} fails: {failure}"
+        )
 
     def expect_failure(self, key: AccountKey, action: _Action, attempt: str) -> None:
         """Assert that the action fails, or that its block is invalid. `attempt` describes it in the violation."""
         message = f"{self._genesis.ledger}: a block executes the {type(action).__name__} of {attempt}"
-        self._claim(bool(self._execute(key, action)), PERMISSIONS, message)
+        self._require(bool(self._execute(key, action)), PERMISSIONS, message)
 
     def _execute(self, key: AccountKey, action: _Action) -> str:
         """Return why the action fails in the next block; empty if it succeeds."""
@@ -95,12 +97,12 @@ class _Chain:
 class ElectionTrial:
     """A whole election in each step."""
 
-    def __init__(self, random: Random, claim: Claim) -> None:
-        self._random, self._claim = random, claim
+    def __init__(self, random: Random, require: Require) -> None:
+        self._random, self._require = random, require
 
     def step(self) -> None:
         """Hold an election on a new chain."""
-        election = _Election(self._random, self._claim)
+        election = _Election(self._random, self._require)
         election.announce()
         transcript = election.make_key()
         election.vote()
@@ -113,12 +115,12 @@ class ElectionTrial:
 class _Election:
     """The clients of one election. The `_outsider` may send and organise, but has no role in this election."""
 
-    def __init__(self, random: Random, claim: Claim) -> None:
-        self._random, self._claim = random, claim
+    def __init__(self, random: Random, require: Require) -> None:
+        self._random, self._require = random, require
         self._keys: Iterator[AccountKey] = map(member_key, count())
         self._admin, self._organiser, self._outsider = (next(self._keys) for _ in range(3))
         senders = {SEND: [self._organiser, self._outsider]} if random.chance(1, 2) else {}
-        self._chain = _Chain(random, claim, {ADMIN: [self._admin], ORGANISE: [self._outsider], **senders})
+        self._chain = _Chain(random, require, {ADMIN: [self._admin], ORGANISE: [self._outsider], **senders})
         self._threshold, size = random.choice(_COMMITTEES)
         self._trustees = {number: next(self._keys) for number in range(1, size + 1)}
         self._questions = tuple(
@@ -266,7 +268,7 @@ class _Election:
             )
         except Refused:
             decrypted = []
-        self._claim(
+        self._require(
             decrypted == counts, _CHECKER, f"the trustees decrypt {decrypted or 'no count'}; the voters chose {counts}"
         )
         index = random.below(len(counts))
@@ -275,7 +277,7 @@ class _Election:
         self._expect_only_from(self._organiser, actions.Publish(_NAME, tuple(counts)))
         published = chain.query("secret_election")
         for name, correct in {"result": expected, "voted": len(self._votes), "voted_weight": weight}.items():
-            self._claim(
+            self._require(
                 published[name] == correct, _CHECKER, f"the election's {name} is {published[name]}; expected {correct}"
             )
 

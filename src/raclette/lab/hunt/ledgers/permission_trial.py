@@ -2,7 +2,7 @@
 
 A genesis can restrict who may send, deploy contracts or connect. The comparisons (`Trials`) are those of the
 simulator's checker `permissions`; each yields a text for every mismatch. `trials.py` calls `step` repeatedly, and
-`claim(condition, checker name, failure message)` asserts.
+`require(condition, checker name, failure message)` asserts.
 """
 
 from dataclasses import replace
@@ -11,7 +11,7 @@ from itertools import chain, cycle
 from raclette.chain.dict_state import DictState
 from raclette.chain.header import Header
 from raclette.chain.next_block_fees import next_context
-from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
+from raclette.lab.hunt.ledgers.run_pool_schedule import Require
 from raclette.ledgers import BUILT_IN, ledger_of, traits_of
 from raclette.ledgers.permissions import CONNECT, DEPLOY, SEND
 from raclette.ledgers.traits import CONTRACTS
@@ -35,8 +35,8 @@ _BLOCKS = 2
 class PermissionTrial:
     """A new genesis with random restrictions in each step."""
 
-    def __init__(self, random: Random, claim: Claim) -> None:
-        self._random, self._claim = random, claim
+    def __init__(self, random: Random, require: Require) -> None:
+        self._random, self._require = random, require
         self._chains = cycle(_CHAINS)
 
     def step(self) -> None:
@@ -61,4 +61,4 @@ class PermissionTrial:
         mismatch = next(
             chain(wrong_lists(state, holders), comparisons.queries(), comparisons.admission(creations), *blocks), ""
         )
-        self._claim(not mismatch, "permissions", f"{name}: {mismatch}")
+        self._require(not mismatch, "permissions", f"{name}: {mismatch}")

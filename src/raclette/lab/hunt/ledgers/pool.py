@@ -32,7 +32,7 @@ class PoolRules(Protocol):
     def awaited(self, sent: Sent) -> bytes | None: ...
 
 
-class Waiting(NamedTuple):
+class PoolEntry(NamedTuple):
     """A pooled transaction, with its maximum `cost`, its arrival number `place` and its arrival time `since` (ns)."""
 
     sent: Sent
@@ -54,17 +54,17 @@ class Waiting(NamedTuple):
         return self.sent.reading.nonce is None
 
 
-def size_of(transactions: Iterable[Waiting]) -> int:
+def size_of(transactions: Iterable[PoolEntry]) -> int:
     """Return the bytes of these transactions."""
     return sum(len(entry.sent.raw) for entry in transactions)
 
 
-def _without(transactions: Iterable[Waiting], gone: Iterable[Waiting]) -> list[Waiting]:
+def _without(transactions: Iterable[PoolEntry], gone: Iterable[PoolEntry]) -> list[PoolEntry]:
     arrival_numbers = {entry.place for entry in gone}
     return [entry for entry in transactions if entry.place not in arrival_numbers]
 
 
-def _lane_of(member: Waiting, transactions: Iterable[Waiting]) -> dict[int, Waiting]:
+def _lane_of(member: PoolEntry, transactions: Iterable[PoolEntry]) -> dict[int, PoolEntry]:
     if member.is_loose:
         return {0: member}
     return {entry.nonce: entry for entry in transactions if entry.sender == member.sender}
@@ -73,45 +73,48 @@ def _lane_of(member: Waiting, transactions: Iterable[Waiting]) -> dict[int, Wait
 class PoolModel:
     """Mempool model on the chain of `model`.
 
-    `all` has the transactions in lanes, so not the `held` ones. `evicted` collects those that were removed to make
+    `in_lanes` has the transactions in lanes, so not the `held` ones. `evicted` collects those that were removed to make
     room, until the caller clears it.
     """
 
     def __init__(self, limits: MempoolLimits, model: PoolRules) -> None:
         self._limits = limits
         self._ledger = model
-        self.all: list[Waiting] = []
-        self.held: list[Waiting] = []
-        self.evicted: list[Waiting] = []
+        self.in_lanes: list[PoolEntry] = []
+        self.held: list[PoolEntry] = []
+        self.evicted: list[PoolEntry] = []
         self._arrivals = 0
         self._nonces_before: dict[bytes, int] = {}
 
     def __len__(self) -> int:
-        return len(self.all) + len(self.held)
+        return len(self.in_lanes) + len(self.held)
 
     def __contains__(self, raw: bytes | None) -> bool:
-        return any(entry.sent.raw == raw for entry in (*self.all, *self.held))
+        return any(entry.sent.raw == raw for entry in (*self.in_lanes, *self.held))
 
-    def end(self, sender: bytes) -> int:
+    def first_missing_nonce(self, sender: bytes) -> int:
         """Return the sender's first missing nonce."""
-        nonces, end = {entry.nonce for entry in self.all if entry.sender == sender}, self._ledger.next_nonce(sender)
+        nonces, end = (
+            {entry.nonce for entry in self.in_lanes if entry.sender == sender},
+            self._ledger.next_nonce(sender),
+        )
         while end in nonces:
             end += 1
         return end
 
-    def is_pending(self, entry: Waiting) -> bool:
+    def is_pending(self, entry: PoolEntry) -> bool:
         """Return whether no gap precedes the transaction."""
-        return entry.is_loose or entry.nonce < self.end(entry.sender)
+        return entry.is_loose or entry.nonce < self.first_missing_nonce(entry.sender)
 
-    def _lowest_price(self, entry: Waiting) -> int:
+    def _lowest_price(self, entry: PoolEntry) -> int:
         """Return the lowest price among this transaction and its direct predecessors, which must be mined first."""
-        lane, nonce, lowest = _lane_of(entry, self.all), entry.nonce, self._price(entry)
+        lane, nonce, lowest = _lane_of(entry, self.in_lanes), entry.nonce, self._price(entry)
         while nonce in lane:
             lowest = min(lowest, self._price(lane[nonce]))
             nonce -= 1
         return lowest
 
-    def _price(self, entry: Waiting) -> int:
+    def _price(self, entry: PoolEntry) -> int:
         """Return the price per gas in the next block, or -1 if that block cannot include the transaction."""
         price = self._ledger.price(entry.sent)
         return -1 if price is None else price
@@ -130,51 +133,55 @@ class PoolModel:
         if fee is None or fee < max(limits.fee_min, 0 if relayed else self._ledger.base_fee):
             return False
         self._arrivals += 1
-        new = Waiting(sent, standing.cost, self._arrivals, now)
+        new = PoolEntry(sent, standing.cost, self._arrivals, now)
         if self._ledger.awaited(sent) is not None:
             return self._hold(new)
-        rivals = [entry for entry in self.all if _are_rivals(entry, new)]
+        rivals = [entry for entry in self.in_lanes if _are_rivals(entry, new)]
         if (
             (standing.futile and not relayed)
             or len(rivals) > 1
             or not all(self._outbids(fee, entry) for entry in rivals)
         ):
             return False
-        own = [entry for entry in _without(self.all, rivals) if entry.sender == new.sender]
+        own = [entry for entry in _without(self.in_lanes, rivals) if entry.sender == new.sender]
         if not new.is_loose and not self._fits_lane(new, own, standing):
             return False
         displaced = self._displaced_by(new, own)
         evicted = None if displaced is None else self._evicted_by(new, rivals, displaced)
         if evicted is None:
             return False
-        self.all = [*_without(self.all, (*rivals, *evicted)), new]
+        self.in_lanes = [*_without(self.in_lanes, (*rivals, *evicted)), new]
         self.evicted += evicted
         return True
 
-    def _hold(self, new: Waiting) -> bool:
+    def _hold(self, new: PoolEntry) -> bool:
         """Hold a transaction if its dependency is pooled and there is room without eviction; return whether it was."""
         limits, held = self._limits, [*self.held, new]
-        if self._ledger.awaited(new.sent) not in self or self._overflows([*self.all, *held]):
+        if self._ledger.awaited(new.sent) not in self or self._overflows([*self.in_lanes, *held]):
             return False
         if len(held) > limits.held_max or sum(entry.sender == new.sender for entry in held) > limits.held_sender_max:
             return False
         self.held = held
         return True
 
-    def _outbids(self, fee: int, rival: Waiting) -> bool:
+    def _outbids(self, fee: int, rival: PoolEntry) -> bool:
         """Return whether `fee` exceeds the rival's price, by at least `price_bump` percent."""
         return fee > self._price(rival) and 100 * fee >= self._price(rival) * (100 + self._limits.price_bump)
 
-    def _fits_lane(self, new: Waiting, own: Sequence[Waiting], standing: Standing) -> bool:
+    def _fits_lane(self, new: PoolEntry, own: Sequence[PoolEntry], standing: Standing) -> bool:
         """Return whether the nonce is in range, and the sender can pay for `new` and its `own` other transactions."""
-        is_near = self._ledger.next_nonce(new.sender) <= new.nonce <= self.end(new.sender) + self._limits.gap_max
+        is_near = (
+            self._ledger.next_nonce(new.sender)
+            <= new.nonce
+            <= self.first_missing_nonce(new.sender) + self._limits.gap_max
+        )
         return is_near and sum(entry.cost for entry in (*own, new)) <= standing.funds
 
-    def _closes_gap(self, new: Waiting, later: Waiting) -> bool:
+    def _closes_gap(self, new: PoolEntry, later: PoolEntry) -> bool:
         """Return whether `new` has its sender's first missing nonce, for which `later` waits."""
-        return not new.is_loose and self.end(new.sender) == new.nonce < later.nonce
+        return not new.is_loose and self.first_missing_nonce(new.sender) == new.nonce < later.nonce
 
-    def _displaced_by(self, new: Waiting, own: Sequence[Waiting]) -> list[Waiting] | None:
+    def _displaced_by(self, new: PoolEntry, own: Sequence[PoolEntry]) -> list[PoolEntry] | None:
         """Return which of the sender's `own` transactions must go to keep the per-sender limits; None to refuse `new`.
 
         The highest nonces go first, and only if `new` closes a gap before them.
@@ -186,15 +193,15 @@ class PoolModel:
             displaced.append(staying.pop())
         return displaced
 
-    def _overflows(self, transactions: Sequence[Waiting]) -> bool:
+    def _overflows(self, transactions: Sequence[PoolEntry]) -> bool:
         return len(transactions) > self._limits.count_max or size_of(transactions) > self._limits.bytes_max
 
     def _evicted_by(
-        self, new: Waiting, rivals: Sequence[Waiting], displaced: Sequence[Waiting]
-    ) -> list[Waiting] | None:
+        self, new: PoolEntry, rivals: Sequence[PoolEntry], displaced: Sequence[PoolEntry]
+    ) -> list[PoolEntry] | None:
         """Return the displaced transactions and the worst tails that make room; None if one of those must stay."""
-        leaving, rest = list(displaced), self.all
-        while self._overflows([*_without(self.all, (*rivals, *leaving)), *self.held, new]):
+        leaving, rest = list(displaced), self.in_lanes
+        while self._overflows([*_without(self.in_lanes, (*rivals, *leaving)), *self.held, new]):
             tails = [entry for entry in rest if entry.nonce == max(_lane_of(entry, rest))]
             # Evict a tail behind a nonce gap first, then the cheapest, and then the newest.
             worst = min(
@@ -206,7 +213,7 @@ class PoolModel:
             leaving += [] if worst in leaving else [worst]
         return leaving
 
-    def _may_evict(self, tail: Waiting, new: Waiting) -> bool:
+    def _may_evict(self, tail: PoolEntry, new: PoolEntry) -> bool:
         """Return whether `tail` may be evicted for `new`.
 
         The tail of the same lane goes only if `new` closes a gap. Another goes if it is not pending, or if `new` would
@@ -214,39 +221,42 @@ class PoolModel:
         """
         if tail.sender == new.sender and not tail.is_loose:
             return self._closes_gap(new, tail)
-        is_minable = new.is_loose or new.nonce <= self.end(new.sender)
+        is_minable = new.is_loose or new.nonce <= self.first_missing_nonce(new.sender)
         return not self.is_pending(tail) or (is_minable and self._lowest_price(tail) < self._price(new))
 
     # Removing
 
-    def drop(self, is_gone: Callable[[Waiting], bool]) -> None:
+    def drop(self, is_gone: Callable[[PoolEntry], bool]) -> None:
         """Forget the transactions that `is_gone` selects."""
-        self.all = [entry for entry in self.all if not is_gone(entry)]
+        self.in_lanes = [entry for entry in self.in_lanes if not is_gone(entry)]
         self.held = [entry for entry in self.held if not is_gone(entry)]
 
     def expire(self, now: int) -> None:
         """Drop transactions older than `age_max`."""
         self.drop(lambda entry: now - entry.since > self._limits.age_max)
 
-    def remember(self) -> None:
+    def record_nonces(self) -> None:
         """Record each sender's next nonce before a block."""
         self._nonces_before = {
-            entry.sender: self._ledger.next_nonce(entry.sender) for entry in self.all if not entry.is_loose
+            entry.sender: self._ledger.next_nonce(entry.sender) for entry in self.in_lanes if not entry.is_loose
         }
 
     def follow(self, included: Iterable[bytes], spent: Iterable[bytes]) -> None:
         """Drop a block's transactions and their rivals, and the transactions that the block has made stale.
 
-        `included` has the block's raw transactions, and `spent` their conflict keys. Call `remember` before the block.
+        `included` has the block's raw transactions, and `spent` their conflict keys. Call `record_nonces` before the
+        block is executed.
         """
         raws, keys = set(included), set(spent)
         self.drop(lambda entry: entry.sent.raw in raws)
-        self.all = [
-            entry for entry in self.all if keys.isdisjoint(entry.sent.reading.conflicts) and not self._is_stale(entry)
+        self.in_lanes = [
+            entry
+            for entry in self.in_lanes
+            if keys.isdisjoint(entry.sent.reading.conflicts) and not self._is_stale(entry)
         ]
         self._release_held()
 
-    def _is_stale(self, entry: Waiting) -> bool:
+    def _is_stale(self, entry: PoolEntry) -> bool:
         """Return whether the block used up this nonce, or made it the next one while the ledger now refuses it."""
         if entry.is_loose or (next_nonce := self._ledger.next_nonce(entry.sender)) == self._nonces_before[entry.sender]:
             return False
@@ -267,9 +277,9 @@ class PoolModel:
             for sent in [sent for sent in block if sent.raw not in self]:
                 self.add(sent, now, relayed=True)
 
-    def order(self) -> list[bytes]:
+    def inclusion_order(self) -> list[bytes]:
         """Return the inclusion order: the best-paying executable transaction first, the older one on a tie."""
-        rest = [entry for entry in self.all if self._price(entry) >= self._ledger.base_fee]
+        rest = [entry for entry in self.in_lanes if self._price(entry) >= self._ledger.base_fee]
         rest.sort(key=lambda entry: (-self._price(entry), entry.place))
         next_nonces = {entry.sender: self._ledger.next_nonce(entry.sender) for entry in rest if not entry.is_loose}
         taken: list[bytes] = []
@@ -282,7 +292,7 @@ class PoolModel:
         return taken
 
 
-def _are_rivals(old: Waiting, new: Waiting) -> bool:
+def _are_rivals(old: PoolEntry, new: PoolEntry) -> bool:
     if new.is_loose:
         return not set(old.sent.reading.conflicts).isdisjoint(new.sent.reading.conflicts)
     return (old.sender, old.nonce) == (new.sender, new.nonce)

@@ -1,6 +1,6 @@
 """The trial `pool`: a random comparison of the real mempool with its reference model, on a toy ledger.
 
-`trials.py` calls `step` repeatedly; `PoolComparison` applies each operation to both and asserts through `claim`. Toy
+`trials.py` calls `step` repeatedly; `PoolComparison` applies each operation to both and asserts through `require`. Toy
 transactions need no signature and have few different sizes, fees and costs, so each limit is often met exactly. They
 either have nonces, or spend coins as in a UTXO ledger. A `Sent` is one transaction: its `order` (here an `_Order`), its
 `raw` bytes and its `reading` (decoded fields).
@@ -15,7 +15,7 @@ from raclette.chain.dict_state import DictState
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Early, GasTerms, Ledger, StateReader, Transaction
 from raclette.lab.hunt.ledgers.model import Reading, Sent, Standing
-from raclette.lab.hunt.ledgers.run_pool_schedule import Claim, PoolComparison
+from raclette.lab.hunt.ledgers.run_pool_schedule import PoolComparison, Require
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random
@@ -139,7 +139,7 @@ def _draw_limits(random: Random, *, expires: bool) -> dict[str, int]:
 class PoolTrial:
     """Random arrivals, blocks, undone blocks and removals. Each step takes a nanosecond."""
 
-    def __init__(self, random: Random, claim: Claim) -> None:
+    def __init__(self, random: Random, require: Require) -> None:
         self._random, self._now = random, 0
         self._has_nonces = random.chance(3, 5)
         self._has_parents = not self._has_nonces and random.chance(2, 3)
@@ -148,7 +148,7 @@ class PoolTrial:
         # A transaction that waited for its parent keeps its age but joins the end of the pool's order, so it may expire
         # late. Runs with parents therefore do not test expiry.
         limits = _draw_limits(random, expires=not self._has_parents)
-        self._comparison = PoolComparison(cast(Ledger, _ToyLedger(self._rules)), self._rules, limits, _HEAD, claim)
+        self._comparison = PoolComparison(cast(Ledger, _ToyLedger(self._rules)), self._rules, limits, _HEAD, require)
         self._transactions: list[Sent] = []
         self._blocks: list[list[Sent]] = []
 
@@ -175,13 +175,17 @@ class PoolTrial:
         random, sender = self._random, self._random.choice(self._senders)
         nonce, coins, parent = None, [], None
         if self._has_nonces:
-            nonce = max(0, self._comparison.pool_model.end(sender) + random.choice((-2, -1, 0, 0, 0, 0, 1, 1, 2, 3)))
+            nonce = max(
+                0,
+                self._comparison.pool_model.first_missing_nonce(sender)
+                + random.choice((-2, -1, 0, 0, 0, 0, 1, 1, 2, 3)),
+            )
         else:
             numbers = random.sample(range(_COINS), random.choice((0, 1, 1, 2)))
             # The window of coins moves on as they are spent, so that unspent ones remain.
             coins = [b"%d" % (len(self._rules.spent) + number) for number in numbers]
         if self._has_parents and self._transactions and random.chance(1, 2):
-            pooled = (*self._comparison.pool_model.all, *self._comparison.pool_model.held)
+            pooled = (*self._comparison.pool_model.in_lanes, *self._comparison.pool_model.held)
             parent = random.choice([self._transactions[-1], *(entry.sent for entry in pooled)]).raw
         reading = Reading(sender, nonce, fee=random.choice(_FEES), gas=1, conflicts=tuple(coins))
         order = _Order(
@@ -198,9 +202,9 @@ class PoolTrial:
         random, model = self._random, self._comparison.pool_model
         by_raw = {sent.raw: sent for sent in self._transactions}
         recent = [sent for sent in self._transactions[-8:] if random.chance(1, 4)]
-        model.remember()
+        model.record_nonces()
         block = []
-        for sent in (*recent, *(by_raw[raw] for raw in model.order()[: random.below(4)])):
+        for sent in (*recent, *(by_raw[raw] for raw in model.inclusion_order()[: random.below(4)])):
             if self._rules.is_executable(sent):
                 self._rules.toggle_confirmed(sent)
                 block.append(sent)

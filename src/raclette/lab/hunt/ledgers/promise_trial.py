@@ -5,7 +5,7 @@ Such a transaction is a *promise* (rule REP-5 in spec/repetition.md). *Tenants* 
 must return with the wages.
 
 The trial chooses the node's head in place of a consensus engine. `trials.py` calls `step` repeatedly, and
-`claim(condition, checker name, failure message)` asserts.
+`require(condition, checker name, failure message)` asserts.
 """
 
 from contextlib import suppress
@@ -19,7 +19,7 @@ from raclette.chain.mempool import MempoolLimits
 from raclette.chain.presets import SAMPLE_ACCOUNTS, sample_key
 from raclette.chain.transaction import sign_transfer
 from raclette.exams.ledger.equivalence import Plan
-from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
+from raclette.lab.hunt.ledgers.run_pool_schedule import Require
 from raclette.lab.hunt.reorganisations.world import NodeSubject, builder_of, fixture_of
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.primitives.errors import Refused
@@ -48,8 +48,8 @@ def _payments(chain_id: int, tenant: int) -> tuple[bytes, bytes, tuple[bytes, ..
 class PromiseTrial:
     """Random submissions, branches, restarts and waits. No block becomes final."""
 
-    def __init__(self, random: Random, claim: Claim) -> None:
-        self._random, self._claim = random, claim
+    def __init__(self, random: Random, require: Require) -> None:
+        self._random, self._require = random, require
         narrow_gas_limit = moving_base_fee = False
         self._fixture = fixture = fixture_of(DEFAULT_LEDGER, narrow_gas_limit, moving_base_fee)
         self._limits = MempoolLimits(count_max=random.choice((2, 2, 3, _LARGE_CAPACITY)))
@@ -113,10 +113,10 @@ class PromiseTrial:
             node.sweep()
         executed = {raw for block in self._branch for raw in block.transactions}
         pooled = {transaction.raw for transaction, _ in node.pool.waiting()}
-        self._claim(pooled.issuperset(self._replacements[-1:]), "ledger-pool", "an accepted replacement is lost")
+        self._require(pooled.issuperset(self._replacements[-1:]), "ledger-pool", "an accepted replacement is lost")
         for tenant, (wages, _, rents) in enumerate(self._payments):
             lost = [nonce for nonce, raw in enumerate(rents) if raw in self._promised - executed - pooled]
             is_kept = not lost or wages not in executed or len(pooled) == self._limits.count_max
-            self._claim(
+            self._require(
                 is_kept, "ledger-pool", f"account {tenant} can pay its accepted nonces {lost}, but they are lost"
             )

@@ -2,7 +2,7 @@
 
 The randomised tests of ledgers (`run_schedule`, `pool_trial`) drive both through `PoolComparison`. A transaction is
 *pending* if no nonce is missing before it, *loose* if it has no nonce, and *held* while it waits for another pooled
-one. The model's list `all` excludes the held ones. In messages, "the rules" are the model.
+one. The model's list `in_lanes` excludes the held ones. In messages, "the rules" are the model.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -16,7 +16,7 @@ from raclette.lab.hunt.ledgers.pool import PoolModel, PoolRules, size_of
 from raclette.primitives.errors import Refused
 
 # Assertion: (condition, checker name, message if it fails).
-Claim: TypeAlias = Callable[[bool, str, str], None]
+Require: TypeAlias = Callable[[bool, str, str], None]
 # Transactions, each in the model's form and as the ledger has decoded it.
 TransactionPairs: TypeAlias = Sequence[tuple[Sent, Transaction]]
 # Below this fill, in percent, a pool has room for transactions that it has refused.
@@ -30,11 +30,11 @@ class PoolComparison:
     """
 
     def __init__(
-        self, ledger: Ledger, model: PoolRules, limits: Mapping[str, int], first: Header, claim: Claim
+        self, ledger: Ledger, model: PoolRules, limits: Mapping[str, int], first: Header, require: Require
     ) -> None:
         self._limits = pool_limits = MempoolLimits(**limits)
         self._pool, self.pool_model = Mempool(ledger, pool_limits), PoolModel(pool_limits, model)
-        self._claim = claim
+        self._require = require
         # The hash of each transaction, by its raw bytes.
         self._hashes: dict[bytes, bytes] = {}
         self._pool.expect(first)
@@ -53,9 +53,9 @@ class PoolComparison:
             try:
                 self._pool.add(transaction, state, now, relayed=relayed)
             except Refused as refused:
-                self._claim(not admissible, "ledger-pool", f"refused ({refused}), let in by the rules: {sent.order}")
+                self._require(not admissible, "ledger-pool", f"refused ({refused}), let in by the rules: {sent.order}")
             else:
-                self._claim(admissible, "ledger-pool", f"let in, against the rules: {sent.order}")
+                self._require(admissible, "ledger-pool", f"let in, against the rules: {sent.order}")
             self._compare(state, f"after {sent.order}")
 
     def discard(self, transaction: Transaction, state: StateReader) -> None:
@@ -65,7 +65,7 @@ class PoolComparison:
         self._compare(state, "after one was discarded")
 
     def follow(self, head: Header, included: Sequence[Transaction], state: StateReader) -> None:
-        """Apply a block with these transactions. `pool_model.remember` must precede its execution."""
+        """Apply a block with these transactions. `pool_model.record_nonces` must precede its execution."""
         self._pool.follow(head, state, (), included)
         self.pool_model.follow((tx.raw for tx in included), (key for tx in included for key in tx.conflicts))
         self._compare(state, "after the block")
@@ -82,14 +82,14 @@ class PoolComparison:
 
         def expect_equal(what: str, actual: object, expected: object) -> None:
             if actual != expected:
-                self._claim(False, "ledger-pool", f"{what} {when}: {actual!r:.200}, by the rules {expected!r:.200}")
+                self._require(False, "ledger-pool", f"{what} {when}: {actual!r:.200}, by the rules {expected!r:.200}")
 
         pool, model, hashes, limits = self._pool, self.pool_model, self._hashes, self._limits
         # Each pooled transaction, as (raw bytes, whether it is pending).
-        contents = [(entry.sent.raw, model.is_pending(entry)) for entry in model.all]
+        contents = [(entry.sent.raw, model.is_pending(entry)) for entry in model.in_lanes]
         contents += [(entry.sent.raw, False) for entry in model.held]
-        pending, size = sum(is_pending for _, is_pending in contents), size_of((*model.all, *model.held))
-        stats, order = pool.stats(), model.order()
+        pending, size = sum(is_pending for _, is_pending in contents), size_of((*model.in_lanes, *model.held))
+        stats, order = pool.stats(), model.inclusion_order()
         expect_equal("the count", len(pool), len(model))
         expect_equal("the contents", [(entry.raw, is_pending) for entry, is_pending in pool.waiting()], contents)
         expect_equal("pending ones and bytes", (stats["pending"], stats["bytes"]), (pending, size))
@@ -97,10 +97,10 @@ class PoolComparison:
         model.evicted.clear()
         has_room = (
             100 * len(model) < _ROOM_PERCENT * limits.count_max
-            and 100 * size_of(model.all) < _ROOM_PERCENT * limits.bytes_max
+            and 100 * size_of(model.in_lanes) < _ROOM_PERCENT * limits.bytes_max
         )
         # A full pool also has room if enough of its transactions wait behind nonce gaps.
-        expect_equal("room", pool.has_room(), has_room or 100 * pending < _ROOM_PERCENT * len(model.all))
+        expect_equal("room", pool.has_room(), has_room or 100 * pending < _ROOM_PERCENT * len(model.in_lanes))
         expect_equal("the inclusion order", [entry.raw for entry in pool.candidates()], order)
         executable = [raw for raw, _ in contents if pool.is_executable(hashes[raw])]
         expect_equal("executable ones", set(order) - set(executable), set())
@@ -110,8 +110,8 @@ class PoolComparison:
         expect_equal(
             "the order after an unadopted block", [entry.raw for entry in pool.candidates(in_parent)], order[1:]
         )
-        for sender in dict.fromkeys(entry.sender for entry in model.all if not entry.is_loose):
-            expect_equal("a next nonce", pool.next_nonce(sender, state), model.end(sender))
-            nonces = [entry.nonce for entry in model.all if entry.sender == sender and entry.sent.raw in order]
+        for sender in dict.fromkeys(entry.sender for entry in model.in_lanes if not entry.is_loose):
+            expect_equal("a next nonce", pool.next_nonce(sender, state), model.first_missing_nonce(sender))
+            nonces = [entry.nonce for entry in model.in_lanes if entry.sender == sender and entry.sent.raw in order]
             expect_equal("a sender's executable nonces", list(pool.executable_nonces(sender)), sorted(nonces))
             expect_equal("whether a sender has one", pool.has_pending_from(sender), bool(nonces))

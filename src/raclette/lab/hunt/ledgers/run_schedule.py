@@ -106,11 +106,11 @@ class _CaseRunner:
         self._check_odd_queries(ledger)
         header = Header(bytes(32), 0, 0, gas_limit=self._case.setting.gas_limit, base_fee=self._case.setting.base_fee)
         limits = self._case.setting.pool
-        self._pool = PoolComparison(ledger, self._model, limits, header, self._claim) if limits else None
+        self._pool = PoolComparison(ledger, self._model, limits, header, self._require) if limits else None
         for number, spec in enumerate(self._case.pages, 1):
             self._block = spec.block(number)
             terms = terms_after(ledger, header)
-            self._claim(
+            self._require(
                 terms == (self._model.base_fee, self._model.gas_limit),
                 "ledger-terms",
                 f"a block asks for {tuple(terms)}, by the rules for {(self._model.base_fee, self._model.gas_limit)}",
@@ -140,9 +140,9 @@ class _CaseRunner:
         for used in (0, gas_target - 1, gas_target, gas_target + 1, header.gas_limit):
             terms, expected = terms_after(ledger, replace(header, gas_used=used)), self._model.terms(used)
             after = f"after {used} of {header.gas_limit} gas at {header.base_fee}"
-            self._claim(terms == expected, "ledger-terms", f"{tuple(terms)} {after}, by the rules {expected}")
+            self._require(terms == expected, "ledger-terms", f"{tuple(terms)} {after}, by the rules {expected}")
 
-    def _claim(self, holds: bool, checker: str, detail: str) -> None:
+    def _require(self, holds: bool, checker: str, detail: str) -> None:
         if not holds:
             raise Disagreement(
                 checker, f"{self._case.ledger}, block {self._block.number}: {detail}", self._block.number
@@ -167,9 +167,9 @@ class _CaseRunner:
             )
             entries = ledger.genesis(setting.alloc)
         except ConfigError as error:
-            self._claim(self._model.refuses, "ledger-genesis", f"it is refused ({error}); the rules accept it")
+            self._require(self._model.refuses, "ledger-genesis", f"it is refused ({error}); the rules accept it")
             return None
-        self._claim(not self._model.refuses, "ledger-genesis", "it is accepted; the rules refuse it")
+        self._require(not self._model.refuses, "ledger-genesis", "it is accepted; the rules refuse it")
         self._state = DictState(entries)
         return ledger
 
@@ -185,7 +185,7 @@ class _CaseRunner:
         if self._pool is not None:
             self._pool.expire(self._state, context.timestamp * SECOND)
             self._pool.arrive(decoded, self._state, context.timestamp * SECOND)
-            self._pool.pool_model.remember()
+            self._pool.pool_model.record_nonces()
         entries_before = dict(self._state.entries)
         transactions = [transaction for _, transaction in decoded]
         # A proposer (not strict) skips invalid transactions; a verifier (strict) rejects the block.
@@ -195,11 +195,11 @@ class _CaseRunner:
         try:
             verified = ledger.execute(context, proposed.included, verifier_state, strict=True)
         except InvalidBlock as invalid:
-            self._claim(False, "ledger-execution", f"what was proposed does not pass the check: {invalid}")
+            self._require(False, "ledger-execution", f"what was proposed does not pass the check: {invalid}")
             return []
         same = verified.receipts == proposed.receipts and verified.gas_used == proposed.gas_used
-        self._claim(same, "ledger-execution", "verifying the block gives other receipts than proposing it")
-        self._claim(
+        self._require(same, "ledger-execution", "verifying the block gives other receipts than proposing it")
+        self._require(
             verifier_state.entries == self._state.entries,
             "ledger-execution",
             "a transaction that the proposer left out changed the state",
@@ -223,7 +223,7 @@ class _CaseRunner:
             ledger.execute(context, transactions[: index + 1], DictState(entries_before), strict=True)
         except InvalidBlock:
             return
-        self._claim(False, "ledger-execution", f"a block may contain what its proposer had to refuse ({reason})")
+        self._require(False, "ledger-execution", f"a block may contain what its proposer had to refuse ({reason})")
 
     def _check_decoding(self, ledger: Ledger, order: Any) -> tuple[Sent, Transaction] | None:
         """Decode an order with model and ledger, and return both results; None if both refuse it."""
@@ -233,19 +233,19 @@ class _CaseRunner:
         try:
             decoded = ledger.decode(raw)
         except Refused as refused:
-            self._claim(reading is None, "ledger-form", f"refused ({refused}), valid by the rules: {order}")
+            self._require(reading is None, "ledger-form", f"refused ({refused}), valid by the rules: {order}")
             self._log("unreadable", reason=refused.reason)
             return None
         if reading is None:
-            self._claim(False, "ledger-form", f"accepted, against the rules: {order}")
+            self._require(False, "ledger-form", f"accepted, against the rules: {order}")
             return None
         actual = (decoded.sender, decoded.nonce, decoded.fee, decoded.gas, decoded.conflicts)
-        self._claim(
+        self._require(
             actual == reading,
             "ledger-form",
             f"read as {_format_value(actual)}, by the rules {_format_value(reading)}: {order}",
         )
-        self._claim(decoded.raw == raw and decoded.hash == keccak256(raw), "ledger-form", f"another hash: {order}")
+        self._require(decoded.raw == raw and decoded.hash == keccak256(raw), "ledger-form", f"another hash: {order}")
         return Sent(order, raw, reading), decoded
 
     def _check_admission(self, ledger: Ledger, sent: Sent, transaction: Transaction) -> None:
@@ -254,17 +254,17 @@ class _CaseRunner:
         try:
             standing = ledger.admit(transaction, self._state)
         except Refused as refused:
-            self._claim(
+            self._require(
                 expected is None or expected.futile,
                 "ledger-admission",
                 f"refused ({refused}), admissible by the rules: {sent.order}",
             )
             return
         if expected is None:
-            self._claim(False, "ledger-admission", f"admitted, against the rules: {sent.order}")
+            self._require(False, "ledger-admission", f"admitted, against the rules: {sent.order}")
             return
         actual = (standing.next_nonce, standing.funds, standing.cost, standing.futile is not None)
-        self._claim(actual == expected, "ledger-admission", f"{actual}, by the rules {tuple(expected)}: {sent.order}")
+        self._require(actual == expected, "ledger-admission", f"{actual}, by the rules {tuple(expected)}: {sent.order}")
 
     def _check_execution(self, decoded: list[tuple[Sent, Transaction]], proposed: Execution) -> None:
         """Compare the included transactions, their results and the refusals with the model."""
@@ -282,7 +282,7 @@ class _CaseRunner:
             outcome = "included" if receipt is not None else REFUSED if reason is not None else FULL
             expected_outcome = "included" if isinstance(predicted, Done) else predicted
             reason_text = f" ({reason})" if reason else ""
-            self._claim(
+            self._require(
                 outcome == expected_outcome,
                 "ledger-execution",
                 f"{outcome}{reason_text}, by the rules {expected_outcome}: {sent.order}",
@@ -298,15 +298,15 @@ class _CaseRunner:
                 (done.succeeded and index not in failed, cumulative_gas),
             )
             envelope_type = sent.raw[0] if sent.raw[0] < 0x80 else 0  # EIP-2718
-            self._claim(
+            self._require(
                 receipt.type == envelope_type, "ledger-execution", f"a receipt of type {receipt.type}: {sent.order}"
             )
-            self._claim(
+            self._require(
                 actual == expected,
                 "ledger-execution",
                 f"success and gas {actual}, by the rules {expected}: {sent.order}",
             )
-        self._claim(
+        self._require(
             proposed.gas_used == cumulative_gas,
             "ledger-execution",
             f"{proposed.gas_used} gas, by the rules {cumulative_gas}",
@@ -321,25 +321,25 @@ class _CaseRunner:
                 except Misuse:
                     continue
                 except Exception as error:
-                    self._claim(False, "ledger-state", f"{path}{arguments!r:.80} raises {error!r}")
+                    self._require(False, "ledger-state", f"{path}{arguments!r:.80} raises {error!r}")
 
     def _check_state(self, ledger: Ledger) -> None:
         """Compare the state with the model, through queries and documented records."""
         supply = ledger.supply(self._state.entries.items())
-        self._claim(
+        self._require(
             supply == self._model.supply, "ledger-state", f"{supply} of money, by the rules {self._model.supply}"
         )
         for path, arguments, expected in self._model.answers():
             actual = ledger.query(path, arguments, self._state)
             if path == "balance":
                 stake = ledger.stake(arguments[0], self._state)
-                self._claim(stake == expected, "ledger-state", f"a stake of {stake}, by the rules {expected}")
+                self._require(stake == expected, "ledger-state", f"a stake of {stake}, by the rules {expected}")
             if actual != expected:
                 shown = ", ".join(map(_format_value, arguments))
-                self._claim(False, "ledger-state", f"{path}({shown}) is {actual}, by the rules {expected}")
+                self._require(False, "ledger-state", f"{path}({shown}) is {actual}, by the rules {expected}")
         for key, record in self._model.records().items():
             stored = self._state.get(key)
-            self._claim(
+            self._require(
                 stored == record,
                 "ledger-state",
                 f"{key.hex()}: {_format_value(stored)}, by the rules {_format_value(record)}",

@@ -1,7 +1,7 @@
 """Registry and runner of *trials*: seeded random tests of single components, such as the mempool or peer bans.
 
 They are part of each run of the tactic `ledger` (see `schedule`). A trial's class takes a random generator and an
-assertion function (`Claim`), and has a method `step`. The first failed assertion becomes a `Breach`, the report of a
+assertion function (`Require`), and has a method `step`. The first failed assertion becomes a `Breach`, the report of a
 violation, which names the invariant as its *checker*.
 """
 
@@ -15,14 +15,14 @@ from raclette.lab.hunt.ledgers.election_trial import ElectionTrial
 from raclette.lab.hunt.ledgers.permission_trial import PermissionTrial
 from raclette.lab.hunt.ledgers.pool_trial import PoolTrial
 from raclette.lab.hunt.ledgers.promise_trial import PromiseTrial
-from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
+from raclette.lab.hunt.ledgers.run_pool_schedule import Require
 from raclette.lab.hunt.outcome import Breach
 from raclette.primitives.randomness import Random
 
 # Ids of independent random streams of a seed.
 _STREAM, _STREAM_ELECTION = 135, 767
 _AnyTrial = BlockTrial | PoolTrial | PromiseTrial | BatchingTrial | BanTrial | PermissionTrial | ElectionTrial
-TRIALS: Mapping[str, Callable[[Random, Claim], _AnyTrial]] = {
+TRIALS: Mapping[str, Callable[[Random, Require], _AnyTrial]] = {
     "blocks": BlockTrial,
     "pool": PoolTrial,
     "promises": PromiseTrial,
@@ -65,7 +65,7 @@ class _AssertionFailed(Exception):
     """A claim of a trial does not hold; the arguments are its invariant and what is wrong."""
 
 
-def _claim(holds: bool, checker: str, detail: str) -> None:
+def _require(holds: bool, checker: str, detail: str) -> None:
     if not holds:
         raise _AssertionFailed(checker, detail)
 
@@ -86,7 +86,7 @@ def draw_election(seed: int) -> Trial:
 
 def run_trial(trial: Trial) -> Breach | None:
     """Run a trial; return its finding, or None."""
-    instance = TRIALS[trial.name](Random(trial.seed, _STREAM), _claim)
+    instance = TRIALS[trial.name](Random(trial.seed, _STREAM), _require)
     for number in range(1, trial.steps + 1):
         try:
             instance.step()

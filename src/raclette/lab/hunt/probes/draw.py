@@ -53,7 +53,7 @@ def draw_probes(protocol: str, seed: int) -> ProbeSchedule:
             network = Network(smallest if is_first else _draw_committee(smallest, search.random), lemmas)
             walk = Walk(search, network, _FIRST_WALK if is_first else draw_faults(search.random))
             walk.run(probes=can_copy and not is_first)
-            search.model.votes = search.model.votes or walk.knowledge.votes()
+            search.model.vote_kinds = search.model.vote_kinds or walk.knowledge.vote_kinds()
             search.work += network.events
             if search.work >= SHARES[PROBES].events:
                 schedule = network.recorded()

@@ -1,9 +1,9 @@
 """Mutation of a plausible consensus message, to test whether its receiver validates every field.
 
 Each call adds a single *flaw*: with several, the receiver's check for one would hide that another check is missing. A
-*word* is a signed message, and a *note* an unsigned one. The `Forger` signs for the *liars* (Byzantine replicas), whose
-ids are its `keys`; its *victim* is the receiver. A `Shape` is a field's type: a *scalar* is a number, hash or header,
-and any other field counts as a *proof*. `ODDS` has the probabilities.
+*word* is a signed message, and a *note* an unsigned one. The `Forger` signs for the *liars* (Byzantine replicas), and
+its *victim* is the receiver. A `Shape` is a field's type: a *scalar* is a number, hash or header, and any other
+field counts as a *proof*. `ODDS` has the probabilities.
 """
 
 from typing import Any
@@ -13,12 +13,12 @@ from raclette.lab.hunt.probes.odds import ODDS
 from raclette.lab.hunt.probes.shapes import (
     NO_BLOCK,
     Shape,
+    count_possible_flaws,
     fields_of,
-    magnitude,
-    possible_flaws,
-    scalars_of,
+    scalar_names,
     shape_of,
     shapes_of,
+    sum_of_numbers,
 )
 from raclette.protocols.kit import Note, Word
 
@@ -32,25 +32,25 @@ def with_flaw(forger: Forger, message: Word | Note, round: int, spared: str = ""
     random, kind, author = forger.random, type(message), b""
     if isinstance(message, Word):
         round, author = message.round, message.sender
-        if author not in forger.keys:
-            author = random.choice(forger.keys)
-            message = forger.echo(message, message.sender, author)
+        if author not in forger.liar_ids:
+            author = random.choice(forger.liar_ids)
+            message = forger.with_author(message, message.sender, author)
     fields = fields_of(message)
     shapes = {name: shape for name, shape in shapes_of(kind).items() if name != spared}
     if isinstance(message, Word) and (not shapes or random.percent(ODDS.wrong_round_percent)):
         fields["round"] = max(0, round + random.choice(ODDS.wrong_round_offsets))
     elif shapes:
         names = list(shapes)
-        name = random.weighted(names, map(possible_flaws, shapes.values()))
+        name = random.weighted(names, map(count_possible_flaws, shapes.values()))
         fields[name] = _mutate_value(forger, shapes[name], fields[name], round)
         if random.percent(
             ODDS.refit_after_scalar_percent if shapes[name].is_scalar else ODDS.refit_after_proof_percent
         ):
-            # Drop the later scalars, so that `fitted` draws them again to suit the changed value.
+            # Drop the later scalars, so that `fit_scalars` draws them again to suit the changed value.
             for later in names[names.index(name) + 1 :]:
-                if later in scalars_of(kind):
+                if later in scalar_names(kind):
                     del fields[later]
-    return forger.draft(kind, forger.fitted(kind, fields), author)
+    return forger.draft(kind, forger.fit_scalars(kind, fields), author)
 
 
 def _mutate_value(forger: Forger, shape: Shape, old: object, round: int) -> object:
@@ -63,8 +63,8 @@ def _mutate_value(forger: Forger, shape: Shape, old: object, round: int) -> obje
     is_nonzero = shape.is_scalar and isinstance(old, int | bytes) and old not in (0, NO_BLOCK)
     if is_nonzero and forger.random.percent(ODDS.zero_percent):
         return 0 if isinstance(old, int) else NO_BLOCK
-    new = forger.value(shape, round)
-    return forger.value(shape, round) if new == old else new
+    new = forger.draw_value(shape, round)
+    return forger.draw_value(shape, round) if new == old else new
 
 
 def _mutate_items(forger: Forger, shape: Shape, items: list[object], round: int) -> list[object]:
@@ -72,13 +72,13 @@ def _mutate_items(forger: Forger, shape: Shape, items: list[object], round: int)
     random, first, victim_round = forger.random, items[0], forger.victim.round
     # Put a current word in front of an old certificate: the receiver may check only the first word's round.
     if isinstance(first, Word) and first.round < victim_round and random.percent(ODDS.new_first_word_percent):
-        current_word = forger.message(type(first), victim_round)
+        current_word = forger.draw_message(type(first), victim_round)
         return [
             current_word,
             *(item for item in items if isinstance(item, Word) and item.sender != current_word.sender),
         ]
-    if random.chance(possible_flaws(shape), possible_flaws(shape) + ODDS.shorten_weight):
-        liar_indexes = [index for index, item in enumerate(items) if forger.is_own(item)]
+    if random.chance(count_possible_flaws(shape), count_possible_flaws(shape) + ODDS.shorten_weight):
+        liar_indexes = [index for index, item in enumerate(items) if forger.is_signed_by_liar(item)]
         index = random.choice(
             liar_indexes if liar_indexes and random.percent(ODDS.own_item_percent) else range(len(items))
         )
@@ -86,7 +86,7 @@ def _mutate_items(forger: Forger, shape: Shape, items: list[object], round: int)
         items.insert(random.choice((0, index, len(items))), changed)
         return items
     # Shorten the tuple. Low numbers mostly mean an old lock or none, which restricts the next proposal least.
-    items = sorted(items, key=magnitude) if random.percent(ODDS.keep_lowest_percent) else random.shuffled(items)
+    items = sorted(items, key=sum_of_numbers) if random.percent(ODDS.keep_lowest_percent) else random.shuffled(items)
     max_kept = max(1, len(items) - 1)
     kept = items[: random.choice((1, max_kept, random.between(1, max_kept)))]
     # Padding restores the length, for a receiver that only counts the items.
@@ -97,10 +97,10 @@ def _mutate_items(forger: Forger, shape: Shape, items: list[object], round: int)
     if padding == "unrelated" and issubclass(shape.base, Word):
         known = random.shuffled(word for words in forger.knowledge.words[shape.base].values() for word in words)
         if random.percent(ODDS.lowest_padding_percent):
-            known.sort(key=magnitude, reverse=True)  # the last word of each author is taken
+            known.sort(key=sum_of_numbers, reverse=True)  # the last word of each author is taken
         authors = {word.sender for word in kept if isinstance(word, Word)}
         others = {word.sender: word for word in known if word.sender not in authors}
         return [*kept, *list(others.values())[:missing]]
     if padding == "unrelated":
-        return kept + [forger.value(shape, round) for _ in range(missing)]
+        return kept + [forger.draw_value(shape, round) for _ in range(missing)]
     return kept

@@ -28,10 +28,10 @@ from raclette.lab.hunt.probes.shapes import (
     Shape,
     block_of,
     fields_of,
-    magnitude,
-    scalars_of,
+    scalar_names,
     shape_of,
     shapes_of,
+    sum_of_numbers,
 )
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Note, Quorum, Word
@@ -52,7 +52,7 @@ class Forger:
     def __init__(self, network: Network, victim: int, knowledge: Knowledge, random: Sampler) -> None:
         self.network, self.knowledge, self.random = network, knowledge, random
         self.victim = network.engine(victim)
-        self.keys = [network.ids[index] for index in sorted(network.liars)]
+        self.liar_ids = [network.ids[index] for index in sorted(network.liars)]
         self.subject = b""
         self._quorums: dict[Kind, list[Quorum[Word]]] = {}
         # Blocks by (round, parent's hash, variant).
@@ -62,20 +62,20 @@ class Forger:
 
     # Messages
 
-    def message(self, kind: Kind, round: int, author: bytes = b"") -> Any:
+    def draw_message(self, kind: Kind, round: int, author: bytes = b"") -> Any:
         """Return a new word or note whose fields fit together. Raises CannotForge."""
-        return self.draft(kind, self.fitted(kind, self.proofs(kind, round)), author)
+        return self.draft(kind, self.fit_scalars(kind, self.draw_proofs(kind, round)), author)
 
-    def proofs(self, kind: Kind, round: int) -> Fields:
+    def draw_proofs(self, kind: Kind, round: int) -> Fields:
         """Draw all fields but the scalar ones."""
-        names = (name for name in shapes_of(kind) if name not in scalars_of(kind))
-        fields = {name: self.value(shapes_of(kind)[name], round) for name in names}
+        names = (name for name in shapes_of(kind) if name not in scalar_names(kind))
+        fields = {name: self.draw_value(shapes_of(kind)[name], round) for name in names}
         return {"round": round, **fields} if issubclass(kind, Word) else fields
 
-    def fitted(self, kind: Kind, given: Fields, *, likeliest: bool = False) -> Fields:
+    def fit_scalars(self, kind: Kind, given: Fields, *, likeliest: bool = False) -> Fields:
         """Add the missing scalar fields as an honest replica might; with `likeliest`, from the best origin only."""
         fields = dict(given)
-        for name in (name for name in scalars_of(kind) if name not in given):
+        for name in (name for name in scalar_names(kind) if name not in given):
             choices, weights = self._candidates_for(kind, name, fields)
             values = choices[weights.index(max(weights))] if likeliest else self.random.weighted(choices, weights)
             value = self.random.choice(values)
@@ -102,27 +102,27 @@ class Forger:
         """Make a draft. Its author is `author` if that is a liar, else the round's leader if it is, else any liar."""
         if not issubclass(kind, Word):
             return kind(**fields)
-        authors = (author, self.network.ids[self.victim.leader(fields["round"])], self.random.choice(self.keys))
-        claim = Claim(next(node_id for node_id in authors if node_id in self.keys), digest=b"", signature=b"")
+        authors = (author, self.network.ids[self.victim.leader(fields["round"])], self.random.choice(self.liar_ids))
+        claim = Claim(next(node_id for node_id in authors if node_id in self.liar_ids), digest=b"", signature=b"")
         if issubclass(kind, BlockWord):
             return kind(**fields, claim=claim, block=self.network.blocks.block(fields["header"].hash))
         return kind(**fields, claim=claim)
 
-    def signed(self, value: Any) -> Any:
+    def sign_drafts(self, value: Any) -> Any:
         """Sign the drafts in a value. That is slow, so it comes after all changes."""
         if isinstance(value, tuple):
-            return tuple(map(self.signed, value))
+            return tuple(map(self.sign_drafts, value))
         if isinstance(value, Note) or (isinstance(value, Word) and not value.claim.signature):
-            value = replace(value, **{name: self.signed(field) for name, field in fields_of(value).items()})
+            value = replace(value, **{name: self.sign_drafts(field) for name, field in fields_of(value).items()})
             if isinstance(value, Word):
                 return self.victim.codec.sign(value, self.network.signatures.signer(value.sender))
         return value
 
-    def echo(self, value: Any, old_author: bytes, author: bytes) -> Any:
+    def with_author(self, value: Any, old_author: bytes, author: bytes) -> Any:
         """Return a draft in which the liar `author` replaces the signer `old_author`, outside tuples and quorums."""
         if not (isinstance(value, Note) or (isinstance(value, Word) and value.sender == old_author)):
             return value
-        fields = {name: self.echo(field, old_author, author) for name, field in fields_of(value).items()}
+        fields = {name: self.with_author(field, old_author, author) for name, field in fields_of(value).items()}
         return self.draft(type(value), fields, author)
 
     def block(self, round: int, parent_hash: bytes) -> Block:
@@ -142,7 +142,7 @@ class Forger:
 
     # Values
 
-    def value(self, shape: Shape, round: int) -> Any:
+    def draw_value(self, shape: Shape, round: int) -> Any:
         """Draw a field of a message of this round, without regard to its other fields. Raises CannotForge."""
         if shape.is_optional and self.random.percent(ODDS.absent_percent):
             return None
@@ -190,15 +190,15 @@ class Forger:
             return self._draw_tuple(shape.item, round)[: shape.size or None]
         if issubclass(base, Word | Note):
             round = self.draw_round_of(base, round, ODDS.latest_nested_percent)
-            known = self.examples(base, round)
+            known = self.sent_messages(base, round)
             if known and random.percent(ODDS.known_nested_percent):
                 return random.recent(known)
-            return self.message(base, round)
+            return self.draw_message(base, round)
         if issubclass(base, IntEnum):
             return random.choice(list(base))
         return random.percent(ODDS.true_percent) if base is bool else bytes(shape.size)
 
-    def examples(self, kind: Kind, round: int) -> Sequence[Word | Note]:
+    def sent_messages(self, kind: Kind, round: int) -> Sequence[Word | Note]:
         """Return the sent words of a kind and round, or all sent notes of a kind."""
         return self.knowledge.words[kind].get(round, ()) if issubclass(kind, Word) else self.knowledge.notes[kind]
 
@@ -220,31 +220,31 @@ class Forger:
             for _, words in sorted(self.knowledge.words[kind].items()):
                 for digest, word in {word.claim.digest: word for word in words}.items():
                     claims = [vote.claim for vote in words if vote.claim.digest == digest]
-                    claims += [Claim(liar, digest, signatures.signer(liar).sign(digest)) for liar in self.keys]
+                    claims += [Claim(liar, digest, signatures.signer(liar).sign(digest)) for liar in self.liar_ids]
                     votes = {committee.numbers[claim.author]: claim for claim in claims}
                     if committee.weigh(votes) >= committee.quorum:
                         minimal_claims = tuple(votes[number] for number in committee.fewest(votes))
                         self._quorums[kind].append(Quorum(replace(word, claim=UNSIGNED), minimal_claims))
         return self._quorums[kind]
 
-    def certificate(self, kind: Kind, round: int) -> list[Word]:
+    def draw_certificate(self, kind: Kind, round: int) -> list[Word]:
         """Return the liars' words, followed by honest ones up to a drawn voting weight, which is mostly a quorum."""
         random, committee = self.random, self.network.committee
         round = self.draw_round_of(kind, round, ODDS.latest_certificate_percent)
         sent = self.knowledge.words[kind].get(round, ())
-        honest = random.shuffled(word for word in sent if word.sender not in self.keys)
+        honest = random.shuffled(word for word in sent if word.sender not in self.liar_ids)
         # Honest words are taken from the front. The sorts are stable, so a later one takes precedence.
         if not committee.equal and random.percent(ODDS.fewest_seats_percent):
             honest.sort(key=lambda word: self.victim.seats_of([word]))
         if random.percent(ODDS.lowest_words_with_subject_percent if self.subject else ODDS.lowest_words_percent):
-            honest.sort(key=magnitude)
+            honest.sort(key=sum_of_numbers)
         elif honest and random.percent(ODDS.equal_words_percent):
             digest = honest[0].claim.digest
             honest.sort(key=lambda word: word.claim.digest != digest)
         if honest and random.percent(ODDS.echo_percent):
-            words = [self.echo(honest[0], honest[0].sender, liar) for liar in self.keys]
+            words = [self.with_author(honest[0], honest[0].sender, liar) for liar in self.liar_ids]
         else:
-            words = [self.message(kind, round, liar) for liar in self.keys]
+            words = [self.draw_message(kind, round, liar) for liar in self.liar_ids]
         sizes = {"quorum": committee.quorum, "all": committee.seats, "2f+1": 2 * committee.faults + 1}
         target_seats = sizes[random.pick(ODDS.certificate_seats)]
         while honest and self.victim.seats_of(words) < target_seats:
@@ -258,14 +258,14 @@ class Forger:
         word_field = next((name for name in note_shapes if issubclass(note_shapes[name].base, Word)), "")
         items: Sequence[object]
         if issubclass(shape.base, Word):
-            items = self.certificate(shape.base, round)
+            items = self.draw_certificate(shape.base, round)
         elif word_field:
             items = [
                 self._note_holding(word, shape.base, word_field)
-                for word in self.certificate(note_shapes[word_field].base, round)
+                for word in self.draw_certificate(note_shapes[word_field].base, round)
             ]
         else:
-            items = [self.value(shape, round) for _ in range(random.choice(ODDS.tuple_lengths))]
+            items = [self.draw_value(shape, round) for _ in range(random.choice(ODDS.tuple_lengths))]
         if random.percent(ODDS.shuffled_tuple_percent):
             items = random.shuffled(items)
         return tuple(items)[: self.network.committee.size]
@@ -273,9 +273,9 @@ class Forger:
     def _note_holding(self, word: Word, kind: Kind, name: str) -> object:
         """Return a note that holds this word in the field `name`: one that was sent, or else a new one."""
         known = (note for note in self.knowledge.notes[kind] if getattr(note, name) == word)
-        return next(known, None) or kind(**self.fitted(kind, self.proofs(kind, word.round) | {name: word}))
+        return next(known, None) or kind(**self.fit_scalars(kind, self.draw_proofs(kind, word.round) | {name: word}))
 
-    def is_own(self, value: object) -> bool:
+    def is_signed_by_liar(self, value: object) -> bool:
         """Return whether a liar has signed this word, or the first one in this note."""
         first = next(words_in(value), None)
-        return first is not None and first.sender in self.keys
+        return first is not None and first.sender in self.liar_ids

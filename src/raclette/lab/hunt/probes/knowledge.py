@@ -23,8 +23,8 @@ from raclette.lab.hunt.probes.shapes import (
     Kind,
     block_of,
     fields_of,
+    scalar_names,
     scalars_in,
-    scalars_of,
     shapes_of,
 )
 from raclette.primitives.errors import PeerFault
@@ -42,18 +42,18 @@ class ProtocolModel:
 
     def __init__(self) -> None:
         # The kinds of votes on a proposal, in order of use.
-        self.votes: list[Kind] = []
+        self.vote_kinds: list[Kind] = []
         # The kinds of words, besides proposals, that a replica has signed in a round that it did not lead.
-        self.of_followers: set[Kind] = set()
+        self.follower_kinds: set[Kind] = set()
         # Whether blocks are proposed on parents that are not final.
         self.is_chained = False
         # By `_statistics_key` and origin: the number of candidates, and how many equalled the honest value.
         self._candidate_counts: defaultdict[Hashable, Counter[str]] = defaultdict(Counter)
         self._matches: defaultdict[Hashable, Counter[str]] = defaultdict(Counter)
 
-    def is_of_leader(self, kind: Kind) -> bool:
+    def is_leader_kind(self, kind: Kind) -> bool:
         """Return whether this is a word that nobody but its round's leader has signed."""
-        return issubclass(kind, Word) and kind not in self.of_followers
+        return issubclass(kind, Word) and kind not in self.follower_kinds
 
     def observe(self, kind: Kind, name: str, fields: Fields, origins: Origins, value: object) -> None:
         """Count, for each origin, how many of its candidates equal the `value` that an honest replica has sent."""
@@ -74,7 +74,7 @@ class ProtocolModel:
 
 def _statistics_key(kind: Kind, name: str, fields: Fields) -> Hashable:
     """Return the key of a field's statistics. It says which proofs are present, since the value may depend on that."""
-    return kind, name, *(bool(fields[other]) for other in shapes_of(kind) if other not in scalars_of(kind))
+    return kind, name, *(bool(fields[other]) for other in shapes_of(kind) if other not in scalar_names(kind))
 
 
 class Knowledge:
@@ -123,18 +123,18 @@ class Knowledge:
         if isinstance(message, BlockWord):
             model.is_chained |= message.header.number > sender.final.number + 1
         elif isinstance(message, Word) and not sender.leads(message.round):
-            model.of_followers.add(kind)
+            model.follower_kinds.add(kind)
         # Explain each scalar only by the fields that the forger draws before it.
-        for name in reversed(scalars_of(kind)):
+        for name in reversed(scalar_names(kind)):
             value = fields.pop(name)
             origins = self.origins(kind, name, fields, sender)
             model.observe(kind, name, fields, origins, value.parent_hash if isinstance(value, Header) else value)
 
-    def votes(self) -> list[Kind]:
+    def vote_kinds(self) -> list[Kind]:
         """Return the kinds of followers' words that name the block of their round, in the order of their first use."""
         proposals = {(word.round, block_of(word)) for word in self._all_words() if isinstance(word, BlockWord)}
         votes = (word for word in self._all_words() if (word.round, block_of(word)) in proposals)
-        return [kind for kind in dict.fromkeys(map(type, votes)) if kind in self.model.of_followers]
+        return [kind for kind in dict.fromkeys(map(type, votes)) if kind in self.model.follower_kinds]
 
     def _all_words(self) -> list[Word]:
         return [word for rounds in self.words.values() for words in rounds.values() for word in words]

@@ -109,7 +109,7 @@ class Network(SteppedWorld):
         for request in self.requests[:]:
             self._deliver_block(place, request.block_hash)
 
-    def expire(self, place: int) -> None:
+    def fire_next_timer(self, place: int) -> None:
         """Fire a replica's next timer, if it has one, ignoring the retransmission timer `REPEAT`."""
         timers = [(due, name) for name, due in self[place].timers.items() if name != REPEAT]
         if timers:

@@ -21,7 +21,7 @@ from raclette.lab.hunt.probes.knowledge import Knowledge, ProtocolModel
 from raclette.lab.hunt.probes.network import Envelope, Network
 from raclette.lab.hunt.probes.odds import ODDS, Action
 from raclette.lab.hunt.probes.sampler import Sampler
-from raclette.lab.hunt.probes.shapes import Kind, possible_flaws, shape_of
+from raclette.lab.hunt.probes.shapes import Kind, count_possible_flaws, shape_of
 from raclette.lab.hunt.probes.targets import proposal_of, targets_of
 from raclette.protocols.kit import Note, Word
 
@@ -57,8 +57,8 @@ class Search:
 class Prober:
     """Probes of one victim in one round, on a branch of the network. `undelivered` are the undelivered messages.
 
-    As many other replicas as the protocol tolerates become liars, the round's leader first. `accepted` collects the
-    opening lies that made the victim send or store something.
+    As many other replicas as the protocol tolerates become liars, the round's leader first. `accepted_lies` collects
+    the opening lies that made the victim send or store something.
     """
 
     def __init__(
@@ -83,7 +83,7 @@ class Prober:
             self._act(network, self._random.pick(ODDS.setup_actions))
         self._forger = Forger(network, victim, knowledge, self._random)
         self._tried_proposals: set[Word] = set()
-        self.accepted: list[Word | Note] = []
+        self.accepted_lies: list[Word | Note] = []
 
     def probe_freely(self, count: int, kind: Kind | None = None) -> None:
         """Run probes that mostly open with a lie. Its class is `kind`, or a random one if that is None."""
@@ -96,7 +96,7 @@ class Prober:
         """Run probes that each open with a different proposal of a block for which a vote would break a lemma."""
         for target in targets_of(self._forger, self._round) if self._leader_lies else ():
             self._forger.subject = target.subject
-            flaws = min(ODDS.target_flaws_max, max(possible_flaws(shape_of(kind)) for kind in target.kinds))
+            flaws = min(ODDS.target_flaws_max, max(count_possible_flaws(shape_of(kind)) for kind in target.kinds))
             case = target.case, self.network.committee.seats
             for _ in range(self._search.budget(case, target.weight * flaws // ODDS.target_divisor)):
                 with suppress(CannotForge):
@@ -123,12 +123,12 @@ class Prober:
 
     def _open_with_lie(self, network: Network, draft: Word | Note) -> int:
         """Send the lie, and return the probability in percent that the probe continues."""
-        lie, index = self._forger.signed(draft), self._victim
+        lie, index = self._forger.sign_drafts(draft), self._victim
         self._send(network, index, lie)
         if network.outbox or network[index].disk.journal != self.network[index].disk.journal:
-            self.accepted.append(lie)
+            self.accepted_lies.append(lie)
             return ODDS.after_accepted_lie_percent
-        is_vote = type(lie) in self._search.model.of_followers
+        is_vote = type(lie) in self._search.model.follower_kinds
         return ODDS.after_ignored_vote_percent if is_vote else ODDS.after_ignored_other_percent
 
     def _open_without_lie(self, network: Network) -> int:
@@ -137,7 +137,7 @@ class Prober:
             return 100
         self._deliver(network, self._victim)
         network.restart(self._victim)
-        network.expire(self._victim)
+        network.fire_next_timer(self._victim)
         return ODDS.after_durability_percent
 
     # Lies
@@ -151,27 +151,27 @@ class Prober:
         return kind
 
     def _weight_of(self, kind: Kind) -> int:
-        if self._search.model.is_of_leader(kind):
+        if self._search.model.is_leader_kind(kind):
             return ODDS.lying_leader_kind_weight if self._leader_lies else ODDS.honest_leader_kind_weight
-        return min(ODDS.other_kind_weight_max, possible_flaws(shape_of(kind)))
+        return min(ODDS.other_kind_weight_max, count_possible_flaws(shape_of(kind)))
 
     def _forge(self, kind: Kind, round: int) -> Any:
         """Return a lie of this kind, new or copied from a known message, and mostly with flaws. Raises CannotForge."""
         random, forger = self._random, self._forger
         self._search.work += _LIE_EVENTS
-        if not self._search.model.is_of_leader(kind):
+        if not self._search.model.is_leader_kind(kind):
             round = max(0, round + random.pick(ODDS.round_offsets))
-        examples = [*forger.examples(kind, round), *(lie for lie in self.accepted if type(lie) is kind)]
+        examples = [*forger.sent_messages(kind, round), *(lie for lie in self.accepted_lies if type(lie) is kind)]
         if examples and random.percent(ODDS.copied_lie_percent):
             lie, flaw_count = random.recent(examples), random.pick(ODDS.copied_lie_flaws)
         else:
-            lie, flaw_count = forger.message(kind, round), random.pick(ODDS.new_lie_flaws)
+            lie, flaw_count = forger.draw_message(kind, round), random.pick(ODDS.new_lie_flaws)
         for _ in range(flaw_count):
             lie = with_flaw(forger, lie, round)
         return lie
 
     def _send(self, network: Network, index: int, lie: Word | Note) -> None:
-        network.give(index, self._forger.signed(lie), sender_of(network, lie))
+        network.give(index, self._forger.sign_drafts(lie), sender_of(network, lie))
 
     # Actions
 
@@ -180,7 +180,7 @@ class Prober:
             case "deliver":
                 self._deliver(network, self._victim)
             case "timer":
-                network.expire(self._victim)
+                network.fire_next_timer(self._victim)
             case "restart":
                 network.restart(self._victim)
             case "lie":
@@ -196,10 +196,10 @@ class Prober:
 
     def _send_certificate(self, network: Network, index: int) -> None:
         """Deliver the words of a certificate one by one; the first, which is a liar's, may get a flaw."""
-        kinds = [kind for kind in self._forger.victim.messages if kind in self._search.model.of_followers]
+        kinds = [kind for kind in self._forger.victim.messages if kind in self._search.model.follower_kinds]
         if not kinds:
             return
-        words = self._forger.certificate(self._random.choice(kinds), self._round + 1)
+        words = self._forger.draw_certificate(self._random.choice(kinds), self._round + 1)
         if self._random.percent(ODDS.flawed_certificate_percent):
             words[0] = with_flaw(self._forger, words[0], self._round)
         for word in words:

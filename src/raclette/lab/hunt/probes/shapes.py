@@ -65,7 +65,7 @@ def shapes_of(kind: Kind) -> dict[str, Shape]:
 
 
 @_cached
-def scalars_of(kind: Kind) -> list[str]:
+def scalar_names(kind: Kind) -> list[str]:
     """Return the names of a message's scalar fields, in the order of drawing."""
     return [name for name, shape in shapes_of(kind).items() if shape.is_scalar]
 
@@ -73,15 +73,17 @@ def scalars_of(kind: Kind) -> list[str]:
 @_cached
 def block_field(kind: Kind) -> str:
     """Return the field that names the message's block: its first header or hash; empty if it has none."""
-    return next((name for name in scalars_of(kind) if shapes_of(kind)[name].base is not int), "")
+    return next((name for name in scalar_names(kind) if shapes_of(kind)[name].base is not int), "")
 
 
 @_cached
-def possible_flaws(shape: Shape) -> int:
+def count_possible_flaws(shape: Shape) -> int:
     """Return roughly in how many ways the forger can make a value of this shape wrong."""
     if shape.base is tuple:
-        return ODDS.tuple_flaws + possible_flaws(shape_of(shape.item))
-    return 1 + sum(map(possible_flaws, shapes_of(shape.base).values())) if issubclass(shape.base, Word | Note) else 1
+        return ODDS.tuple_flaws + count_possible_flaws(shape_of(shape.item))
+    return (
+        1 + sum(map(count_possible_flaws, shapes_of(shape.base).values())) if issubclass(shape.base, Word | Note) else 1
+    )
 
 
 def block_of(word: Word) -> object:
@@ -96,7 +98,7 @@ def fields_of(message: Word | Note) -> Fields:
     return {"round": message.round, **fields} if isinstance(message, Word) else fields
 
 
-def magnitude(value: object) -> int:
+def sum_of_numbers(value: object) -> int:
     """Return the sum of the numbers in a value.
 
     Among view-change messages, a low sum mostly means an old lock or none, which restricts the next proposal least.

@@ -36,9 +36,9 @@ class Target(NamedTuple):
 def targets_of(forger: Forger, round: int) -> Iterator[Target]:
     """Yield new and earlier blocks for which the victim's first vote of the round would break a lemma."""
     victim, model, final = forger.victim, forger.knowledge.model, forger.victim.final
-    if not model.votes or victim.round > round:
+    if not model.vote_kinds or victim.round > round:
         return
-    vote_kind = model.votes[0]
+    vote_kind = model.vote_kinds[0]
     earlier = [block.header for block in forger.knowledge.proposed if victim.round_of(block.header) < round]
     earlier = [header for header in earlier[-_BLOCKS_MAX:] if header.number > final.number]
     quorums_since_final = sum(
@@ -47,7 +47,7 @@ def targets_of(forger: Forger, round: int) -> Iterator[Target]:
     # Try a new block on the final block and on each earlier proposal, and then the earlier proposals themselves.
     for header in (*(forger.block(round, parent.hash).header for parent in (final, *earlier)), *earlier):
         is_new, extends_final = header not in earlier, header.parent_hash == final.hash
-        leader_kinds = [kind for kind in victim.messages if model.is_of_leader(kind)]
+        leader_kinds = [kind for kind in victim.messages if model.is_leader_kind(kind)]
         kinds = [kind for kind in leader_kinds if issubclass(kind, BlockWord) == is_new]
         if kinds and (broken_lemmas := _lemmas_broken_by_vote(forger, vote_kind, round, header)):
             subject = header.parent_hash if is_new else header.hash
@@ -63,7 +63,9 @@ def targets_of(forger: Forger, round: int) -> Iterator[Target]:
 def _lemmas_broken_by_vote(forger: Forger, kind: Kind, round: int, header: Header) -> list[str]:
     """Return the names of the lemmas that the victim would break by voting for this block. No replica runs."""
     try:
-        fields = forger.fitted(kind, forger.proofs(kind, round) | _field_naming_block(kind, header), likeliest=True)
+        fields = forger.fit_scalars(
+            kind, forger.draw_proofs(kind, round) | _field_naming_block(kind, header), likeliest=True
+        )
     except CannotForge:
         return []
     lemmas = forger.network.lemmas.copy()
@@ -82,10 +84,10 @@ def proposal_of(target: Target, forger: Forger, round: int) -> Word:
     """Draft a word that names the target, mostly with a flaw in another field. Raises CannotForge."""
     random = forger.random
     kind = random.choice(target.kinds)
-    examples = forger.examples(kind, round)
+    examples = forger.sent_messages(kind, round)
     is_copy = examples and random.percent(ODDS.copied_proposal_percent)
-    fields = fields_of(random.recent(examples)) if is_copy else forger.proofs(kind, round)
-    word: Word = forger.draft(kind, forger.fitted(kind, fields | _field_naming_block(kind, target.header)))
+    fields = fields_of(random.recent(examples)) if is_copy else forger.draw_proofs(kind, round)
+    word: Word = forger.draft(kind, forger.fit_scalars(kind, fields | _field_naming_block(kind, target.header)))
     for _ in range(random.pick(ODDS.proposal_flaws)):
         word = with_flaw(forger, word, round, spared=block_field(kind))
     return word

@@ -30,7 +30,7 @@ class ApprovalChecks:
     """Checks of the bench's node in term 0. Of the `records`, only the `usable` ones can count."""
 
     def __init__(self, bench: Bench, records: Sequence[TermRecord], usable: Collection[TermRecord]) -> None:
-        self._bench, self._term, self._usable = bench, bench.first, usable
+        self._bench, self._term, self._usable = bench, bench.first_term, usable
         # For each record, a border that a leader might propose.
         self._borders = {record: replace(GENESIS, number=1, nonce=BORDER, mix_hash=record.hash) for record in records}
         self.model = ApprovalModel(self._term, usable, self._is_linked)
@@ -42,7 +42,7 @@ class ApprovalChecks:
 
     def _is_linked(self, node_id: bytes) -> bool:
         bench = self._bench
-        return bench.setup.active if node_id == bench.own else node_id in bench.linked
+        return bench.setup.active if node_id == bench.own_id else node_id in bench.linked
 
     def start(self) -> None:
         """Start or restart the node; check it against a new model that knows only its database (`bench.records`)."""
@@ -50,7 +50,7 @@ class ApprovalChecks:
         self.model = ApprovalModel(self._term, self._usable, self._is_linked)
         stored = [Approvals.decode(value) for key, value in sorted(bench.records.items()) if key.startswith(APPROVED)]
         for approvals in stored:
-            self.model.keep(approvals, now=0)  # the node reads its database before it has a clock
+            self.model.store(approvals, now=0)  # the node reads its database before it has a clock
         effects = bench.start()
         # The stored approvals may combine into another complete set than the node held before, so adopt its choice.
         self.model.held = self._complete_by_record(bench.engine.offers(bench.now))
@@ -59,44 +59,44 @@ class ApprovalChecks:
             known = {approval for message in stored if message.record == record for approval in message.signed}
             bench.require(known.issuperset(approvals.signed), "approvals that were not on disk are complete")
             bench.require(approvals.encode() in bench.records.values(), "complete approvals are not on disk")
-        self.waited(effects)
+        self.after_other_event(effects)
 
-    def waited(self, effects: Sequence[Effect]) -> None:
+    def after_other_event(self, effects: Sequence[Effect]) -> None:
         """Check an event that has brought no approval."""
         self._check_held(effects, available=())
         self._check_state()
 
-    def received(self, effects: Sequence[Effect], approvals: Approvals, *, is_local: bool) -> None:
+    def after_approvals(self, effects: Sequence[Effect], approvals: Approvals, *, is_local: bool) -> None:
         """Check an event with approvals from a peer or, if `is_local`, from the node's own client."""
         # Validators' approvals that are dated too far ahead count only in a message that is complete by itself.
-        is_complete_alone = self._term.suffice(approvals.record, approvals.signers)
+        is_complete_alone = self._term.are_complete(approvals.record, approvals.signers)
         taken = approvals if is_complete_alone else self.model.timely(approvals, self.now)
-        record, is_new = approvals.record, self.model.keep(taken, self.now)
+        record, is_new = approvals.record, self.model.store(taken, self.now)
         if is_local and is_new:
             self._check_own_approval(effects, approvals)
         self._check_newcomer(effects, approvals)
         without_withdrawals = Approvals(record, tuple(approval for approval in taken.signed if approval.expires))
-        is_complete = record in self._usable and self._term.suffice(record, without_withdrawals.signers)
+        is_complete = record in self._usable and self._term.are_complete(record, without_withdrawals.signers)
         self._check_held(effects, [without_withdrawals if is_complete else self._unexpired(record)])
         self._check_state()
 
-    def ticked(self, effects: Sequence[Effect]) -> None:
+    def after_tick(self, effects: Sequence[Effect]) -> None:
         """Check the effects of the timer that fires every second while a change is open (TERM-14, TERM-15, TERM-18)."""
         bench, model = self._bench, self.model
         sent = [effect.message for effect in effects if isinstance(effect, Broadcast)]
-        if bench.own in self._term.seats:
+        if bench.own_id in self._term.seats:
             bench.require(all(held in sent for held in model.held.values()), "complete approvals are not repeated")
-        model.reconsider(self.now)
+        model.reapply_held(self.now)
         just_approved = self._check_newcomer(effects, incoming=None)
         listed = model.listed(self.now)
-        kept = [(record, model.kept(record)) for record in listed]
+        kept = [(record, model.stored_approvals(record)) for record in listed]
         counting = [
-            (record, (approval for approval in signed if model.counting([approval], self.now)))
+            (record, (approval for approval in signed if model.valid_signers([approval], self.now)))
             for record, signed in kept
         ]
         self._check_held(effects, [Approvals(record, tuple(signed)) for record, signed in counting])
         for record, signers in model.listed(self.now).items():
-            is_due = bench.own not in signers and self._must_approve_as_newcomer(record, signers)
+            is_due = bench.own_id not in signers and self._must_approve_as_newcomer(record, signers)
             bench.require(not is_due, "the newcomer does not approve")
         self._check_signs_of_life(effects, just_approved)
         if model.held:
@@ -106,15 +106,19 @@ class ApprovalChecks:
     def _complete_by_record(self, offers: Sequence[Approvals]) -> dict[TermRecord, Approvals]:
         """Return the complete approvals among the offers, by record."""
         without_withdrawals = (offer for offer in offers if all(approval.expires for approval in offer.signed))
-        return {offer.record: offer for offer in without_withdrawals if self._term.suffice(offer.record, offer.signers)}
+        return {
+            offer.record: offer for offer in without_withdrawals if self._term.are_complete(offer.record, offer.signers)
+        }
 
     def _unexpired(self, record: TermRecord) -> Approvals:
-        return Approvals(record, tuple(approval for approval in self.model.kept(record) if self.now < approval.expires))
+        return Approvals(
+            record, tuple(approval for approval in self.model.stored_approvals(record) if self.now < approval.expires)
+        )
 
     def _check_own_approval(self, effects: Sequence[Effect], approvals: Approvals) -> None:
         """Check that the node has stored its own approval and sent it to the validators of both sets."""
         bench = self._bench
-        members = set(self._term.members(approvals.record)) - {bench.own}
+        members = set(self._term.members(approvals.record)) - {bench.own_id}
         bench.expect(receivers(effects, approvals), members, "receivers of its own approval")
         bench.require(approvals.encode() in bench.records.values(), "its own approval is not on disk")
 
@@ -123,7 +127,7 @@ class ApprovalChecks:
         bench, newcomers = self._bench, self._term.newcomers(record)
         # 1 is the only known version of the rules.
         is_able = bench.setup.active and bench.is_ready and record.rules == 1
-        return is_able and bench.own in newcomers and self._term.suffice(record, {*signers, *newcomers})
+        return is_able and bench.own_id in newcomers and self._term.are_complete(record, {*signers, *newcomers})
 
     def _check_newcomer(self, effects: Sequence[Effect], incoming: Approvals | None) -> list[TermRecord]:
         """Check the approvals that the node has signed by itself (TERM-15), and return their records."""
@@ -131,13 +135,13 @@ class ApprovalChecks:
         sent = dict.fromkeys(effect.message for effect in effects if isinstance(effect, Send))
         signed = [message for message in sent if type(message) is Approvals and message is not incoming]
         for approvals in signed:
-            signers = model.counting(model.kept(approvals.record), now)
-            is_due = bench.own not in signers and self._must_approve_as_newcomer(approvals.record, signers)
+            signers = model.valid_signers(model.stored_approvals(approvals.record), now)
+            is_due = bench.own_id not in signers and self._must_approve_as_newcomer(approvals.record, signers)
             bench.require(is_due, "the node approves by itself, which is not due")
             dates = [(approval.signer, approval.issued, approval.expires) for approval in approvals.signed]
-            bench.expect(dates, [(bench.own, now, now + NEWCOMER_S)], "a newcomer's approval")
+            bench.expect(dates, [(bench.own_id, now, now + NEWCOMER_S)], "a newcomer's approval")
             self._check_own_approval(effects, approvals)
-            model.keep(approvals, now)
+            model.store(approvals, now)
         return [approvals.record for approvals in signed]
 
     def _check_held(self, effects: Sequence[Effect], available: Sequence[Approvals]) -> None:
@@ -164,7 +168,7 @@ class ApprovalChecks:
                 bench.require(is_better, "complete approvals are replaced by others that are no better")
                 self._check_announced(effects, approvals)
         for approvals in available:
-            if self._term.suffice(approvals.record, approvals.signers):
+            if self._term.are_complete(approvals.record, approvals.signers):
                 current = held.get(approvals.record)
                 is_kept = current is not None and model.worth(current, now) >= model.worth(approvals, now)
                 bench.require(is_kept, "complete approvals are not kept")
@@ -182,7 +186,7 @@ class ApprovalChecks:
 
     def _check_woken(self) -> None:
         """Check that the instance got a `Pending` event, which lets it propose a border without transactions."""
-        is_woken = any(isinstance(event, Pending) for event, _ in self._bench.inner)
+        is_woken = any(isinstance(event, Pending) for event, _ in self._bench.inner_events)
         self._bench.require(is_woken, "the instance is not told that a border may be due")
 
     def _check_offers(self, offers: Sequence[Approvals]) -> None:
@@ -200,7 +204,7 @@ class ApprovalChecks:
             bench.require(is_stored, "a withdrawal is not on disk")
         offered = {(offer.record, offer.signers) for offer in offers}
         for record, signers in model.listed(now).items():
-            is_offered = (record, frozenset(signers)) in offered or self._term.suffice(record, signers)
+            is_offered = (record, frozenset(signers)) in offered or self._term.are_complete(record, signers)
             bench.require(is_offered, "the approvals of an open proposal are not passed on")
         bench.require(not offers or bench.timers.get(TICK) == SECOND, "no repetition is due in a second")
 
@@ -212,18 +216,18 @@ class ApprovalChecks:
         for record, held in model.held.items():
             signs, members = sent.pop(record, None), self._term.members(record)
             # The change is open while its approvals are complete without the expired and withdrawn ones.
-            is_open = model.allow(held, now) and (signs is not None or record not in just_approved)
+            is_open = model.are_still_complete(held, now) and (signs is not None or record not in just_approved)
             if is_open:
                 # A link to a validator counts as its sign of life (TERM-17).
                 model.seen.update(dict.fromkeys(filter(self._is_linked, record.validators), now))
-            is_due = is_open and bench.setup.active and bench.own in members
-            expected = set(members) - {bench.own} if is_due else set()
+            is_due = is_open and bench.setup.active and bench.own_id in members
+            expected = set(members) - {bench.own_id} if is_due else set()
             bench.expect(receivers(effects, signs), expected, "receivers of signs of life")
             if signs is not None:
                 known_signs = model.signs.get(record, {})
                 recent = {node_id: known_signs[node_id].issued for node_id in model.alive(known_signs, now - RECENT_S)}
                 bench.expect(
-                    {sign.signer: sign.issued for sign in signs.signed}, recent | {bench.own: now}, "signs of life"
+                    {sign.signer: sign.issued for sign in signs.signed}, recent | {bench.own_id: now}, "signs of life"
                 )
                 bench.expect(verdict(signs.claims), ACCEPTED, "the signatures of signs of life")
         bench.require(not sent, "signs of life are sent without complete approvals")
@@ -239,7 +243,7 @@ class ApprovalChecks:
         for proposal in proposals:
             record = proposal.record
             timely = model.timely(proposal.approvals, now).signers
-            waits = not (term.suffice(record, timely) and model.runs(record, now - RECENT_S))
+            waits = not (term.are_complete(record, timely) and model.has_live_quorum(record, now - RECENT_S))
             bench.expect(bool(proposal.shortfall), waits, "whether a proposal is said to wait")
         # The node links to newcomers only if more seats approve their record than can be Byzantine.
         byzantine_seats = faults_under(term.model, sum(term.seats.values()))

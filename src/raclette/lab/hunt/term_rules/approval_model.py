@@ -14,7 +14,7 @@ from raclette.lab.hunt.term_rules.spec_terms import SpecTerm
 from raclette.protocols.terms.record import Approval, Approvals, TermRecord
 
 # These values come from the specification.
-AHEAD_S = 60  # the tolerated clock error
+CLOCK_SKEW_S = 60  # the tolerated clock error
 MARGIN_S = 20  # how long approvals must still last when a leader proposes their border
 RECENT_S = 5  # the greatest age of a sign of life
 NEWCOMER_S = 300  # the lifetime of a newcomer's approval
@@ -25,7 +25,7 @@ RETRY_S, RETRY_MAX_S = 60, 480
 
 def rank(approval: Approval, now: int) -> tuple[bool, int]:
     """Return the sort key of TERM-12: later approvals rank higher, but those dated too far ahead rank lowest."""
-    return approval.issued <= now + AHEAD_S, approval.issued
+    return approval.issued <= now + CLOCK_SKEW_S, approval.issued
 
 
 class ApprovalModel:
@@ -48,7 +48,7 @@ class ApprovalModel:
 
     def timely(self, approvals: Approvals, now: int) -> Approvals:
         """Return a message without the validators' approvals that are dated too far ahead (TERM-12)."""
-        ahead = {approval for approval in approvals.signed if approval.expires and approval.issued > now + AHEAD_S}
+        ahead = {approval for approval in approvals.signed if approval.expires and approval.issued > now + CLOCK_SKEW_S}
         kept = (
             approval
             for approval in approvals.signed
@@ -56,7 +56,7 @@ class ApprovalModel:
         )
         return Approvals(approvals.record, tuple(kept))
 
-    def keep(self, approvals: Approvals, now: int) -> bool:
+    def store(self, approvals: Approvals, now: int) -> bool:
         """Store each approval of a message that supersedes its signer's previous one; return whether any did."""
         record, is_new = approvals.record, False
         if record not in self._usable:
@@ -78,17 +78,19 @@ class ApprovalModel:
                 self._newcomer_approvals[record][approval.signer], is_new = approval, True
         return is_new
 
-    def reconsider(self, now: int) -> None:
+    def reapply_held(self, now: int) -> None:
         """Apply the `held` approvals again as single ones, since one that was dated ahead may rank highest by now."""
         reapplied = []
         for held in sorted(self.held.values(), key=lambda approvals: approvals.record.hash):
-            if self.allow(held, now):
-                lacking = self.counting(held.signed, now) - self.counting(self.kept(held.record), now)
+            if self.are_still_complete(held, now):
+                lacking = self.valid_signers(held.signed, now) - self.valid_signers(
+                    self.stored_approvals(held.record), now
+                )
                 reapplied.append(
                     Approvals(held.record, tuple(approval for approval in held.signed if approval.signer in lacking))
                 )
         for approvals in reapplied:
-            self.keep(approvals, now)
+            self.store(approvals, now)
 
     def _store_validator_approval(self, record: TermRecord, approval: Approval, now: int) -> bool:
         known = self.withdrawals.get(approval.signer)
@@ -104,7 +106,7 @@ class ApprovalModel:
         _, latest = self.latest[approval.signer]
         return rank(approval, now) > rank(latest, now)
 
-    def counting(self, signed: Iterable[Approval], now: int) -> set[bytes]:
+    def valid_signers(self, signed: Iterable[Approval], now: int) -> set[bytes]:
         """Return the signers whose approvals have neither expired nor been withdrawn."""
         pairs = ((approval, self.withdrawals.get(approval.signer)) for approval in signed if now < approval.expires)
         return {
@@ -113,37 +115,41 @@ class ApprovalModel:
             if withdrawal is None or rank(withdrawal, now) <= rank(approval, now)
         }
 
-    def kept(self, record: TermRecord) -> list[Approval]:
+    def stored_approvals(self, record: TermRecord) -> list[Approval]:
         """Return the single approvals of the record that the node keeps."""
         of_validators = (approval for named_record, approval in self.latest.values() if named_record == record)
         return [*of_validators, *self._newcomer_approvals.get(record, {}).values()]
 
-    def allow(self, approvals: Approvals, now: int) -> bool:
+    def are_still_complete(self, approvals: Approvals, now: int) -> bool:
         """Return whether the approvals are complete without the expired and the withdrawn ones."""
-        return self._term.suffice(approvals.record, self.counting(approvals.signed, now))
+        return self._term.are_complete(approvals.record, self.valid_signers(approvals.signed, now))
 
     def worth(self, approvals: Approvals, now: int) -> int:
         """Return how many of three purposes the approvals serve: voting for, listing and proposing the change."""
-        return self._allow_vote(approvals, now) + self.allow(approvals, now) + self._allow_proposal(approvals, now)
+        return (
+            self._allow_vote(approvals, now)
+            + self.are_still_complete(approvals, now)
+            + self._allow_proposal(approvals, now)
+        )
 
     def _allow_vote(self, approvals: Approvals, now: int) -> bool:
         """Return whether the unexpired approvals are complete. Voters ignore withdrawals (TERM-21)."""
-        return self._term.suffice(
+        return self._term.are_complete(
             approvals.record, {approval.signer for approval in approvals.signed if now < approval.expires}
         )
 
     def _allow_proposal(self, approvals: Approvals, now: int) -> bool:
         """Return whether the approvals let a leader propose: they count, are timely, and outlast `MARGIN_S`."""
         lasting = (approval for approval in self.timely(approvals, now).signed if now + MARGIN_S < approval.expires)
-        return self._term.suffice(approvals.record, self.counting(lasting, now))
+        return self._term.are_complete(approvals.record, self.valid_signers(lasting, now))
 
     def listed(self, now: int) -> dict[TermRecord, set[bytes]]:
         """Return the open proposals with their signers: the records for which a validator's approval counts."""
         proposals = {}
         for record in self._usable:
-            signers, held = self.counting(self.kept(record), now), self.held.get(record)
-            if held is not None and self.allow(held, now):
-                signers |= self.counting(held.signed, now)
+            signers, held = self.valid_signers(self.stored_approvals(record), now), self.held.get(record)
+            if held is not None and self.are_still_complete(held, now):
+                signers |= self.valid_signers(held.signed, now)
             if not signers.isdisjoint(self._term.seats):
                 proposals[record] = signers
         return proposals
@@ -155,7 +161,7 @@ class ApprovalModel:
         is_named = record in self._newcomer_approvals or not approvals.signers.isdisjoint(seats)
 
         def is_acceptable(approval: Approval) -> bool:
-            if approval.issued > now + AHEAD_S or 0 < approval.expires <= now:
+            if approval.issued > now + CLOCK_SKEW_S or 0 < approval.expires <= now:
                 return False
             if approval.signer not in seats:
                 return is_named and approval.signer in record.validators and bool(approval.expires)
@@ -167,19 +173,19 @@ class ApprovalModel:
 
         return record in self._usable and all(map(is_acceptable, approvals.signed))
 
-    def note_signs(self, signs: Approvals, now: int) -> None:
+    def store_signs(self, signs: Approvals, now: int) -> None:
         """Take in signs of life (TERM-18)."""
         for sign in signs.signed if signs.record in self.held else ():
             known = self.signs.setdefault(signs.record, {})
             is_new = sign.signer not in known or known[sign.signer].issued < sign.issued
-            if is_new and now - AHEAD_S <= sign.issued <= now + AHEAD_S:
+            if is_new and now - CLOCK_SKEW_S <= sign.issued <= now + CLOCK_SKEW_S:
                 known[sign.signer], self.seen[sign.signer] = sign, now
 
     def alive(self, nodes: Iterable[bytes], since: int) -> set[bytes]:
         """Return those of the nodes that have shown a sign of life since this time (TERM-17)."""
         return {node_id for node_id in nodes if self._is_linked(node_id) or self.seen.get(node_id, -1) >= since}
 
-    def runs(self, record: TermRecord, since: int) -> bool:
+    def has_live_quorum(self, record: TermRecord, since: int) -> bool:
         """Return whether a quorum of the record's set has shown a sign of life since this time."""
         return self._term.is_quorum(record.seats, self.alive(record.validators, since))
 
@@ -190,7 +196,7 @@ class ApprovalModel:
     def may_propose(self, record: TermRecord, now: int) -> bool:
         """Return whether the node may propose the border of a held record, on an idle chain (TERM-20)."""
         is_due = self._allow_proposal(self.held[record], now) and now >= self._retry_at(record.hash)
-        return is_due and self.runs(record, now - RECENT_S)
+        return is_due and self.has_live_quorum(record, now - RECENT_S)
 
     def _retry_at(self, record_hash: bytes) -> int:
         """Return the end of the leader's back-off, which doubles with each border that it has built for the record."""
@@ -200,8 +206,11 @@ class ApprovalModel:
     def deadlines(self) -> Iterator[int]:
         """Yield the times at which a result of this model may change without a new message."""
         held = (approval for approvals in self.held.values() for approval in approvals.signed)
-        for approval in (*held, *(approval for record in self._newcomer_approvals for approval in self.kept(record))):
-            yield from (approval.expires, approval.expires - MARGIN_S, approval.issued - AHEAD_S)
+        for approval in (
+            *held,
+            *(approval for record in self._newcomer_approvals for approval in self.stored_approvals(record)),
+        ):
+            yield from (approval.expires, approval.expires - MARGIN_S, approval.issued - CLOCK_SKEW_S)
         yield from (withdrawal.issued + WEEK_S for withdrawal in self.withdrawals.values())
         yield from (seen + RECENT_S + 1 for seen in self.seen.values())
         yield from map(self._retry_at, self.built)

@@ -13,7 +13,7 @@ from dataclasses import replace
 from raclette.engine.events import Pending, Received
 from raclette.engine.message import is_closed
 from raclette.lab.hunt.term_rules.approval_checks import ApprovalChecks
-from raclette.lab.hunt.term_rules.approval_model import AHEAD_S, MARGIN_S, WEEK_S
+from raclette.lab.hunt.term_rules.approval_model import CLOCK_SKEW_S, MARGIN_S, WEEK_S
 from raclette.lab.hunt.term_rules.bench import ACCEPTED, NODES, REFUSED, SIGNATURES, Bench, draw_seats, verdict
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import digest_of
@@ -25,20 +25,20 @@ from raclette.protocols.terms.record import Approval, Approvals, TermRecord
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.world import NON_VALIDATOR
 
-# Dates of issue and lifetimes, in seconds from now. They surround the tolerated clock error (`AHEAD_S`), and the time
-# that approvals must still last when a leader acts on them (`MARGIN_S`).
+# Dates of issue and lifetimes, in seconds from now. They surround the tolerated clock error (`CLOCK_SKEW_S`), and the
+# time that approvals must still last when a leader acts on them (`MARGIN_S`).
 _EDGE_OFFSETS_S = (
     -WEEK_S + 2,
-    -AHEAD_S - 1,
-    -AHEAD_S,
+    -CLOCK_SKEW_S - 1,
+    -CLOCK_SKEW_S,
     -1,
     1,
-    AHEAD_S,
-    AHEAD_S + 1,
-    AHEAD_S + 2,
-    AHEAD_S + MARGIN_S + 1,
+    CLOCK_SKEW_S,
+    CLOCK_SKEW_S + 1,
+    CLOCK_SKEW_S + 2,
+    CLOCK_SKEW_S + MARGIN_S + 1,
 )
-_SHORT_LIFETIMES_S = (0, 1, 2, MARGIN_S, MARGIN_S + 1, MARGIN_S + 2, 2 * MARGIN_S, 2 * AHEAD_S)
+_SHORT_LIFETIMES_S = (0, 1, 2, MARGIN_S, MARGIN_S + 1, MARGIN_S + 2, 2 * MARGIN_S, 2 * CLOCK_SKEW_S)
 
 
 class ApprovalTrial:
@@ -57,7 +57,7 @@ class ApprovalTrial:
         )
         bench.setup = bench.setup._replace(active=random.chance(7, 8))  # an inactive node only follows
         bench.linked.update(random.choice((NODES, NODES, ())))
-        self._term = bench.first
+        self._term = bench.first_term
         # Most inputs concern the record `first`, and some a `rival` with its own draw of validators.
         first, rival = (self._term.next_record(each, parameters) for each in (next_seats, draw_seats(random, 1, 4)))
         # A record with an unknown parameter is ignored, unless its version of the rules is unknown too (TERM-13). So is
@@ -87,7 +87,7 @@ class ApprovalTrial:
         """Draw a date of issue: the present, a date at a rule's limit, or one near the signer's latest approval."""
         random, now, known = self._random, self._checks.now, self._checks.model.latest.get(signer)
         latest = now if known is None else known[1].issued  # `known` is (record, approval)
-        later = max(now, latest + 1) if latest <= now + AHEAD_S else now
+        later = max(now, latest + 1) if latest <= now + CLOCK_SKEW_S else now
         return random.choice(
             (later, later, later, latest + random.between(-1, 1), now + random.choice(_EDGE_OFFSETS_S))
         )
@@ -114,7 +114,7 @@ class ApprovalTrial:
 
         As a newcomer, it must sign its approval by itself (TERM-15).
         """
-        return [node_id for node_id in nodes if node_id != self.bench.own or node_id in self._term.seats]
+        return [node_id for node_id in nodes if node_id != self.bench.own_id or node_id in self._term.seats]
 
     def _single_approval(self) -> None:
         random = self._random
@@ -126,7 +126,7 @@ class ApprovalTrial:
         """Send just enough approvals, one too few or too many, or the newcomers'; together or one by one."""
         random = self._random
         record = random.choice(self._records)
-        enough, members = self._term.just_enough(record, random), self._term.members(record)
+        enough, members = self._term.draw_minimal_signers(record, random), self._term.members(record)
         fewer, more = random.sample(enough, len(enough) - 1), list(dict.fromkeys((*enough, random.choice(NODES))))
         newcomers = sorted(self._term.newcomers(record))
         signers = self._possible_signers(random.choice((enough, enough, enough, members, fewer, more, newcomers)))
@@ -143,14 +143,16 @@ class ApprovalTrial:
         """Submit an approval or withdrawal with the node's own key, as its operator does."""
         bench, record = self.bench, self._random.choice(self._records)
         expires = self._random.choice((0, *[self._checks.now + WEEK_S] * 2))
-        approvals = Approvals(record, (self._sign_approval(record, bench.own, expires),))
-        if bench.own in self._term.seats and self._check_client_submission(approvals):
-            self._checks.received(bench.handle(Received(bench.now, bench.own, approvals)), approvals, is_local=True)
+        approvals = Approvals(record, (self._sign_approval(record, bench.own_id, expires),))
+        if bench.own_id in self._term.seats and self._check_client_submission(approvals):
+            self._checks.after_approvals(
+                bench.handle(Received(bench.now, bench.own_id, approvals)), approvals, is_local=True
+            )
 
     def _signs_of_life(self) -> None:
         random, now = self._random, self._checks.now
         record = random.choice(self._records)
-        nodes = [node_id for node_id in self._term.members(record) if node_id != self.bench.own]
+        nodes = [node_id for node_id in self._term.members(record) if node_id != self.bench.own_id]
         signed = []
         for signer in random.choice((nodes, nodes, random.sample(nodes, 1), [NON_VALIDATOR])):
             issued = now + random.choice((0, random.choice(_EDGE_OFFSETS_S)))
@@ -187,9 +189,9 @@ class ApprovalTrial:
         bench = self.bench
         bench.now = time * SECOND
         if TICK in bench.timers and self._random.chance(2, 3):
-            self._checks.ticked(bench.fire(TICK))
+            self._checks.after_tick(bench.fire(TICK))
         else:
-            self._checks.waited(bench.handle(Pending(bench.now)))
+            self._checks.after_other_event(bench.handle(Pending(bench.now)))
 
     def _check_client_submission(self, approvals: Approvals) -> bool:
         """Check and return the answer to a client that submits the approvals."""
@@ -222,8 +224,8 @@ class ApprovalTrial:
             Received(bench.now, NON_VALIDATOR, message if is_next or prefix != APPROVALS else approvals)
         )
         if must_be_read and prefix == APPROVALS:
-            checks.received(effects, approvals, is_local=False)
+            checks.after_approvals(effects, approvals, is_local=False)
             return
         if must_be_read:
-            checks.model.note_signs(approvals, checks.now)
-        checks.waited(effects)
+            checks.model.store_signs(approvals, checks.now)
+        checks.after_other_event(effects)

@@ -70,9 +70,9 @@ class _ObservedProtocol:
         handle = engine.handle
 
         def record_event(event: Event) -> tuple[Effect, ...]:
-            event, bench.instead = bench.instead or event, None
-            bench.inner.append((event, handle(event)))
-            _, effects = bench.inner[-1]
+            event, bench.substitute_event = bench.substitute_event or event, None
+            bench.inner_events.append((event, handle(event)))
+            _, effects = bench.inner_events[-1]
             return effects
 
         build: Callable[[Header, Draft], Block]
@@ -101,13 +101,13 @@ class Bench:
     def __init__(
         self, name: str, adapter: Adapter, drawn: Mapping[str, Any], founders: Mapping[bytes, int], own: bytes
     ) -> None:
-        self._invariant, self.own = name, own
+        self._invariant, self.own_id = name, own
         self._protocol = find_protocol(adapter.protocol)
         weights = tuple(founders.values())
         parameters = adapter.parameters({**drawn, "weights": list(weights)}, list(founders))
         record = TermRecord(0, ZERO_HASH, tuple(founders), weights, encode_parameters(parameters))
         # Term 0, as the specification defines it.
-        self.first = SpecTerm(record, GENESIS, CHAIN_ID, self._protocol.parameters)
+        self.first_term = SpecTerm(record, GENESIS, CHAIN_ID, self._protocol.parameters)
         self.chain = LightChain(CHAIN_ID, GENESIS)
         self.setup = EngineSetup(parameters, self.chain, SIGNATURES.signer(own), beneficiary=own[:20], records={})
         self.now = EPOCH_S * SECOND  # ns
@@ -117,10 +117,10 @@ class Bench:
         self.linked: set[bytes] = set()  # the nodes that count as connected
         self.is_ready = True  # whether it may approve a set that it joins (TERM-15 in spec/terms.md)
         # Each (event, effects) of the instance during the outer engine's last event.
-        self.inner: list[tuple[Event, tuple[Effect, ...]]] = []
+        self.inner_events: list[tuple[Event, tuple[Effect, ...]]] = []
         # The blocks that the instance has built within the last event.
         self.built: list[Header] = []
-        self.instead: Event | None = None  # if set, the instance gets it in place of its next event
+        self.substitute_event: Event | None = None  # if set, the instance gets it in place of its next event
         self.events = 0
         # What the node was last given, for the text of a violation.
         self.step = "its start"
@@ -139,7 +139,7 @@ class Bench:
     def handle(self, event: Event) -> tuple[Effect, ...]:
         """Pass an event to the engine, and execute the effects on records, timers and chain."""
         self.events += 1
-        self.inner, self.built = [], []
+        self.inner_events, self.built = [], []
         effects = self.engine.handle(event)
         for effect in effects:
             if isinstance(effect, Persist):

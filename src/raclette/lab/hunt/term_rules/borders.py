@@ -24,7 +24,7 @@ from raclette.engine.nesting import Mark
 from raclette.lab.hunt.term_rules.approval_model import WEEK_S
 from raclette.lab.hunt.term_rules.bench import ACCEPTED, NODES, POSTPONED, REFUSED, Bench, draw_seats, verdict
 from raclette.lab.hunt.term_rules.certificates import Case, cases_of, check_borders, check_case
-from raclette.lab.hunt.term_rules.history import UNKNOWN, Stage, approvals_of, draw_history
+from raclette.lab.hunt.term_rules.history import UNKNOWN_PARAMETER, Stage, approvals_of, draw_history
 from raclette.lab.hunt.term_rules.spec_terms import SpecTerm, label
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
@@ -51,7 +51,7 @@ class BorderTrial:
         bench.setup = bench.setup._replace(descendants_max=random.choice((0, 0, 1, 2, bench.setup.descendants_max)))
         bench.linked.update(NODES)
         self._stages: Sequence[Stage] = ()
-        self._headers = {bench.first.base.hash: bench.first.base}
+        self._headers = {bench.first_term.base.hash: bench.first_term.base}
         self._ordered_resets: list[Border] = []  # the resets that the node has been given
         # The certificates that the node has made for borders, by their hash.
         self._own_certificates: dict[bytes, bytes] = {}
@@ -78,11 +78,11 @@ class BorderTrial:
 
     def _expected_terms(self) -> list[SpecTerm]:
         """Return the terms that the node must have begun."""
-        terms = [self.bench.first]
+        terms = [self.bench.first_term]
         for end in (stage.end for stage in self._stages):
             if end.header.number > self._final_height or (end.is_reset and end not in self._ordered_resets):
                 break
-            terms.append(terms[-1].following(end))
+            terms.append(terms[-1].term_after(end))
         return terms
 
     # --- inputs -------------------------------------------------------------------------------------------------------
@@ -101,7 +101,7 @@ class BorderTrial:
             self._check_running(stage)
             # Approvals leave database entries that the term's end must delete. A node that is a quorum by itself gets
             # none yet, since it could make a border of its own.
-            is_approved = not term.is_quorum(term.seats, [bench.own]) and random.chance(3, 4)
+            is_approved = not term.is_quorum(term.seats, [bench.own_id]) and random.chance(3, 4)
         if is_approved:
             self._approve(stage, bench.now // SECOND)
         if random.chance(1, 2):
@@ -123,7 +123,7 @@ class BorderTrial:
         if end.is_reset:
             self._order_if_reset(end)
         # The node ignores approvals of a record with an unknown parameter, so it cannot complete that border itself.
-        elif UNKNOWN not in end.record.parameters and random.chance(1, 2):  # TERM-13
+        elif UNKNOWN_PARAMETER not in end.record.parameters and random.chance(1, 2):  # TERM-13
             self._end_by_own_decision(stage, is_approved=is_approved)
         else:
             self._end_by_peer(stage)
@@ -142,12 +142,12 @@ class BorderTrial:
         bench.step = f"the instance's certificate of block {witness.header.number}"
         bench.chain.check(stage.marked.block)  # this also stores the block
         # The bench passes this event to the instance in place of the `Pending`, bypassing the outer engine.
-        bench.instead = BlockReceived(bench.now, NON_VALIDATOR, witness.block, witness.inner)
+        bench.substitute_event = BlockReceived(bench.now, NON_VALIDATOR, witness.block, witness.inner)
         effects = bench.handle(Pending(bench.now))
         if not is_approved:
             bench.require(bench.chain.head.number < border.number, "the term ends without approvals")
             bench.handle(Pending(bench.now))
-            bench.require(not bench.inner, "the instance goes on")
+            bench.require(not bench.inner_events, "the instance goes on")
             # The approvals may have expired or be dated ahead. That does not matter once a quorum has voted (TERM-30).
             effects = self._approve(stage, bench.now // SECOND + random.choice((0, -2 * WEEK_S, WEEK_S)))
         self._final_height, certificate = border.number, bench.chain.certificate(border.hash)
@@ -163,7 +163,7 @@ class BorderTrial:
             bench.step = f"the reset to term {end.record.number}"
             bench.expect(verdict(partial(bench.engine.check_reset, end)), ACCEPTED, "the reset")
             self._ordered_resets.append(end)
-            self._start_due_terms(bench.handle(Received(bench.now, bench.own, Reset(end))))
+            self._start_due_terms(bench.handle(Received(bench.now, bench.own_id, Reset(end))))
 
     def _deliver_block(self, what: str, block: Block, certificate: bytes | None, final_height: int = 0) -> None:
         """Deliver a block, after which the height `final_height` must be final.
@@ -217,7 +217,7 @@ class BorderTrial:
 
     def _check_nothing_deleted(self, effects: Sequence[Effect]) -> None:
         """Check that the event which ends a term deletes only what the instance has deleted (TERM-25)."""
-        inner = (effect for _, event_effects in self.bench.inner for effect in event_effects)
+        inner = (effect for _, event_effects in self.bench.inner_events for effect in event_effects)
         deleted_by_instance = tuple(
             effect.key for effect in inner if isinstance(effect, Persist) and effect.value is None
         )
@@ -230,10 +230,10 @@ class BorderTrial:
     def _check_handover(self, ended: Stage, effects: Sequence[Effect]) -> None:
         """Check that a member of either set sends a new border to all other members when the term starts (TERM-26)."""
         bench, end, members = self.bench, ended.end, set(ended.term.members(ended.end.record))
-        is_due = bench.own in members and not end.is_reset and self._final_height == end.header.number
+        is_due = bench.own_id in members and not end.is_reset and self._final_height == end.header.number
         bench.expect(
             self._handover_receivers(effects, end),
-            members - {bench.own} if is_due else set(),
+            members - {bench.own_id} if is_due else set(),
             "receivers of the handover",
         )
 
@@ -345,7 +345,9 @@ class BorderTrial:
             message = bench.engine.decode(ENVELOPE + term_label + b"unread")
             bench.require(is_closed(message), "it is read")
             effects = bench.handle(Received(bench.now, peer, message))
-            bench.require(not any(isinstance(event, Received) for event, _ in bench.inner), "the instance gets it")
+            bench.require(
+                not any(isinstance(event, Received) for event, _ in bench.inner_events), "the instance gets it"
+            )
             return self._handover_receivers(effects, ended.end)
 
         # Only a validator of the ended term gets the handover, and at most once in `ANSWER_INTERVAL_NS`.

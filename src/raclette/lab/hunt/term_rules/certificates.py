@@ -17,7 +17,7 @@ from typing import NamedTuple
 from raclette.chain.header import Header
 from raclette.engine.message import is_closed
 from raclette.lab.hunt.term_rules.bench import ACCEPTED, POSTPONED, REFUSED, SIGNATURES, Bench, verdict
-from raclette.lab.hunt.term_rules.history import Stage, approvals_of, foreign
+from raclette.lab.hunt.term_rules.history import Stage, approvals_of, for_other_chain
 from raclette.lab.hunt.term_rules.spec_terms import label
 from raclette.primitives.errors import NotYet
 from raclette.primitives.randomness import Random
@@ -66,7 +66,7 @@ def _cases_of_border(stage: Stage, random: Random) -> Iterator[Case]:
         return Case(f"a border with {what}", marked.header, term.border_certificate(approvals, marked.inner), expected)
 
     # These have expired long ago, which a verifier does not check.
-    minimal = approvals_of(record, term.just_enough(record, random), now_s=1)
+    minimal = approvals_of(record, term.draw_minimal_signers(record, random), now_s=1)
     yield (valid := with_approvals("just enough approvals", minimal, ACCEPTED))
     for missing in minimal.signed:
         others = [other for other in minimal.signed if other != missing]
@@ -94,7 +94,7 @@ def _cases_of_border(stage: Stage, random: Random) -> Iterator[Case]:
             f"a border with the block {index + 1} above it", marked.header, certificate, REFUSED if index else ACCEPTED
         )
         if certified.header.nonce == BORDER:
-            approvals = approvals_of(foreign(record), term.members(record), now_s=1)
+            approvals = approvals_of(for_other_chain(record), term.members(record), now_s=1)
             yield Case(
                 "a border for another chain", certified.header, term.border_certificate(approvals, certified.inner)
             )
@@ -134,7 +134,7 @@ def check_borders(bench: Bench, stages: Sequence[Stage], random: Random) -> None
         before, end, term = borders[:index], stage.end, stage.term
         check("a border that is listed twice", [*before, end, end], resets)
         wrong_resets = {
-            "of another chain": Border(end.header, foreign(end.record)),
+            "of another chain": Border(end.header, for_other_chain(end.record)),
             "that skips a term": Border(end.header, replace(end.record, number=end.record.number + 1)),
         }
         if term.base.number:

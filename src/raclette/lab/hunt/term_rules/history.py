@@ -28,7 +28,7 @@ from raclette.sim.harness.world import EngineWorld
 # `mysticeti` makes no such blocks, and so always exhausts it.
 ACTIONS_MAX, ACTIONS_ABOVE_MAX = 20_000, 50
 # A parameter that no protocol has.
-UNKNOWN = "unknown"
+UNKNOWN_PARAMETER = "unknown"
 
 
 class Certified(NamedTuple):
@@ -58,7 +58,7 @@ def approvals_of(record: TermRecord, signers: Sequence[bytes], now_s: int) -> Ap
     return Approvals(record, tuple(approve(record, SIGNATURES.signer(signer), now_s).signed[0] for signer in signers))
 
 
-def foreign(record: TermRecord) -> TermRecord:
+def for_other_chain(record: TermRecord) -> TermRecord:
     """Return the same record for another chain."""
     return replace(record, previous=record.hash)
 
@@ -90,7 +90,7 @@ class _ScriptedFrame:
                 Mark(parent.parent_hash, FILLER),
                 Mark(parent.hash, ZERO_NONCE),
             ]
-            marks += Mark(record.hash, ZERO_NONCE), Mark(foreign(record).hash, BORDER), UNMARKED
+            marks += Mark(record.hash, ZERO_NONCE), Mark(for_other_chain(record).hash, BORDER), UNMARKED
             self._child_marks.update(pairwise(marks))
         # Some protocols derive a block's mark from earlier proposals, so the border may come late. Ask for it until
         # then.
@@ -111,7 +111,7 @@ def _certify_blocks(
 ) -> list[Certified]:
     """Simulate the term's validators under the script, and return their certified blocks in order."""
     parameters = {**drawn, **term.record.parameters}
-    parameters.pop(UNKNOWN, None)
+    parameters.pop(UNKNOWN_PARAMETER, None)
     make_engine = adapter.factory()
     world = EngineWorld(lambda setup: make_engine(setup._replace(frame=script)), parameters, term.record.validators)
     world.wire, world.now = False, bench.now  # messages pass as objects, without encoding
@@ -140,14 +140,14 @@ def _certify_blocks(
 
 def draw_history(bench: Bench, adapter: Adapter, drawn: Mapping[str, Any], random: Random, terms: int) -> list[Stage]:
     """Draw this number of ended `terms`, from the bench's term 0 on. `drawn` has the protocol's parameters."""
-    stages, term, is_stopped = [], bench.first, False
+    stages, term, is_stopped = [], bench.first_term, False
     for _ in range(terms):
         record = term.next_record(draw_seats(random, 1, 3), drawn)
         is_reset = is_stopped or random.chance(1, 3)
         next_is_stopped = not is_reset and random.chance(1, 5)  # the next term gets unknown rules or parameters
         if next_is_stopped:
             record = random.choice(
-                (replace(record, rules=2), replace(record, settings=encode_parameters({UNKNOWN: 1})))
+                (replace(record, rules=2), replace(record, settings=encode_parameters({UNKNOWN_PARAMETER: 1})))
             )
         blocks = _certify_blocks(
             bench, adapter, term, _ScriptedFrame(record, term.base.number + random.between(1, 4)), drawn
@@ -162,10 +162,10 @@ def draw_history(bench: Bench, adapter: Adapter, drawn: Mapping[str, Any], rando
             headers = [term.base, *(block.header for block in ordinary if not is_stopped)]
             end = Border(random.choice(headers), record)
         else:
-            approvals = approvals_of(record, term.just_enough(record, random), bench.now // SECOND)
+            approvals = approvals_of(record, term.draw_minimal_signers(record, random), bench.now // SECOND)
             # The border is proven by its filler's certificate, or by its own.
             proof = (above[0].inner, above[0].header) if above and random.chance(1, 3) else (marked.inner, None)
             end = Border(marked.header, record, term.border_certificate(approvals, *proof))
         stages.append(Stage(term, ordinary, marked, above, end, is_stopped))
-        term, is_stopped = term.following(end), next_is_stopped
+        term, is_stopped = term.term_after(end), next_is_stopped
     return stages

@@ -55,7 +55,7 @@ class SpecTerm:
         settings = {"alternate": True, **parameters} if max(seats.values()) > 1 else parameters
         return TermRecord(self.number + 1, self.id, tuple(seats), tuple(seats.values()), encode_parameters(settings))
 
-    def following(self, border: Border) -> "SpecTerm":
+    def term_after(self, border: Border) -> "SpecTerm":
         """Return the term after the border (TERM-5)."""
         digest = digest_of("raclette/terms/domain", border.record.hash, border.header.hash)
         return SpecTerm(border.record, border.header, int.from_bytes(digest[:8], "big") | 1 << 63, self.model)
@@ -70,17 +70,17 @@ class SpecTerm:
     def is_quorum(self, seats: Mapping[bytes, int], nodes: Collection[bytes]) -> bool:
         return weigh(seats, nodes) >= quorum_under(self.model, sum(seats.values()))
 
-    def suffice(self, record: TermRecord, signers: Collection[bytes]) -> bool:
+    def are_complete(self, record: TermRecord, signers: Collection[bytes]) -> bool:
         """Return whether approvals of these signers are complete (TERM-11)."""
         has_quorums = self.is_quorum(self.seats, signers) and self.is_quorum(record.seats, signers)
         return has_quorums and self.newcomers(record).issubset(signers)
 
-    def just_enough(self, record: TermRecord, random: Random) -> list[bytes]:
+    def draw_minimal_signers(self, record: TermRecord, random: Random) -> list[bytes]:
         """Draw a minimal set of signers: their approvals suffice, but would not if any one were missing."""
         signers = self.members(record)
         for node_id in random.sample(signers, len(signers)):
             others = [other for other in signers if other != node_id]
-            signers = others if self.suffice(record, others) else signers
+            signers = others if self.are_complete(record, others) else signers
         return signers
 
     def certificate(self, inner: bytes) -> bytes:
