@@ -112,7 +112,7 @@ def test_a_schedule_is_the_same_after_it_was_written_down():
 @pytest.mark.parametrize(
     ("values", "wrong"),
     [
-        ({"stories": [{"ledger": "gold"}]}, "s.stories.0.ledger: accepted are bank"),
+        ({"stories": [{"ledger": "gold"}]}, "s.stories.0.ledger: 'gold' is unknown; accepted are bank"),
         ({"stories": [{"ledger": "bank", "pages": [{"orders": [{}, {"x": 1}]}]}]}, "pages.0.orders.1.x: unknown"),
         ({"stories": [], "probes": [{"name": "wide open"}]}, "s.probes.0.name: 'wide open' is unknown"),
         ([], "s: must be a JSON object"),

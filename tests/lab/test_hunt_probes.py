@@ -116,7 +116,7 @@ def test_replay_fires_only_timers_that_are_set():
     ("change", "error"),
     [
         ({"liars": (2, 3)}, "at most 1 of the seats"),
-        ({"liars": (4,)}, "places below 4"),
+        ({"liars": (4,)}, "replica numbers below 4"),
         ({"steps": (Step(0, 3, TIMER),)}, "liars only as senders"),
         ({"steps": (Step(0, 0, "wait"),)}, "'wait' is unknown"),
         ({"steps": (Step(0, 0, RECEIVE, data="xy"),)}, "hexadecimal"),

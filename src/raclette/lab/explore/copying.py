@@ -86,8 +86,8 @@ def is_opaque(kind: type) -> bool:
 def unsupported_state_error(kind: type) -> ConfigError:
     """Return the error for state that cannot be copied or compared."""
     return ConfigError(
-        f"the engine's state has a {kind.__qualname__}, which explore cannot copy or compare; accepted: numbers, text, "
-        "collections, and objects that hold these"
+        f"the engine's state has a {kind.__qualname__}, which explore cannot copy or compare; keep the state in "
+        "numbers, text, collections, and objects that hold these"
     )
 
 

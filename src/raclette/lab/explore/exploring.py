@@ -68,7 +68,7 @@ class ExploreConfig:
         if not 0 <= self.deviations <= DEVIATIONS_MAX:
             raise ConfigError(f"deviations: {self.deviations}; accepted are 0 to {DEVIATIONS_MAX}")
         if self.jobs < 0:
-            raise ConfigError(f"jobs: {self.jobs}; accepted are 1 and more (0: one for each core)")
+            raise ConfigError(f"jobs: {self.jobs} is negative; give the number of processes, or 0 for one per core")
 
 
 @dataclass
@@ -110,7 +110,7 @@ class ExploreReport:
         if self.ended == DIED:
             return "a worker process died, perhaps out of memory; try fewer --jobs"
         if completed_level < target_level:
-            advice = "; give more --minutes" if self.ended == "time" else ""
+            advice = "; allow more time with --minutes" if self.ended == "time" else ""
             return f"the schedules with {max(completed_level, 0) + 1} deviations were not all tried{advice}"
         return ""
 

@@ -88,7 +88,10 @@ class Plan(Schedule):
                     f"{path}.deviations.{number}.fault: {deviation.fault!r}; accepted are {', '.join(_DESCRIPTIONS)}"
                 )
             if not 0 <= deviation.place < self.nodes or deviation.round < 0:
-                raise ConfigError(f"{path}.deviations.{number}: places are 0 to {self.nodes - 1}, rounds 0 and more")
+                raise ConfigError(
+                    f"{path}.deviations.{number}: place {deviation.place} or round {deviation.round} is out of range; "
+                    f"the place must be 0 to {self.nodes - 1}, and the round must not be negative"
+                )
 
 
 def make_plan(protocol: str, nodes: int, parameters: Mapping[str, Any], timed_moves: Sequence[TimedMove]) -> Plan:

@@ -46,7 +46,7 @@ def mutants_of(protocol: str) -> tuple[Mutant, ...]:
         return tuple(mutant for mutant in built_in_mutants() if mutant.protocol == protocol)
     mutants = _collect(protocol)
     if not mutants:
-        raise ConfigError(f"{protocol} has no known bugs to plant; expected MUTANTS in its module {protocol}.lab.bugs")
+        raise ConfigError(f"{protocol} has no known bugs to plant; define MUTANTS in its module {protocol}.lab.bugs")
     return tuple(mutants)
 
 

@@ -108,7 +108,7 @@ class LedgerCase:
     def with_typed_orders(self, path: str) -> "LedgerCase":
         """Return a copy whose orders, still JSON objects, are read as those of its ledger. Raises ConfigError."""
         if self.ledger not in MODELS:
-            raise ConfigError(f"{path}.ledger: accepted are {', '.join(MODELS)}")
+            raise ConfigError(f"{path}.ledger: {self.ledger!r} is unknown; accepted are {', '.join(MODELS)}")
         order_type = MODELS[self.ledger].order_type
         return self.with_orders(
             [

@@ -93,15 +93,15 @@ class ProbeSchedule(Schedule):
             raise ConfigError(f"{path}.nodes: {self.nodes}; accepted are 2 to {NODES_MAX}")
         committee, places = committee_of(self.protocol, self.nodes, self.weights), set(range(self.nodes))
         if not places.issuperset(self.liars) or committee.weigh(set(self.liars)) > committee.faults:
-            accepted = f"places below {self.nodes} with at most {committee.faults} of the seats"
-            raise ConfigError(f"{path}.liars: {list(self.liars)}; accepted are {accepted}")
+            rule = f"replica numbers below {self.nodes} that together hold at most {committee.faults} of the seats"
+            raise ConfigError(f"{path}.liars: {list(self.liars)} cannot be the liars; choose {rule}")
         for number, step in enumerate(self.steps):
             where = f"{path}.steps.{number}"
             if step.action not in _TEXTS:
                 raise ConfigError(f"{where}.action: {step.action!r} is unknown; {accepted_are(step.action, _TEXTS)}")
             if step.place not in places.difference(self.liars) or step.sender not in places:
-                raise ConfigError(f"{where}: {step}; accepted are places below {self.nodes}, and liars only as senders")
+                raise ConfigError(f"{where}: {step}; use replica numbers below {self.nodes}, and liars only as senders")
             try:
                 bytes.fromhex(f"{step.data} {step.block}")
             except ValueError:
-                raise ConfigError(f"{where}: data or block is damaged; accepted are hexadecimal bytes") from None
+                raise ConfigError(f"{where}: 'data' or 'block' is damaged; both must be hexadecimal bytes") from None
