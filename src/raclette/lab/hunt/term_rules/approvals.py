@@ -46,10 +46,8 @@ class ApprovalTrial:
 
     def __init__(self, adapter: Adapter, random: Random) -> None:
         self._random, parameters = random, adapter.draw_parameters(random)
-        founders, next_seats = (
-            draw_seats(random, 3, 5),
-            draw_seats(random, 1, 4),
-        )  # the sets of genesis and of the next term
+        # The validators of genesis and of the next term, with their weights.
+        founders, next_seats = draw_seats(random, least=3, most=5), draw_seats(random, least=1, most=4)
         own = random.choice((*next_seats, *next_seats, *founders, random.choice(NODES)))
         # As a founder the node gets weight 1, so that it is no quorum. APPROVED names the invariant under test.
         self.bench = bench = Bench(
