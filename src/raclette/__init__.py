@@ -51,6 +51,7 @@ if TYPE_CHECKING:
 
     __version__: str
 
+# Two import hooks: one keeps the old paths of moved modules working, the other hashes the user's modules on import.
 _moved.install()
 _user_imports.install()
 

@@ -10,6 +10,9 @@ An *outcome* is the dictionary that --json prints. Besides `hash`, it may have t
 - `unanswered`: the node stopped answering during the wait.
 - `halted`: present if the node makes no progress or may be behind; true if it reports a halt.
 - `sent_before`: an earlier run of the command sent the transaction.
+
+A node has a *doubt* if it cannot tell whether later blocks exist, or cannot get them. `command_horizon()` holds the
+doubt for the running command. The doubt `is_outdated` once it has ended, or a block contains the transaction.
 """
 
 import asyncio
@@ -112,7 +115,7 @@ class Sender:
         """
         request = await request_of(client, key.address, self.command, contents)
         folder = Wallet(self.wallet).folder
-        pins = Pins(folder)
+        pins = Pins(folder)  # the chains that the wallet trusts
         # Once a node at a new URL accepts a transaction, the wallet expects the same chain there: see `destination`.
         is_new = not (self.is_chain_given or pins.is_empty) and await is_new_destination(client, pins)
 
@@ -132,12 +135,15 @@ class Sender:
                     [partial(_run_step, client, key.address, step) for step in steps],
                     outcome,
                     again=self.again,
+                    # In a script, repeating an old command whose transactions are all in blocks sends new ones.
                     may_be_new=not prompts.is_terminal(),
                     refuses_pending=asks,
                 )
             except IdTaken as taken:
                 from raclette.wallet.used_ids import sent_before  # loads the treasury's modules
 
+                # The --id belongs to another request. This raises Refused, unless that request has succeeded and
+                # differs only by an account's recovery.
                 results = await sent_before(client, request, taken, len(steps))
             except (RpcError, Refused, Unreachable):
                 if len(steps) > 1 and (count := len(record.transactions)):
@@ -150,6 +156,7 @@ class Sender:
             remember_destination()  # also if none needed a wait
         unfinished = (one for one in results if "waits" in one or not one.get("succeeded", True))
         result = next(unfinished, results[0] if results else {})
+        # The command counts as sent before only if all its transactions were.
         if not all("sent_before" in one for one in results):
             result.pop("sent_before", None)
         return result if self.payment_id is None else result | {"id": self.payment_id}
@@ -181,7 +188,10 @@ def gas_price_source(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
 
 
 async def wait_for_outcome(client: RpcClient, sent: dict[str, Any], *, is_funding: bool = False) -> dict[str, Any]:
-    """Wait for a sent transaction's block, and return `sent` with the outcome or the reason why it is pending."""
+    """Wait for a sent transaction's block, and return `sent` with the outcome or the reason why it is pending.
+
+    A node that mines only on request is not waited for, unless the transaction is a faucet's payment (`is_funding`).
+    """
     try:
         if not is_funding and await _mines_on_request(client):
             return sent
@@ -200,8 +210,8 @@ async def _diagnose(client: RpcClient) -> dict[str, bool]:
     with suppress(RpcError, Unreachable):
         if stall := await stall_of(client):
             return {"halted": stall.is_halted}
-    record = command_horizon()
-    return {} if record.doubted is None or record.is_outdated else {"halted": False}
+    horizon = command_horizon()
+    return {} if horizon.doubted is None or horizon.is_outdated else {"halted": False}
 
 
 async def _mines_on_request(client: RpcClient) -> bool:

@@ -18,6 +18,7 @@ from raclette.primitives.text import TextError
 
 _SECTION = re.compile(r"\[([\w.-]+)(?::([a-z]+))?\]")
 _COMMENT = re.compile(r"(?:^|\s)[#;].*")
+# HOST:PORT. A colon inside brackets belongs to an IPv6 address or to a range such as `web[1:3]`.
 _WITH_PORT = re.compile(r"(?:\[[0-9a-fA-F:.]+\]|(?:[^:\[]|\[[^\]]*\])+):(\d+)")
 _USED_VARIABLES = ("ansible_host", "ansible_user", "ansible_port")
 
@@ -121,10 +122,11 @@ def _add_to_group(host: _Host, name: str, group: str, variables: dict[str, str])
 def _inherited_variables(
     groups: set[str], parents: dict[str, set[str]], variables: dict[str, dict[str, str]]
 ) -> dict[str, str]:
-    """Merge the variables of groups and their ancestors in Ansible's order: by depth, then by name."""
+    """Merge the variables of groups and their ancestors in Ansible's order: by depth, priority and name."""
     depths = {"all": 0}
 
     def depth(group: str, descendants: tuple[str, ...]) -> int:
+        """Add the group and its ancestors to `depths`. `descendants` is the path so far, which reveals a cycle."""
         if group in descendants or len(descendants) > 100:
             raise TextError(f"the group {quoted(group)} contains itself; remove the cycle in the :children sections")
         if group not in depths:

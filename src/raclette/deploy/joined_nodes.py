@@ -35,6 +35,7 @@ def default_folder(chain: ChainIdentity) -> Path:
     """
     plain = Path(f"chain-{chain.chain_id}")
     with_fingerprint = Path(f"{plain}-{chain.genesis_hash.hex()[:_FINGERPRINT_DIGITS]}")
+    # A chain that already has a folder with its fingerprint keeps that folder.
     if not with_fingerprint.exists() and not _has_other_sample(plain, chain):
         return plain
     for folder in _default_folders(Path(), chain.chain_id):
@@ -61,6 +62,7 @@ def reserved_ports(wallet: Path, new_folder: Path, successor: ChainIdentity | No
     for file in files:
         with suppress(OSError, ValueError, ConfigError):
             if file.is_file():
+                # Collect the port of `listen = "HOST:PORT"` from every section of the file.
                 tables = [table for table in read_toml(file).values() if isinstance(table, dict)]
                 ports |= {parse_host_port(str(table["listen"]))[1] for table in tables if table.get("listen")}
     return ports

@@ -65,14 +65,15 @@ class BlockBuilding:
         draft = Draft(wanted.timestamp, wanted.beneficiary, extra_data=extra, mix_hash=wanted.random)
         try:
             chosen = None if raws is None else list(map(dev.ledger.decode_signed, raws))
-            block, value = await self._backend.run_fetching(lambda: self._build_with_tips(draft, chosen))
+            # On a fork of a remote chain, this fetches missing state and retries.
+            block, tips = await self._backend.run_fetching(lambda: self._build_with_tips(draft, chosen))
         except Refused as refused:
             raise refusal(refused) from None
         header_fields = header_json(block.header)
         payload = {_ENGINE_API_NAMES.get(name, name): header_fields.get(name, "0x0") for name in _PAYLOAD_FIELDS}
         return {
             "executionPayload": {**payload, "transactions": list(map(hex_data, block.transactions)), "withdrawals": []},
-            "blockValue": hex(value),
+            "blockValue": hex(tips),
             "blobsBundle": {"commitments": [], "proofs": [], "blobs": []},
             "executionRequests": [],
             "shouldOverrideBuilder": False,

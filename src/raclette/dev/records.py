@@ -73,17 +73,15 @@ def load_block_inputs(ledger: DevLedger, reader: Reader) -> None:
             fee_plus_one = own_part(reward_field)  # the reward field as an integer
         except DecodeError as error:
             raise StoreDamaged(f"table consensus, key {key.hex()}: {error}") from None
-        block_hash, part = (
-            key[len(EDITS_PREFIX) : len(EDITS_PREFIX) + HASH_BYTES],
-            key[len(EDITS_PREFIX) + HASH_BYTES :],
-        )
+        suffix = key[len(EDITS_PREFIX) :]
+        block_hash, part = suffix[:HASH_BYTES], suffix[HASH_BYTES:]
         # The scan is in key order, so a block's first row is loaded before its extra rows.
         if part:
             all_entries = ledger.edits[block_hash].entries
             all_entries.update(entries)
             entries = all_entries
         ledger.edits[block_hash] = Edits(
-            entries, fee_plus_one - 1 if fee_plus_one else None, int.from_bytes(part) + 1 if part else 0
+            entries, fee=fee_plus_one - 1 if fee_plus_one else None, parts=int.from_bytes(part) + 1 if part else 0
         )
     for chain_id in filter(None, (reader.get(Table.CONSENSUS, CHAIN_IDS_KEY) or b"").split(b",")):
         ledger.choose_chain_id(int(chain_id))

@@ -3,7 +3,7 @@
 The index records each *mention* of an address in a transaction, by kind: CREATED (the transaction created the
 contract), TOKEN (the contract logged a token transfer) or HOLDER (the account sent or received a token). A `Place`
 is the mention's block, transaction and log. Lists are paged by cursors in the URL: a `CURSOR` is an encoded place,
-and a `PLACE_BEHIND` begins with an address.
+and a `BALANCE_CURSOR` begins with an address.
 """
 
 from typing import Any, NamedTuple
@@ -93,7 +93,8 @@ async def list_indexed_addresses(reader: Reader, kind: int) -> tuple[dict[bytes,
     # The extra iteration only finds out whether there is a next page.
     for count in range(ROWS_A_PAGE + 1):
         # A row is an address and a place. Seeking past the highest place skips to the next address.
-        row = next(row_suffixes(index, kind, subject=b"", after=address and address + b"\xff" * PLACE_BYTES), None)
+        after = address + b"\xff" * PLACE_BYTES if address else b""
+        row = next(row_suffixes(index, kind, subject=b"", after=after), None)
         if row is None:
             return newest_mentions, None
         if count < ROWS_A_PAGE:
@@ -128,11 +129,12 @@ async def _account_rows(reader: Reader, address: bytes, cursor: bytes | None) ->
     """Return a page of the account's transactions and block rewards before `cursor`, newest first."""
     rows: list[AccountRow] = []
     end = Place.decode(cursor) if cursor else END
+    # `once` lists a transaction once, even if several of its logs mention the account.
     async for event in events_of(reader.context, address, end, once=True):
         if len(rows) == ROWS_A_PAGE:
             return History(rows, hex_data(end.encode()))
         rows.append(await account_row(reader, event, address))
-        end = event.place._replace(log=0)
+        end = event.place._replace(log=0)  # the next page must exclude all logs of this transaction
     return History(rows)
 
 
@@ -142,5 +144,7 @@ async def _transfer_row(reader: Reader, hit: IndexHit) -> tuple[bytes, Header, T
 
 async def _holding(reader: Reader, row: dict[str, Any], contract: bytes = b"") -> Holding:
     """Convert a row of `holders_of` if `contract` is given, else a row of `tokens_of`."""
-    of, token_id = bytes.fromhex(row["holder" if contract else "token"][2:]), int(row["id"], 16) if row["id"] else None
-    return Holding(of, await with_unit(reader, int(row["balance"], 16), contract or of, token_id), token_id)
+    holder_or_token = bytes.fromhex(row["holder" if contract else "token"][2:])
+    token_id = int(row["id"], 16) if row["id"] else None
+    amount = await with_unit(reader, int(row["balance"], 16), contract or holder_or_token, token_id)
+    return Holding(holder_or_token, amount, token_id)

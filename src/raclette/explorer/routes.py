@@ -77,6 +77,7 @@ class Router:
     async def answer(self, request: PageRequest) -> Page:
         """Return the requested page, or an error page if its handler raises."""
         first, *rest = request.path.split("/")
+        # The only POST is the upload on the page of contracts.
         if request.method == "POST" and request.path != "contracts":
             return Page(b"method not allowed: this page accepts GET and HEAD\n", 405, "text/plain", (_READ_ONLY,))
         if first == "files" and len(rest) == 1:

@@ -6,6 +6,8 @@ order matters. The base class retries an invalid payment (REP-5), but an entry t
 An entry is *promised* if it is in the store, so that a restart restores it and the node sends it again. It is
 *contested* if it was dropped here but a peer may still mine it, and *lost* once that is ruled out (see `fates`). A
 *turn* is the handling of one event, and a *sweep* is the periodic maintenance of the mempool.
+
+A *record* is an entry in a block. To *revive* an entry is to clear its status as contested or lost.
 """
 
 from collections.abc import Iterator, Sequence
@@ -61,6 +63,7 @@ class EntryHandler(TransactionHandler):
     def submit_many(self, transactions: Sequence[Transaction]) -> list[Refused | None]:
         """Submit the program's entries, and promise the pending ones before them, on which they may depend."""
         earlier, self._relayed_entries = self._relayed_entries, {}
+        # Store them in the pool's order. `age` is the current time on the clock by which transactions expire.
         self.promises.keep_all(map(earlier.__getitem__, self._pool.in_order(earlier)), self.age)
         refusals = super().submit_many(transactions)
         self._fates.revive(entry for entry in transactions if entry.hash in self._pool)
@@ -75,6 +78,7 @@ class EntryHandler(TransactionHandler):
         self._has_new_records |= bool(returned or included)
         for transaction in included if self._relayed_entries else ():
             self._relayed_entries.pop(transaction.hash, None)
+        # Promise the returned entries, and rewrite the other promises with them to keep the pool's order.
         if returned:
             returned_hashes = {transaction.hash for transaction in returned}
             promised = [
@@ -106,18 +110,18 @@ class EntryHandler(TransactionHandler):
             self._relayed_entries = {
                 entry_hash: entry for entry_hash, entry in self._relayed_entries.items() if entry_hash in self._pool
             }
-            self._pool.check()
+            self._pool.check()  # validates only the entries that are still unchecked
         super().fired(name)
 
     def give_up(self, transaction: Transaction, refusal: Refused) -> None:
         """Stop trying to mine an entry."""
         self._pool.discard(transaction.hash)
         self._node.gossip.lacks(Topic.TRANSACTIONS, [transaction.hash])  # its author may repeat it
-        if self._node.chain.locate(transaction.hash) is None:
+        if self._node.chain.locate(transaction.hash) is None:  # it is not on the chain
             super().dropped(transaction, refusal.reason)
             self._fates.dropped(transaction, refusal)
         if not self._fates.is_contested(transaction.hash):
-            self.promises.settle([transaction.hash])
+            self.promises.settle([transaction.hash])  # deletes it from the store
 
     def dropped(self, transaction: Transaction, reason: str) -> None:
         """Give up an entry that the node has dropped for its age or its author's permissions."""

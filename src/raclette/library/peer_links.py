@@ -74,7 +74,10 @@ class PeerLinks:
         *,
         has_host: bool = True,
     ) -> None:
-        """Raise ConfigError if `tracker` is neither empty nor an address. `has_host`: the program has set one."""
+        """Raise ConfigError if `tracker` is neither empty nor an address.
+
+        `has_host` says whether the program has passed a `host` to its `Peer`. If not, the peer finds its own address.
+        """
         self._has_host = has_host
         self._name, self._identity, self._chain = name, identity, chain
         self.tracker_at = tracker_address(tracker)
@@ -87,7 +90,9 @@ class PeerLinks:
         # Keys that a call of `connect` has dialled, which count as a node's configured peers. A later key at the same
         # address is not among them, so it needs its own permission on a chain that restricts connections.
         self._configured: set[bytes] = set()
+        # The heights that peers have confirmed, and the ids and names of the named peers.
         self.deliveries = Deliveries()
+        # Measures how far the node is behind, and budgets the time spent waiting for heads that peers only claim.
         self.monitor = LagMonitor()
         # Whether the peer has ever joined a tracker or had a link.
         self.has_connected = False
@@ -158,18 +163,20 @@ class PeerLinks:
         while self._lacks_expected_peer() and time.monotonic() < deadline:
             await asyncio.sleep(POLL_SECONDS)
         self._has_caught_up = False  # another thread's read may have stopped waiting meanwhile
-        self.monitor.renew_wait()
+        self.monitor.renew_wait()  # refills the budget for waiting
         await self.catch_up(deadline - time.monotonic())
         return name
 
     def may_reach_peer(self) -> bool:
         """Return whether another peer is linked, is being dialled, or is known to run."""
+        # `watch.isolation()` is a diagnosis, non-empty if the node has no link although its tracker lists peers.
         return bool(self.neighbours() or self.transport.obstacles() or self._host.watch.isolation())
 
     def isolation(self) -> str:
         """Return cause and remedy if the peer has no link although others run; else ""."""
         if self.neighbours():
             return ""
+        # The witnesses are the peers that have recently reported another process with this peer's key.
         if self._membership.tracker_id in self.transport.clones.witnesses():
             return _DUPLICATE_KEY_ADVICE
         return self._named.explain_refused_key() or self._host.watch.isolation()
@@ -199,7 +206,7 @@ class PeerLinks:
         return bool(self.neighbours() or is_dialling_named or self._host.watch.isolation())
 
     def _is_still_forked(self) -> bool:
-        """Return whether all peers have been on other branches ever since `connect`."""
+        """Return whether all peers have been on other branches ever since `connect`. Updates `_awaits_branch`."""
         if not self._awaits_branch:
             return False
         chain = self._node.chain
@@ -226,7 +233,7 @@ class PeerLinks:
                 return False
             await asyncio.sleep(POLL_SECONDS)
             if not is_fetching:
-                self.monitor.count_wait(now, time.monotonic())
+                self.monitor.count_wait(now, time.monotonic())  # spends the budget for waiting
 
     def _expects_headers(self, waited_seconds: float) -> bool:
         """Return whether peers may soon send new headers, so that waiting is worthwhile."""
@@ -235,6 +242,7 @@ class PeerLinks:
         if self._is_still_forked():
             return True
         is_joining = not self._has_caught_up and waited_seconds < GREETING_SECONDS
+        # `may_be_shown_more` means that a peer claims a better head and has not yet failed to deliver it.
         return self._node.sync.may_be_shown_more() or (is_joining and self._awaits_status())
 
     def _awaits_status(self) -> bool:
@@ -272,6 +280,7 @@ class PeerLinks:
         except (OSError, PeerFault) as error:
             raise NotConnected(f"{host}:{port}: {error}") from None
         finally:
+            # The address may have been a tracker's, which must not count as a configured peer.
             self._configured.discard(self.transport.dialled_tracker)
 
     def _readmit(self, peer: bytes) -> None:
@@ -298,5 +307,5 @@ class PeerLinks:
 
     def _ban(self, peer: bytes) -> None:
         self._exchange.avoid(peer)
-        self.transport.unwant(peer)
+        self.transport.unwant(peer)  # stops dialling it
         self.transport.drop(peer, "disconnected", DISCONNECT_BAN)

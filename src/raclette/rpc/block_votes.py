@@ -111,6 +111,7 @@ def _tally_of(view: NodeView, protocol: "Declaration", header: Header, side_bloc
         for candidate, voters in protocol.election(view.chain_id, block, certificate).items():
             if candidate != block.parent_hash:  # a vote for the parent supports no candidate
                 votes.setdefault(candidate, {}).update(dict.fromkeys(voters))
+    # A hash may occur several times here; the dictionary below keeps its first position.
     order = [header.hash, *(block.hash for block in replaced), *votes, *(block.hash for block in rivals)]
     return _Tally({candidate: list(votes.get(candidate, ())) for candidate in order}, replaced)
 

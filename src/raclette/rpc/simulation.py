@@ -132,6 +132,7 @@ class Simulation:
                 Receipt(outcome.result.succeeded, gas_used, outcome.transaction.detail.type, outcome.result.logs)
             )
         raws = [outcome.transaction.raw for outcome in outcomes]
+        # `draft` only assembles the header and body; it executes nothing.
         block = draft(self._ledger, context, raws, receipts, difficulty=0, mix_hash=context.random)
         self._parent = header = block.header
         self._hashes[header.number] = header.hash

@@ -68,7 +68,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
             self.add_account(key.secret)
         for address, account in state.items():
             self.chain.edit(address, **account)
-        self._beginning = self.take_snapshot(), dict(self._keys)
+        self._beginning = self.take_snapshot(), dict(self._keys)  # what `reset_to_genesis` restores
 
     @property
     def _dev(self) -> DevChain:
@@ -111,7 +111,6 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
 
     def revert_to_snapshot(self, snapshot: int) -> None:
         """Revert to a snapshot, which stays valid."""
-        # `left` tells subscribers which blocks were reverted.
         self._silent.backend.publish_reverted(self._dev.revert(snapshot) or ())
 
     def reset_to_genesis(self) -> None:

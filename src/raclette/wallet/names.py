@@ -76,7 +76,7 @@ class Names:
 
     async def claims(self, name: str) -> list[Meaning]:
         """Return the meanings of a name by each source, so an account can occur several times."""
-        name = same_text(name)
+        name = same_text(name)  # stripped, and normalised to NFC
         found = self._in_wallet(name)
         if is_like_address(name) and len(name) > NAME_MAX:
             return found  # never sent to the node: it could be a private key
@@ -155,7 +155,7 @@ class Names:
         key = name_key(name)
         found = [one for one in self._wallet_accounts if name_key(one.name) == key]
         if not found:
-            self._wallet.check_readable(key)
+            self._wallet.check_readable(key)  # a damaged keystore raises, so that no other account takes its name
         return sorted(found, key=lambda one: one.name != name)
 
     async def _in_directory(self, name: str) -> list[Meaning]:
@@ -222,7 +222,7 @@ class Names:
         """Suggest a similar name. The directory cannot be listed, so every name one typo away is queried."""
         if hint := did_you_mean(name, [one.name for one in self._wallet_accounts]):
             return f"; {hint.rstrip()}"
-        near = as_name(name)
+        near = as_name(name)  # the closest valid name, which may be empty
         names = [near, *one_typo_away(near)][:ASKED_MAX] if near else []
         with suppress(RpcError):
             owners = await self._client.batch([("raclette_query", ("whois", [one])) for one in names])

@@ -4,6 +4,8 @@ Trust starts at the wallet's *pin*, which holds the hash of block 0. Block 0 com
 which names the first validators. A *term* is the period of one validator set, and its `base` is the block before its
 first. A *border* proves the change to the next term, and a *certificate* that a term's validators finalised a block. A
 *reset* is a border that operators made without a vote; it counts only if the user has added it to the pin.
+
+A border's `record` defines the term that it begins. `term.precedes(record)` holds only for the very next term.
 """
 
 from collections.abc import Iterable
@@ -73,6 +75,7 @@ class TrustedChain:
         except DecodeError as error:
             raise ConfigError(f"the wallet's pin of chain 0x{pin.fingerprint.hex()} is damaged: {error}") from None
         self.terms = self._after_resets(Terms.of_genesis(rules, first))
+        # The pin's borders were verified before they were stored, so `extended` appends them unchecked.
         for border in remembered:
             if self.terms.current.precedes(border.record):  # unless a reset has abandoned it
                 self.terms = self._after_resets(self.terms.extended(border))
@@ -119,7 +122,7 @@ class TrustedChain:
 
     def _check_known(self, border: Border) -> None:
         """Compare with the known border. Another quorum may have signed its certificate."""
-        known = self.terms.borders[border.record.number - 1]
+        known = self.terms.borders[border.record.number - 1]  # term 0 has no border
         if (border.header.hash, border.record) != (known.header.hash, known.record):
             raise InvalidCertificate("border-conflict", f"the wallet knows another term {border.record.number}")
         if border != known:

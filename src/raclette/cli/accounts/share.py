@@ -96,11 +96,13 @@ def share(
         await sharing.require_ledger(client)
         lookup = names_at(client, user_wallet)
         public_keys = [await sharing.reader_key(lookup, name) for name in names]
-        chain_id, (digest, size), is_new = await operations.chain_id(client), sharing.hash_of(file), False
+        chain_id = await operations.chain_id(client)
+        digest, size = sharing.hash_of(file)
+        is_newly_stored = False
         file_key = sharing.file_key(key, chain_id, public_keys, file, digest) if names else None
         if not is_direct:
             # From here on, hash and size describe the stored bytes, which may be encrypted.
-            digest, size, is_new = folder.add(sharing.stored_bytes(file, digest, file_key))
+            digest, size, is_newly_stored = folder.add(sharing.stored_bytes(file, digest, file_key))
         try:
             url = link + digest if link.endswith("/") else link
             record = SharedFile(digest, size, url, "" if file_key else sendable(file.name))
@@ -111,7 +113,7 @@ def share(
                 client, key, (record.encode(),), lambda keep: sharing.publish(client, key, record, price, keep)
             )
         except (Refused, RpcError, ConfigError):  # safe to delete: a retry stores the same bytes again
-            if is_new:
+            if is_newly_stored:
                 folder.delete(digest)
             raise
         stored = folder.find(digest)

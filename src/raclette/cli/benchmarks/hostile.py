@@ -91,6 +91,7 @@ async def _measure(names: Sequence[str], seconds: float, nodes: int, history: in
             node, chain_id, next_nonce = network.nodes[0], network.genesis.chain_id, 0
 
             async def pay(count: int) -> list[float]:
+                """Send payments one at a time, and return their latencies."""
                 nonlocal next_nonce
                 transfers = sample_transfers(count, 1, chain_id, accounts=1, first_nonce=next_nonce)
                 next_nonce += count
@@ -151,5 +152,5 @@ async def _under_load(name: str, target: Any) -> AsyncIterator[None]:
 def run_load() -> None:
     """Run in the subprocess: read a load's name and target from standard input, and send it until terminated."""
     name, target = pickle.load(sys.stdin.buffer)
-    print(name, flush=True)
+    print(name, flush=True)  # `_under_load` waits for this line
     asyncio.run(_loads()[name](target))

@@ -43,6 +43,7 @@ def etcd_table(document: dict[str, Any]) -> str:
 
     Raises ConfigError if etcd was not measured.
     """
+    # Only the row of the benchmark `live` has the key "output".
     live: dict[str, Any] = next((row["output"] for row in document["rows"] if "output" in row), {})
     if "etcd" not in live:
         raise ConfigError(

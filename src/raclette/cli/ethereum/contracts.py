@@ -79,7 +79,10 @@ async def _transact(
     sending: Sender,
     given_gas: int | None,
 ) -> dict[str, Any]:
-    """Sign and submit a transaction with the given gas, or an estimate. Raises as `Sender.send`."""
+    """Sign and submit a transaction with the given gas, or an estimate. Raises as `Sender.send`.
+
+    `to` is None for a deployment. `bid` returns the gas price in wei.
+    """
     who = checksum_address(key.address)
     chain_id = await operations.chain_id(client)
     request = {"from": who, "input": "0x" + data.hex(), "value": hex(wei)}
@@ -99,6 +102,7 @@ async def _transact(
         equal = None if keep.again else equal_request(to, wei, data)
         return await operations.send_next(client, key.address, sign, equal, keep)
 
+    # The tuple identifies a repeated command. `asks` lets the user decide if its transaction is still pending.
     return await sending.send(client, key, (to, wei, data), send, asks=True)
 
 

@@ -77,11 +77,11 @@ def explore(
     config = ExploreConfig(
         protocol=protocol,
         deviations=deviations,
-        seconds=60 * minutes if minutes or deviations else 60.0,
+        seconds=60 * minutes if minutes or deviations else 60.0,  # --deviations alone gives 0: no time limit
         mutant=mutant,
         jobs=jobs,
         out=out,
-        keep=out is not None or not mutant,
+        keep=out is not None or not mutant,  # a planted bug's finding is saved only with --out
         without=distinct(without),
     )
     with progress_bar(elapsed=True) as progress:
@@ -129,7 +129,7 @@ def _show(report: "ExploreReport") -> None:
         console.print(f"  not written: {report.unwritten}", markup=False, soft_wrap=True)
     if report.folder:
         console.print(f"  in {report.folder}: replay.json, transcript.txt, diagram.svg", markup=False)
-    if report.unconfirmed:
+    if report.unconfirmed:  # violations that did not recur in their replay
         remark("not confirmed:", f"{len(report.unconfirmed)}, the first {report.unconfirmed[0]}", "yellow")
 
 

@@ -52,7 +52,7 @@ def progress(
 
     folder = report_for(out)
     if folder is not None:
-        need(*DRAWING)
+        need(*DRAWING)  # fail before the runs if the plotting packages are missing
     overrides = read_values(put or [])
     if overrides and len(protocols or ()) != 1:
         raise ConfigError("--set works only with one protocol; name exactly one, or remove --set")
@@ -72,6 +72,7 @@ def progress(
             bar.advance(task)
 
         latencies = measure_all(cases, jobs=jobs or usable_cores(), progress=on_result)
+    # If the report cannot be written, the results are still printed before the command fails.
     write_error = ""
     if folder is not None:
         write_error = write_report(folder, lambda: write_page(latencies, folder, command=typed(context)))
@@ -81,6 +82,7 @@ def progress(
         columns = head_of(latencies)
         title = "latency of a payment, median / longest, by the time that a message takes"
         print_table(title, columns, rows_of(latencies), numbers=columns[1:])
+        # Print each distinct reason why a run has no result.
         for why in dict.fromkeys(latency.why for latency in latencies if latency.why):
             console.print(why, markup=False, soft_wrap=True)
         if folder is not None and not write_error:

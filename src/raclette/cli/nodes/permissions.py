@@ -73,17 +73,19 @@ def permissions(
     user_wallet = Wallet(wallet)
 
     async def listing(client: RpcClient) -> tuple[Any, list[str]]:
+        """Return the answer for --json, and the lines to print otherwise."""
         holder_lists = await _fetch_holder_lists(client)
         if of is not None:
+            # A node id in hex is longer than an address.
             subject = await _resolve_subject(client, user_wallet, of, is_node=len(of) >= 2 * NODE_ID_BYTES)
             held = await _fetch_permissions(client, subject) if holder_lists else []
             answer = {"subject": format_subject(subject), "permissions": held, "restricted": list(holder_lists)}
             return answer, [
                 await _describe(client, of, subject, held, holder_lists) if holder_lists else _UNRESTRICTED_TEXT
             ]
-        return holder_lists, [_UNRESTRICTED_TEXT] if not holder_lists else [] if json else await _holder_lines(
-            client, user_wallet, holder_lists
-        )
+        if not holder_lists:
+            return holder_lists, [_UNRESTRICTED_TEXT]
+        return holder_lists, [] if json else await _holder_lines(client, user_wallet, holder_lists)
 
     answer, lines = at_node(rpc, listing)
     if json:
@@ -100,7 +102,8 @@ async def _fetch_holder_lists(client: RpcClient) -> dict[str, Any]:
     try:
         answer = await client.call("raclette_query", PERMISSIONS, [])
     except RpcError as error:
-        if repr(PERMISSIONS) not in str(error):  # else the ledger has no such query
+        # An error that names the query means that the ledger does not have it.
+        if repr(PERMISSIONS) not in str(error):
             raise
         return {}
     return answer if isinstance(answer, dict) and ADMIN in answer else {}
@@ -138,12 +141,15 @@ async def _holder_lines(client: RpcClient, wallet: Wallet, holder_lists: dict[st
     lines = []
     for name in NAMES:
         if name not in holder_lists:
-            if name not in (ORGANISE, ISSUE):  # without them, genesis has fixed the organisers and the money
+            # An unlisted `organise` or `issue` is not open to all: genesis has fixed the organisers or the money.
+            if name not in (ORGANISE, ISSUE):
                 lines.append(f"{name}: not restricted")
             continue
         count, holders = holder_lists[name]["count"], holder_lists[name]["holders"]
-        implied = "" if name == ADMIN else f", and the {'validators' if name == CONNECT else 'administrators'}"
-        lines.append(f"{name}: {count:,} {'node' if name == CONNECT else 'account'}{'s' * (count != 1)}{implied}")
+        implicit_holders = "" if name == ADMIN else f", and the {'validators' if name == CONNECT else 'administrators'}"
+        lines.append(
+            f"{name}: {count:,} {'node' if name == CONNECT else 'account'}{'s' * (count != 1)}{implicit_holders}"
+        )
         lines += [readable(f"  {holder}  {labels.get(holder, '')}").rstrip() for holder in holders]
         if count > len(holders):
             lines.append(f"  and {count - len(holders):,} more: see --of")
@@ -272,7 +278,7 @@ async def _submit(client: RpcClient, key: AccountKey, data: bytes, fee: int, kee
     if has_own_entries(await operations.capabilities_of(client)):
         # This ledger has no nonces, so a random salt distinguishes equal changes.
         entry = PERMISSIONS_ADDRESS + secrets.token_bytes(SALT_BYTES) + data
-        return await operations.hand_over(client, sign_entry(key, chain_id=chain_id, data=entry), None, keep)
+        return await operations.hand_over(client, sign_entry(key, chain_id=chain_id, data=entry), nonce=None, keep=keep)
     # Covers the floor price of data (EIP-7623), which is 2.5 times the ordinary one.
     gas = intrinsic_gas(data * 3)
 

@@ -74,7 +74,7 @@ class _Entry(NamedTuple):
 
 
 def export_folder(sites: Path, host: str) -> Path:
-    """Return where Caddy finds the fixed files: beside its configuration, which it can read, unlike a home folder."""
+    """Return where Caddy finds the static files: beside its configuration, which it can read, unlike a home folder."""
     return sites.absolute().with_name(f"raclette-{host}")
 
 
@@ -101,7 +101,7 @@ def renewed(text: str, host: str, export: Path) -> str:
     body = lines[site.start + 1 : site.end - 1]
     present = {entry.name: entry for entry in _entries(body)}
     proxy = present.get(("reverse_proxy",))
-    listen = "".join(proxy.words[1:2]) if proxy else ""
+    listen = "".join(proxy.words[1:2]) if proxy else ""  # the node's address is the directive's first argument
     generated = _written_by_releases(listen, export_folder(USUAL_SITES, host)) | _written_by_releases(listen, export)
     # If the operator has edited the proxy directive, the block cannot be updated safely.
     if proxy is None or proxy.words not in generated or any("#" in line for line in body[proxy.start : proxy.end]):
@@ -110,6 +110,7 @@ def renewed(text: str, host: str, export: Path) -> str:
         raise ConfigError(f"the block of {host} lacks the directive reverse_proxy as Raclette wrote it")
     current = _directives(listen, export)
     for new in _entries(current):
+        # Parse the body again each time, since a replacement shifts its line numbers.
         old = next((entry for entry in _entries(body) if entry.name == new.name), None)
         new_lines = [_INDENT + line for line in current[new.start : new.end]]
         if old is None:

@@ -58,6 +58,7 @@ class ForkLedger(DevLedger):
         return super().open_block(context, state)
 
     def journal(self, state: StateReader) -> ForkedState:
+        """Return a writable overlay that also reads the remote state."""
         return ForkedState(state, self._origin)
 
     def call(self, message: Message, context: BlockContext, state: StateReader) -> Result:
@@ -94,6 +95,7 @@ class ForkLedger(DevLedger):
         )
 
     def advance(self, messages: Iterable[Message], context: BlockContext, state: StateWriter) -> list[Result]:
+        """Replay the first transactions of a block on its parent's state."""
         with self._origin.collecting_misses():
             return super().advance(messages, self._with_remote_hashes(context), state)
 

@@ -1,7 +1,7 @@
 """Transaction summaries for the blocks of a film, worded as in the explorer.
 
 A *film* is the HTML replay of a simulated run. Its `Scenes` list the blocks without their transactions, so these
-are read from the simulated nodes. Block 0 is genesis, and is skipped.
+are read from the simulated nodes.
 """
 
 from collections.abc import Mapping, Sequence
@@ -23,7 +23,7 @@ _WEI_MAX = 10**12
 
 
 class Contents(NamedTuple):
-    """A block's transaction count, and summaries of its first transactions."""
+    """A block's transaction count, and summaries of its first transactions (`told`)."""
 
     size: int
     told: tuple[str, ...]
@@ -37,6 +37,7 @@ def read_contents(simulation: Simulation, scenes: Scenes) -> dict[int, Contents]
     contents: dict[int, Contents] = {}
     budget = TOLD_MAX
     for number, film_block in enumerate(scenes.blocks):
+        # Take the block from the first node that has it. Index 0 is genesis, which is skipped.
         block = next((block for view in views if number and (block := view.block(film_block.hash)) is not None), None)
         if block is not None:
             sentences = _summarise_block(simulation, block, names, min(budget, SUMMARIES_PER_BLOCK))

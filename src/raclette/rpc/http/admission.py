@@ -116,6 +116,7 @@ class Admission:
         """Reject the last body of the client with the most queued, if `caller` is below its share."""
         largest_client = max(self._waiting.held, key=self._waiting.held.__getitem__, default=caller)
         held = self._waiting.held.get(caller, 0)
+        # If the other client leads by only one body, a rejection would merely swap their positions.
         if held >= self._waiting_per_client or self._waiting.held.get(largest_client, 0) <= held + 1:
             return False
         if not self._large.dismiss(largest_client, QueueFull()) and not self._small.dismiss(

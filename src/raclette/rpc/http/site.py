@@ -125,6 +125,7 @@ class SiteAdapter:
         page = await self._loop_budget.run(context.client, self._answer(scope, body, context, send, reservation))
         if page.more is None:
             return
+        # `reservation.cut` is the callback that aborts this stream if another client needs its slot.
         slot = self._slots.take(context.client, reservation.cut if self._is_home else None) or await self._wait(
             context.client, receive
         )
@@ -185,7 +186,7 @@ class SiteAdapter:
     ) -> Page:
         """Render the page and send it unless it is a stream."""
         path, text = scope["path"], scope["query_string"].decode("latin-1")
-        if not path.startswith(self._site.path):
+        if not path.startswith(self._site.path):  # a browser has asked for `/`: see `serves`
             page = Page(b"", 303, headers=((b"location", self._site.path.encode()),))
         elif text.count("&") >= QUERY_FIELDS_MAX:
             page = Page(f"the query has more than {QUERY_FIELDS_MAX} fields\n".encode(), 400, "text/plain")
@@ -215,6 +216,7 @@ class SiteAdapter:
             self._last_progress_at = asyncio.get_running_loop().time()
 
         async def send_in_budget(message: Any) -> None:
+            # `is_large` queues the work with the most expensive requests.
             await self._loop_budget.run(client, send_now(message), is_large=True)
 
         sending = asyncio.create_task(_send_parts(page, more, send_in_budget))

@@ -121,7 +121,7 @@ async def block_details(context: Context, ref: BlockRef, total_difficulty: Total
     prices = (price_paid(transaction, block.header) for transaction in transactions)
     fees = sum(gas_used(receipts, index) * price for index, price in enumerate(prices))
     reward = view.reward(block.header)
-    block_reward, total = own_part(reward), total_of(reward)
+    block_reward, total = own_part(reward), total_of(reward)  # the own part goes to the block's beneficiary
     rendered = _block_json(context, block, transactions=None)
     del rendered["transactions"]
     return {
@@ -198,6 +198,7 @@ async def _search(
 
 
 async def _page_json(context: Context, page: Sequence[IndexHit], *, is_first: bool, is_last: bool) -> dict[str, Any]:
+    """Render a page. In either direction of search, the first page is the newest and the last is the oldest."""
     rendered = (transaction_json(each.transaction, each.block.header, each.place.position) for each in page)
     return {
         "txs": await encode_each(rendered, context.limits.response_bytes_max),
@@ -349,6 +350,7 @@ def latest_limits(options: dict[str, int]) -> tuple[int, int]:
     if logs and blocks:
         raise invalid_parameters("logs count & block count are ambiguous")
     logs_max = min(logs or LATEST_LOGS_MAX, LATEST_LOGS_MAX)
+    # Each counted block has a log, so with `logCount` alone, a limit of `logs_max` blocks cuts nothing off.
     return logs_max, blocks or (logs_max if logs else 1)
 
 

@@ -90,7 +90,7 @@ async def find_calls(context: Context, what: Search) -> Json:
     for header in on_branch(view, max(first, 1), last):
         if page_end is not None and len(matched) >= page_end:
             break
-        await asyncio.sleep(0)
+        await asyncio.sleep(0)  # let other tasks run, even in a long range of empty blocks
         budget.check_time()
         await _trace_block(context, header, trace, budget)
         matched += (budget.encode(reward) for reward in rewards_of(context, header) if what.matches(reward))

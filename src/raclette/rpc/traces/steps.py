@@ -50,7 +50,7 @@ class StepLog:
 
     def step(self, frame: "Frame", opcode: Opcode | None) -> None:
         """Log an opcode. The implicit STOP of empty code is not logged."""
-        self._budget.step()
+        self._budget.step()  # counts the opcode towards the trace's limits
         self._finish_step()
         options = self._options
         if not frame.code.raw or (options.limit and len(self.steps) >= options.limit):

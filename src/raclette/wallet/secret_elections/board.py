@@ -107,15 +107,13 @@ async def read_tally(session: Session, status: dict[str, Any]) -> tuple[bytes, d
 async def read_board(session: Session) -> Board:
     """Read an election in the last final block."""
     status = await session.status(FINAL)
-    block, ceremony, summed = (
-        hex(status["height"]),
-        await read_ceremony(session, status),
-        await read_tally(session, status),
-    )
+    block = hex(status["height"])
+    ceremony = await read_ceremony(session, status)
+    ballot_sum, decryptions = await read_tally(session, status)
     # The log has two parts: "casts" for ballots, "trace" for all other actions. `place` is the index in the whole log.
     events = [*await session.pages("trace", block), *await session.pages("casts", block)]
     voters = await session.pages("ballots", block)
-    return Board(status, ceremony, voters, *summed, sorted(events, key=lambda event: event["place"]))
+    return Board(status, ceremony, voters, ballot_sum, decryptions, sorted(events, key=lambda event: event["place"]))
 
 
 def expect(what: str, stated: object, found: object) -> None:
@@ -155,6 +153,7 @@ def check_board(board: Board, progress: Callable[[int, int], None] = lambda done
     status = board.status
     check_setup(status, board.ceremony)
     voted = [voter for voter in board.voters if voter["ballots"]]
+    # Each count must match both the distinct accounts and the rows, so that no account is listed twice.
     for count_key, weight_key, voters in (("voters", "weight", board.voters), ("voted", "voted_weight", voted)):
         expect(
             f"the number {count_key!r}", status[count_key], len({parse_address(voter["account"]) for voter in voters})
@@ -178,7 +177,11 @@ def check_board(board: Board, progress: Callable[[int, int], None] = lambda done
 
 
 def _check_ballot(status: dict[str, Any], voter: dict[str, Any]) -> bytes:
-    """Verify a voter's last ballot, and return its ciphertexts multiplied by the voter's weight."""
+    """Verify a voter's last ballot, and return its ciphertexts multiplied by the voter's weight.
+
+    The *receipt* is the ballot's hash, and the *credential* is the key that signs the ballot. The *binding* is a second
+    signature, which ties the ballot to the account and nonce that sent it.
+    """
     election, ballot, what = status["election"], ballot_of(voter["ballot"]), f"the ballot of {voter['account']}"
     receipt = claims.receipt_of(parameters_of(election), ballot)
     stated = voter["receipt"], fingerprint(voter["ballot"]), voter["credential"]
@@ -196,6 +199,7 @@ def _check_ballot(status: dict[str, Any], voter: dict[str, Any]) -> bytes:
 def _check_result(board: Board) -> None:
     status, ceremony = board.status, board.ceremony
     for trustee, decryption in board.decryptions.items():
+        # Unlike a list index, this lookup also fails for a trustee number below 1.
         key = dict(enumerate(keys.verification_keys(ceremony), 1))[trustee]
         tally.check_decryption(parameters_of(status["election"]), board.sum, key, decryption)
     expect("the existence of a result", status["phase"] == COUNTED, status["result"] is not None)

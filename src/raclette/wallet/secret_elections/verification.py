@@ -1,7 +1,8 @@
 """Verification of an election from the chain (SEC-25): its state, then a replay of its signed transactions.
 
 The *board* is the election's public data in the node's state. First its cryptographic proofs are checked. Then the
-transactions are executed again locally, and must produce the same board.
+transactions are executed again locally, and must produce the same board. A *step* is one of these transactions, with
+its block's height and time.
 """
 
 from collections.abc import Callable, Sequence
@@ -71,7 +72,7 @@ async def _replay(session: Session, board: Board) -> Audit:
             "each voter's last ballot, the sum, the decryptions and the result. Not verified: the signatures of "
             "organiser and links, the times, and ballots that were replaced. A node with all blocks has them"
         )
-        return Audit(board.with_electorate(electorate_of(status, board.events, {})), ballots=None, lacks=lacks)
+        return Audit(board.with_electorate(electorate_of(status, board.events, weights={})), ballots=None, lacks=lacks)
     replay = Replay(session.name, chain_id, status["organiser"])
     for step in steps:
         replay.apply(step)
@@ -89,5 +90,6 @@ def _compare(board: Board, ask: Callable[..., Any]) -> None:
     expect("the ceremony", board.ceremony, ceremony_of(status, ask("ceremony")))
     expect("the tally", (board.sum, board.decryptions), tally_of(ask("tally")))
     for voter in board.voters:
+        # If the replay lacks the voter, the placeholder makes the comparison fail.
         replayed = ask("voter", voter["account"]) or {"account": None}
         expect(f"the voter {voter['account']}", {field: voter[field] for field in replayed}, replayed)

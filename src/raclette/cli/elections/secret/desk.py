@@ -59,6 +59,7 @@ class OrganiserOptions:
             session, nonce = Session(client, self.name), await operations.next_nonce(client, key.address)
             wait = BlockWait(session)
             while int(await client.call("eth_getTransactionCount", account, "latest"), 16) < nonce:
+                # The arguments are the subject and reason code of the error that is raised if the wait fails.
                 await wait.pause(f"an earlier transaction of {account}", "waits-already")
             return await work(session, key)
 
@@ -117,7 +118,7 @@ def current_link(history: Sequence[Invitation], roll: dict[str, dict[str, Any]])
 
 
 class EarlierElection(NamedTuple):
-    """What a run-off or the next election takes from an earlier one."""
+    """What a run-off or the next election takes from an earlier one. `page` is the base URL of its links."""
 
     members: list[Member]
     trustees: list[str]
@@ -143,8 +144,8 @@ def earlier_election(source: str, rpc: str) -> EarlierElection:
             raise ConfigError(
                 f"--like {source}: {folder} has only {len(members)} of the {len(roll)} voters; use --voters"
             )
-        return EarlierElection(
-            members, [one["name"] for one in status["trustees"]], status["threshold"], files.batches[1][0].page
-        )
+        trustees = [trustee["name"] for trustee in status["trustees"]]
+        # Batches are numbered from 1, so the URL is that of the very first invitation.
+        return EarlierElection(members, trustees, status["threshold"], files.batches[1][0].page)
 
     return at_node(rpc, work)

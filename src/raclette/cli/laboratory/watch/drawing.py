@@ -28,6 +28,7 @@ _FINAL_STYLE, _MAIN_STYLE, _STALE_STYLE, _BYZANTINE_STYLE = "bold green", "white
 def tree(record: RunRecord, width: int) -> Text:
     """Draw the newest heights that fit into `width`, with the branch of most honest heads on top."""
     heads = _heads(record)
+    # The most common head wins; in a tie, the block that was recorded first.
     best = max(heads, key=lambda block: (heads[block], -block)) if heads else 0
     main = _branch(record, best)
     # Only the latest entries are searched for the highest final block.
@@ -181,6 +182,6 @@ def news(record: RunRecord, now: int, before: int) -> Sequence[str]:
 
 
 def _shorten(detail: str) -> str:
-    """Shorten a fault's description by dropping its unset parameters."""
+    """Shorten a fault's description by dropping its unset parameters, and separate its groups with "|"."""
     text = sub(r"\w+=(False|None|0|\(\))(?= |$)", "", detail).replace("), (", " | ")
     return sub(r"[(),]", "", text.replace("=", " ")).strip()

@@ -64,6 +64,7 @@ def _check_code(terms: Terms, record: TermRecord, code: Code) -> None:
         )
     if any(other.seat == code.seat and other != code for other in record.codes):
         raise ConfigError(f"two codes belong to validator {seat}; give only the code of the machine that should sign")
+    # This validator's codes in all terms so far, oldest first.
     used = [other for term in terms.all for other in term.record.codes if other.seat == code.seat]
     if code in used and code != used[-1]:
         raise ConfigError(f"a later renewal of validator {seat} has replaced the code {code.text}; {COPY_ADVICE}")

@@ -61,6 +61,7 @@ class Mailing:
     def remaining(self) -> list[str]:
         """Return the accounts still to be mailed. The latest refusal comes last, so that none blocks the others."""
         refused = set(self.in_state(REFUSED))
+        # The journal orders the accounts by their last update.
         return self.in_state(None) + [account for account in self.journal.states if account in refused]
 
     def _letter_to(self, voter: Invitation) -> Letter:
@@ -97,23 +98,27 @@ class Mailing:
                 time.sleep(RECONNECT_PAUSE_S)
 
     def _deliver_in_one_connection(self, server: smtp.Server, accounts: list[str]) -> Iterator[None]:
+        # The current streak of temporarily refused recipients.
         deferred: list[str] = []
         with smtp.connected(server) as connection:
             for account in accounts:
-                voter, previous_state = self.voters[account], self.journal.states.get(account, REFUSED)
+                voter = self.voters[account]
+                # A refused repeat must not make the journal forget the first message.
+                state_if_refused = self.journal.states.get(account, REFUSED)
                 message = encode(self._letter_to(voter), self.sender, voter.member.email)
+                # `smtp.send` calls this just before it transmits the content.
                 mark_uncertain = partial(self._note, account, UNCERTAIN)
                 try:
                     smtp.send(connection, self.sender.email, voter.member.email, message, mark_uncertain)
                 except smtp.MessageRefused as refusal:
-                    # A refused repeat must not make the journal forget the first message.
-                    self.journal.note(account, previous_state)
+                    self.journal.note(account, state_if_refused)
                     self.noted[account] = REFUSED
                     if not isinstance(refusal, smtp.RecipientRefused):
                         raise
                     self.refusals[account] = str(refusal)
                     deferred = [*deferred, account] if refusal.is_transient else []
                     if len(deferred) == _DEFERRED_MAX:
+                        # These recipients are probably not at fault, so let `deliver` retry them.
                         for one in deferred:
                             del self.refusals[one]
                         problem = f"the mail server deferred {_DEFERRED_MAX} recipients in a row: {refusal}"
