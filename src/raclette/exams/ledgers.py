@@ -31,9 +31,9 @@ MINER = b"\x99" * 20
 CONTEXT = BlockContext(number=1, timestamp=1, beneficiary=MINER, base_fee=0, gas_limit=GAS_LIMIT_DEFAULT, reward=50)
 # Byte strings that a ledger must refuse to decode.
 GARBAGE = (b"", b"\x00", b"\xc0", b"cheese", bytes(64))
-# For samples from `sample_transactions`: the number of accounts, of valid samples, and of generated transactions, whose
-# last one is the invalid sample.
-_ACCOUNTS, _VALID, _LATE = 4, 12, 60
+# `sample_transactions` is asked for _GENERATED transactions among _ACCOUNTS accounts. The first _VALID_SAMPLES are the
+# valid samples, and the last is the invalid one.
+_ACCOUNTS, _VALID_SAMPLES, _GENERATED = 4, 12, 60
 
 
 class Exam(NamedTuple):
@@ -69,7 +69,7 @@ def exam_of(name: str) -> Exam:
     module = module_of(name)
     if module is not None and hasattr(module, "exam_samples"):
         return Exam(make, module.exam_samples(CHAIN))
-    return Exam(make, _of_clients(name))
+    return Exam(make, _samples_from_workload(name))
 
 
 def variants_of(name: str) -> Sequence[tuple[dict[str, Any], Exam]]:
@@ -85,7 +85,7 @@ def examine(name: str) -> None:
             pass
 
 
-def _of_clients(name: str) -> LedgerSamples:
+def _samples_from_workload(name: str) -> LedgerSamples:
     """Build samples from the ledger's workload generator, which simulated clients use too."""
     workload = kit_of(name)
     if workload is None:
@@ -94,8 +94,8 @@ def _of_clients(name: str) -> LedgerSamples:
             "sample_transactions(genesis, demand), which simulations send too, or exam_samples(chain_id)"
         )
     genesis = Genesis(protocol="", ledger=name, chain_id=CHAIN, alloc=even_alloc(_ACCOUNTS, SAMPLE_BALANCE))
-    sent = workload.transactions(genesis, Demand(count=_LATE, seed=1, accounts=_ACCOUNTS))
-    return LedgerSamples(genesis.alloc, CONTEXT, sent[:_VALID], sent[-1:], GARBAGE)
+    sent = workload.transactions(genesis, Demand(count=_GENERATED, seed=1, accounts=_ACCOUNTS))
+    return LedgerSamples(genesis.alloc, CONTEXT, valid=sent[:_VALID_SAMPLES], invalid=sent[-1:], undecodable=GARBAGE)
 
 
 def alloc_of(balances: Mapping[AccountKey, int]) -> dict[str, Any]:

@@ -21,7 +21,7 @@ from raclette.protocols import Protocol, find_protocol
 from raclette.sim.measured_code import measured_code
 
 # Difficulties that sha256d meets within a few tries.
-_EASY = {"initial_difficulty": 16, "minimum_difficulty": 8}
+_LOW_DIFFICULTIES = {"initial_difficulty": 16, "minimum_difficulty": 8}
 
 
 class ExamRun(NamedTuple):
@@ -46,19 +46,19 @@ def exam_runs(
     # that run exhausts the iterator.
     rule_checks = mining.questions(protocol, chosen or {}, seed) if protocol.has_mining_rule else iter(())
     for overrides in [chosen] if chosen else protocol.declared.exam:
-        parameters = _easy(protocol) | dict(overrides)
-        complete, roll = partial(_with_validators, protocol, parameters), partial(_registry, protocol)
-        bears_one = not chosen and _bears_one(protocol)
-        generic = questions(
+        parameters = _low_difficulties(protocol) | dict(overrides)
+        parameters_for_ids, roll = partial(_with_validators, protocol, parameters), partial(_registry, protocol)
+        bears_one = not chosen and _tolerates_one_failure(protocol)
+        generic_checks = questions(
             protocol.make,
-            complete,
+            parameters_for_ids,
             seed=seed,
             roll=roll,
             model=protocol.parameters,
             bears_one=bears_one,
             engines=protocol.fewest_nodes,
         )
-        make = partial(ExamWorld, protocol.make, complete, seed, roll=roll, engines=protocol.fewest_nodes)
+        make = partial(ExamWorld, protocol.make, parameters_for_ids, seed, roll=roll, engines=protocol.fewest_nodes)
         invariant_checks = invariants.questions(protocol, make, chosen=chosen or (), without=without)
         direct_checks = direct.questions(
             protocol,
@@ -70,7 +70,9 @@ def exam_runs(
             bears_one=bears_one,
             without=without,
         )
-        yield ExamRun(parameters, chain(rule_checks, _of_kit(protocol), generic, invariant_checks, direct_checks))
+        yield ExamRun(
+            parameters, chain(rule_checks, _of_kit(protocol), generic_checks, invariant_checks, direct_checks)
+        )
 
 
 def _of_kit(protocol: Protocol) -> Iterator[Question]:
@@ -88,7 +90,7 @@ def world_of(name: str, *, silent: int | None = None) -> ExamWorld:
     `silent` is the index of an engine that stops sending shortly after the start.
     """
     protocol = find_protocol(name)
-    parameters = _easy(protocol) | dict(protocol.declared.exam[0])
+    parameters = _low_difficulties(protocol) | dict(protocol.declared.exam[0])
     validators = partial(_with_validators, protocol, parameters)
     return ExamWorld(
         protocol.make, validators, roll=partial(_registry, protocol), silent=silent, engines=protocol.fewest_nodes
@@ -105,9 +107,13 @@ def examine(name: str, *, without: Collection[str] = ()) -> None:
             pass
 
 
-def _easy(protocol: Protocol) -> dict[str, Any]:
+def _low_difficulties(protocol: Protocol) -> dict[str, Any]:
     """Return those of the low difficulties that the protocol has as parameters, if it uses proof of work (`seals`)."""
-    return {name: value for name, value in _EASY.items() if protocol.seals and name in protocol.parameters.model_fields}
+    return {
+        name: value
+        for name, value in _LOW_DIFFICULTIES.items()
+        if protocol.seals and name in protocol.parameters.model_fields
+    }
 
 
 def _with_validators(protocol: Protocol, parameters: Mapping[str, Any], ids: Sequence[bytes]) -> Mapping[str, Any]:
@@ -116,10 +122,10 @@ def _with_validators(protocol: Protocol, parameters: Mapping[str, Any], ids: Seq
     return {"validators": ["0x" + node_id.hex() for node_id in ids], **parameters}
 
 
-def _bears_one(protocol: Protocol) -> bool:
+def _tolerates_one_failure(protocol: Protocol) -> bool:
     """Return whether the protocol claims to tolerate the loss of any one of the exam's engines."""
-    # `liars(n)` is how many of n nodes may be Byzantine. It does not decide if the protocol declares another bound
-    # (`claim`), or weighs votes by stake (`enrolls`).
+    # `liars(n)` is how many of n nodes may be Byzantine. That number does not apply if the protocol declares another
+    # bound (`claim`), or weighs votes by stake (`enrolls`).
     tolerates_one = (
         protocol.declared.claim is None and not protocol.enrolls and protocol.liars(protocol.fewest_nodes) > 0
     )

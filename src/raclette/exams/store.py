@@ -50,7 +50,7 @@ def check_power_cuts(disk: Disk, seed: int, cuts: int = POWER_CUTS) -> None:
         for _ in range(random.below(BATCHES_BETWEEN_CUTS_MAX)):
             # Mix small values, like votes, with large ones that span many disk pages, like blocks.
             size = random.below(100) if random.chance(1, 2) else random.below(30_000)
-            store.write(_numbered(written, size))
+            store.write(_numbered_batch(written, size))
             written += 1
             if random.chance(1, 4):
                 store.sync()
@@ -60,13 +60,13 @@ def check_power_cuts(disk: Disk, seed: int, cuts: int = POWER_CUTS) -> None:
         votes = [int.from_bytes(key) for key, _ in store.scan(Table.CONSENSUS)]
         blocks = [int.from_bytes(key) for key, _ in store.scan(Table.BODIES)]
         store.close()
-        _claim(votes == list(range(len(votes))), "a power cut takes the last batches, never one before another")
-        _claim(blocks == votes, "a batch survives a power cut whole or not at all")
-        _claim(synced <= len(votes) <= written, "what was synced survives a power cut")
+        _require(votes == list(range(len(votes))), "a power cut takes the last batches, never one before another")
+        _require(blocks == votes, "a batch survives a power cut whole or not at all")
+        _require(synced <= len(votes) <= written, "what was synced survives a power cut")
         written = len(votes)
 
 
-def _numbered(number: int, size: int) -> Batch:
+def _numbered_batch(number: int, size: int) -> Batch:
     """Return a batch that writes the key `number` to two tables, so that a half-written batch can be detected."""
     key = number.to_bytes(4)
     return batch_of((Table.CONSENSUS, key, b"vote"), (Table.BODIES, key, Random(number).bytes(size)))
@@ -79,43 +79,45 @@ def batch_of(*operations: tuple[Table, bytes, bytes | None]) -> Batch:
     return batch
 
 
-def _claim(holds: bool, claim: str) -> None:
+def _require(holds: bool, claim: str) -> None:
     if not holds:
         raise InvariantBroken(f"store exam: {claim}")
 
 
 def _a_fresh_store_is_empty(store: Store) -> None:
     for table in Table:
-        _claim(list(store.scan(table)) == [], f"a fresh store has nothing in {table}")
-        _claim(store.get(table, b"absent") is None, "an absent key reads as None")
+        _require(list(store.scan(table)) == [], f"a fresh store has nothing in {table}")
+        _require(store.get(table, b"absent") is None, "an absent key reads as None")
 
 
 def _a_write_is_visible_at_once(store: Store) -> None:
     store.write(batch_of((Table.META, b"k", b"v"), (Table.META, b"", b"empty key"), (Table.META, b"e", b"")))
-    _claim(store.get(Table.META, b"k") == b"v", "a written value reads back")
-    _claim(store.get(Table.META, b"") == b"empty key", "the empty key is a key")
-    _claim(store.get(Table.META, b"e") == b"", "an empty value is not an absent one")
-    _claim(store.get_many(Table.META, [b"x", b"e", b"k", b"k"]) == [None, b"", b"v", b"v"], "get_many keeps the order")
-    _claim(store.get_many(Table.META, []) == [], "get_many of nothing is nothing")
+    _require(store.get(Table.META, b"k") == b"v", "a written value reads back")
+    _require(store.get(Table.META, b"") == b"empty key", "the empty key is a key")
+    _require(store.get(Table.META, b"e") == b"", "an empty value is not an absent one")
+    _require(
+        store.get_many(Table.META, [b"x", b"e", b"k", b"k"]) == [None, b"", b"v", b"v"], "get_many keeps the order"
+    )
+    _require(store.get_many(Table.META, []) == [], "get_many of nothing is nothing")
     store.sync()
-    _claim(store.get(Table.META, b"k") == b"v", "sync changes nothing that is read")
+    _require(store.get(Table.META, b"k") == b"v", "sync changes nothing that is read")
 
 
 def _tables_are_separate(store: Store) -> None:
     store.write(batch_of(*((table, b"key", table.value.encode()) for table in Table)))
     for table in Table:
-        _claim(store.get(table, b"key") == table.value.encode(), "the same key in two tables is two records")
+        _require(store.get(table, b"key") == table.value.encode(), "the same key in two tables is two records")
     store.write(batch_of((Table.STATE, b"key", None)))
-    _claim(store.get(Table.STATE, b"key") is None, "a deleted key reads as None")
-    _claim(store.get(Table.TRIE, b"key") == b"trie", "a delete touches its own table only")
+    _require(store.get(Table.STATE, b"key") is None, "a deleted key reads as None")
+    _require(store.get(Table.TRIE, b"key") == b"trie", "a delete touches its own table only")
 
 
 def _operations_apply_in_order(store: Store) -> None:
     key = b"k"
     store.write(batch_of((Table.STATE, key, b"1"), (Table.STATE, key, None), (Table.STATE, key, b"2")))
-    _claim(store.get(Table.STATE, key) == b"2", "the last operation of a batch on a key wins")
+    _require(store.get(Table.STATE, key) == b"2", "the last operation of a batch on a key wins")
     store.write(batch_of((Table.STATE, key, b"3"), (Table.STATE, key, None), (Table.STATE, b"never", None)))
-    _claim(store.get(Table.STATE, key) is None, "put then delete in one batch leaves nothing")
+    _require(store.get(Table.STATE, key) is None, "put then delete in one batch leaves nothing")
     store.write(Batch())
 
 
@@ -124,26 +126,26 @@ def _a_batch_is_all_or_nothing(store: Store) -> None:
     try:
         store.write(bad)
     except Exception:
-        _claim(store.get(Table.STATE, b"good") is None, "a batch that fails leaves nothing behind")
+        _require(store.get(Table.STATE, b"good") is None, "a batch that fails leaves nothing behind")
     else:
-        _claim(False, "a batch with an unknown table is refused")
+        _require(False, "a batch with an unknown table is refused")
 
 
 def _scans_are_ordered_and_half_open(store: Store) -> None:
     keys = [b"", b"\x00", b"\x00\x01", b"a", b"a\x00", b"a\xff", b"b", b"\xff", b"\xff\xff"]
     store.write(batch_of(*((Table.STATE, key, b"v" + key) for key in reversed(keys))))
     pairs = [(key, b"v" + key) for key in keys]
-    _claim(list(store.scan(Table.STATE)) == pairs, "a full scan gives every pair in byte order")
-    _claim(list(store.scan(Table.STATE, reverse=True)) == pairs[::-1], "a reverse scan gives them backwards")
+    _require(list(store.scan(Table.STATE)) == pairs, "a full scan gives every pair in byte order")
+    _require(list(store.scan(Table.STATE, reverse=True)) == pairs[::-1], "a reverse scan gives them backwards")
     bounds: list[bytes | None] = [*keys, b"\x00\x00", b"a\x01", b"zz", b"\xff\xff\xff", None]
     for start in bounds:
         for stop in bounds:
             low = b"" if start is None else start
             expected = [pair for pair in pairs if low <= pair[0] and (stop is None or pair[0] < stop)]
             where = f"[{low!r}, {stop!r})"
-            _claim(list(store.scan(Table.STATE, low, stop)) == expected, f"scan of {where} is half open")
+            _require(list(store.scan(Table.STATE, low, stop)) == expected, f"scan of {where} is half open")
             backwards = list(store.scan(Table.STATE, low, stop, reverse=True))
-            _claim(backwards == expected[::-1], f"reverse scan of {where} has the same pairs")
+            _require(backwards == expected[::-1], f"reverse scan of {where} has the same pairs")
 
 
 def _a_scan_is_one_moment(store: Store) -> None:
@@ -152,7 +154,7 @@ def _a_scan_is_one_moment(store: Store) -> None:
     first = next(scan)
     store.write(batch_of(*((Table.STATE, bytes((i,)), None if i % 2 else b"new") for i in range(150))))
     expected = [(bytes((i,)), b"old") for i in range(100)]
-    _claim([first, *scan] == expected, "writes during a scan do not show in it")
+    _require([first, *scan] == expected, "writes during a scan do not show in it")
 
 
 def _a_snapshot_is_frozen(store: Store) -> None:
@@ -164,7 +166,7 @@ def _a_snapshot_is_frozen(store: Store) -> None:
     _expect_state(early, [(b"a", b"1"), (b"b", b"2")])
     _expect_state(late, [(b"a", b"9"), (b"c", b"3")])
     _expect_state(store, [(b"c", b"3")])
-    _claim(early.get(Table.META, b"m") == b"1", "a snapshot covers every table")
+    _require(early.get(Table.META, b"m") == b"1", "a snapshot covers every table")
 
 
 def _scans_do_not_disturb_each_other(store: Store) -> None:
@@ -172,22 +174,22 @@ def _scans_do_not_disturb_each_other(store: Store) -> None:
     store.write(batch_of(*((Table.STATE, key, value) for key, value in pairs)))
     for reader in (store, store.snapshot()):
         forwards, backwards = reader.scan(Table.STATE), reader.scan(Table.STATE, reverse=True)
-        _claim(
+        _require(
             list(zip(forwards, backwards, strict=True)) == list(zip(pairs, pairs[::-1], strict=True)),
             "two scans at once",
         )
-        _claim(next(forwards, None) is None and next(backwards, None) is None, "a scan that ended stays ended")
+        _require(next(forwards, None) is None and next(backwards, None) is None, "a scan that ended stays ended")
 
 
 def _expect_state(reader: Reader, pairs: list[tuple[bytes, bytes]]) -> None:
     rows = dict(pairs)
-    _claim(list(reader.scan(Table.STATE)) == pairs, "a snapshot scans as of its moment")
-    _claim(list(reader.scan(Table.STATE, reverse=True)) == pairs[::-1], "a snapshot scans backwards, too")
-    _claim(list(reader.scan(Table.STATE, b"b")) == [p for p in pairs if p[0] >= b"b"], "a snapshot scans ranges")
+    _require(list(reader.scan(Table.STATE)) == pairs, "a snapshot scans as of its moment")
+    _require(list(reader.scan(Table.STATE, reverse=True)) == pairs[::-1], "a snapshot scans backwards, too")
+    _require(list(reader.scan(Table.STATE, b"b")) == [p for p in pairs if p[0] >= b"b"], "a snapshot scans ranges")
     for key in (b"a", b"b", b"c", b"d"):
-        _claim(reader.get(Table.STATE, key) == rows.get(key), "a snapshot reads as of its moment")
+        _require(reader.get(Table.STATE, key) == rows.get(key), "a snapshot reads as of its moment")
     many = reader.get_many(Table.STATE, [b"d", b"c", b"b", b"a"])
-    _claim(many == [rows.get(k) for k in (b"d", b"c", b"b", b"a")], "a snapshot reads many as of its moment")
+    _require(many == [rows.get(k) for k in (b"d", b"c", b"b", b"a")], "a snapshot reads many as of its moment")
 
 
 def _it_behaves_as_dictionaries(store: Store) -> None:
@@ -195,7 +197,7 @@ def _it_behaves_as_dictionaries(store: Store) -> None:
     random = Random(seed=11)
     tables = (Table.META, Table.STATE, Table.TRIE)
     model: dict[Table, dict[bytes, bytes]] = {table: {} for table in tables}
-    frozen: list[tuple[Reader, dict[Table, dict[bytes, bytes]]]] = []
+    snapshots: list[tuple[Reader, dict[Table, dict[bytes, bytes]]]] = []
     for step in range(300):
         batch = Batch()
         for _ in range(random.below(12)):
@@ -212,13 +214,13 @@ def _it_behaves_as_dictionaries(store: Store) -> None:
         if random.chance(1, 10):
             store.sync()
         if step % 50 == 25:
-            frozen.append((store.snapshot(), {table: dict(rows) for table, rows in model.items()}))
-    for reader, rows in [*frozen, (store, model)]:
+            snapshots.append((store.snapshot(), {table: dict(rows) for table, rows in model.items()}))
+    for reader, rows in [*snapshots, (store, model)]:
         for table in tables:
-            _claim(dict(reader.scan(table)) == rows[table], "random operations leave what a dictionary would hold")
-            _claim([k for k, _ in reader.scan(table)] == sorted(rows[table]), "and in order")
+            _require(dict(reader.scan(table)) == rows[table], "random operations leave what a dictionary would hold")
+            _require([k for k, _ in reader.scan(table)] == sorted(rows[table]), "and in order")
             keys = [bytes((i,)) for i in range(256)]
-            _claim(reader.get_many(table, keys) == [rows[table].get(k) for k in keys], "and read as a dictionary")
+            _require(reader.get_many(table, keys) == [rows[table].get(k) for k in keys], "and read as a dictionary")
 
 
 _CHECKS: tuple[Callable[[Store], None], ...] = (

@@ -20,7 +20,7 @@ from raclette.primitives.units import SECOND
 T = TypeVar("T", bound=Transport)
 
 # Timeout of one expectation; a healthy transport needs milliseconds.
-PATIENCE_SECONDS = 20.0
+TIMEOUT_SECONDS = 20.0
 
 
 class Listener:
@@ -61,9 +61,9 @@ class Listener:
         self._changed.set()
 
     async def until(self, condition: Callable[[], bool], what: str) -> None:
-        """Return when `condition()` holds; AssertionError after PATIENCE_SECONDS."""
+        """Return when `condition()` holds; AssertionError after TIMEOUT_SECONDS."""
         try:
-            async with asyncio.timeout(PATIENCE_SECONDS):
+            async with asyncio.timeout(TIMEOUT_SECONDS):
                 while not condition():
                     self._changed.clear()
                     await self._changed.wait()
@@ -86,7 +86,7 @@ def _expect(condition: bool, promise: str) -> None:
         raise AssertionError(promise)
 
 
-async def _linked(
+async def _start_linked_pair(
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress], limits: TransportLimits
 ) -> tuple[T, Listener, T, Listener]:
     """Start two transports, dial the second from the first, and wait until both are connected."""
@@ -103,7 +103,7 @@ async def _linked(
 async def _check_frames_arrive_whole_and_in_order(
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
-    alice, at_alice, bob, at_bob = await _linked(make, address_of, TransportLimits())
+    alice, at_alice, bob, at_bob = await _start_linked_pair(make, address_of, TransportLimits())
     sizes = [0, 1, 5, 70_000, 3, 1_000_000, 2]
     frames = [bytes([number]) * size for number, size in enumerate(sizes)]
     for frame in frames:
@@ -130,7 +130,7 @@ async def _check_frames_arrive_whole_and_in_order(
 async def _check_a_lower_lane_overtakes(
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
-    alice, _, bob, at_bob = await _linked(make, address_of, TransportLimits())
+    alice, _, bob, at_bob = await _start_linked_pair(make, address_of, TransportLimits())
     flood = 2_000
     # Bob stops reading from the link while Alice queues her frames.
     bob.pause(alice.node_id)
@@ -139,7 +139,8 @@ async def _check_a_lower_lane_overtakes(
     alice.send((bob.node_id,), Lane.CONSENSUS, b"vote", "vote")
     bob.resume(alice.node_id)
     await at_bob.until(lambda: len(at_bob.frames) == flood + 1, "the flood and the vote arrive")
-    _expect(at_bob.frames[0][3] == b"vote", "a vote overtakes a flood that was queued before it")
+    *_, first_frame = at_bob.frames[0]
+    _expect(first_frame == b"vote", "a vote overtakes a flood that was queued before it")
     await alice.stop()
     await bob.stop()
 
@@ -148,7 +149,7 @@ async def _check_a_full_lane_drops(
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
     limits = TransportLimits(lane_frames_max=(10, 10, 10))
-    alice, _, bob, at_bob = await _linked(make, address_of, limits)
+    alice, _, bob, at_bob = await _start_linked_pair(make, address_of, limits)
     for number in range(25):
         alice.send((bob.node_id,), Lane.BLOCKS, bytes([number]), "test")
     _expect(alice.links()[0].dropped == 15, "a full lane drops and counts what does not fit")
@@ -161,7 +162,9 @@ async def _check_a_full_lane_drops(
 async def _check_a_lost_peer_is_dialled_again(
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
-    alice, at_alice, bob, at_bob = await _linked(make, address_of, TransportLimits(redial_first=SECOND // 50))
+    alice, at_alice, bob, at_bob = await _start_linked_pair(
+        make, address_of, TransportLimits(redial_first=SECOND // 50)
+    )
     bob.drop(alice.node_id, "test", 0)  # a reason, and a ban of 0 ns
     await at_alice.until(lambda: len(at_alice.downs) == 1, "a dropped peer hears of it")
     await at_alice.until(lambda: bob.node_id in at_alice.up, "a wanted peer is dialled again")
@@ -175,7 +178,7 @@ async def _check_a_banned_peer_stays_away(
 ) -> None:
     # Alice redials every 10 to 20 ms, so only the ban of half a second keeps the link down.
     limits = TransportLimits(redial_first=SECOND // 100, redial_last=SECOND // 50)
-    alice, at_alice, bob, at_bob = await _linked(make, address_of, limits)
+    alice, at_alice, bob, at_bob = await _start_linked_pair(make, address_of, limits)
     loop = asyncio.get_running_loop()
     banned_at = loop.time()
     bob.drop(alice.node_id, "test", SECOND // 2)

@@ -21,7 +21,7 @@ from raclette.primitives.errors import DecodeError, PeerFault
 
 # The receiver is given the blocks up to this many heights above its head, since an engine may defer votes for blocks
 # that it does not know.
-KNOWN = 2
+KNOWN_HEIGHTS = 2
 UNKNOWN_BLOCK = bytes(range(32))
 
 
@@ -46,32 +46,34 @@ class _ForgeryReplay:
         """Test each forgery with messages of its kind and with its donor message. Raises InvariantBroken."""
         # (time, message) of everything that the author sent during the run.
         sent = snapshot_before(self.world[1], self.world.now + 1).said
-        first_by_kind = {message.kind: message for _, message in reversed(sent) if self._is_own(message)}
+        first_by_kind = {message.kind: message for _, message in reversed(sent) if self._is_by_author(message)}
         genuine = self._samples(sent)
-        for origin in genuine:
-            same_kind = [original for original in genuine if original.kind == origin.kind]
+        for template in genuine:
+            same_kind = [original for original in genuine if original.kind == template.kind]
             # By encoding: each forgery, and the genuine messages with which it is delivered.
-            forgeries = {self.engine.encode(forgery): (forgery, list(same_kind)) for forgery in self._forgeries(origin)}
+            forgeries = {
+                self.engine.encode(forgery): (forgery, list(same_kind)) for forgery in self._forgeries(template)
+            }
             # A message that contains other nodes' signatures gets no donors: the module `signatures` exchanges its
             # proofs.
-            has_one_signer = {claim.author for claim in origin.claims()} == {self.author}
+            has_one_signer = {claim.author for claim in template.claims()} == {self.author}
             for donor in (*genuine, *first_by_kind.values()) if has_one_signer else ():
-                for forgery in self._mixtures(origin, donor):
+                for forgery in self._forgeries_from_donor(template, donor):
                     _, partners = forgeries.setdefault(self.engine.encode(forgery), (forgery, list(same_kind)))
                     if not any(donor is partner for partner in partners):
                         partners.append(donor)
             for forgery, partners in forgeries.values():
-                self._compare(forgery, partners)
+                self._compare_orders(forgery, partners)
 
     def _samples(self, sent: Sequence[tuple[int, Message]]) -> list[Message]:
         """Return the last message of each kind before FAULTS_START and the first after it, in order."""
-        own = [index for index, (_, message) in enumerate(sent) if self._is_own(message)]
+        own = [index for index, (_, message) in enumerate(sent) if self._is_by_author(message)]
         before = {sent[index][1].kind: index for index in own if sent[index][0] < FAULTS_START}
         after = {sent[index][1].kind: index for index in reversed(own) if sent[index][0] >= FAULTS_START}
         return [sent[index][1] for index in sorted({*before.values(), *after.values()})]
 
-    def _is_own(self, message: Message) -> bool:
-        """Return whether the message is the author's own, and no *closed* (undecoded) envelope of a nested engine."""
+    def _is_by_author(self, message: Message) -> bool:
+        """Return whether this is the author's message, and not a nested engine's *closed* (undecoded) envelope."""
         authors = {claim.author for claim in message.claims()}
         return not is_closed(message) and (author_of(message) == self.author or authors == {self.author})
 
@@ -85,7 +87,7 @@ class _ForgeryReplay:
             # `signed_mutants` changes one field at a time and signs again. It replaces a named block's hash by `other`.
             yield from signed_mutants(self.engine, self.world.signatures, self.author, original, [other, *named])
 
-    def _mixtures(self, original: Message, donor: Message) -> Iterator[Message]:
+    def _forgeries_from_donor(self, original: Message, donor: Message) -> Iterator[Message]:
         """Yield forgeries with one field, such as the round, taken from `donor`."""
         payload = self.engine.encode(original)
         items = items_of(payload)
@@ -95,30 +97,33 @@ class _ForgeryReplay:
             if forgery is not None and not carries_block(forgery):
                 yield forgery
 
-    def _compare(self, forgery: Message, genuine: Sequence[Message]) -> None:
+    def _compare_orders(self, forgery: Message, genuine: Sequence[Message]) -> None:
         """Fail if the forgery causes evidence only before, or only after, a genuine message.
 
         Several genuine messages are first tried together. If that causes evidence, each is tried alone, since evidence
         for one could hide that it is missing for another.
         """
-        after, before = self._convicts(*genuine, forgery), self._convicts(forgery, *genuine)
+        detected_after, detected_before = (
+            self._produces_evidence(*genuine, forgery),
+            self._produces_evidence(forgery, *genuine),
+        )
         if len(genuine) > 1:
-            for original in genuine if after or before else ():
-                self._compare(forgery, [original])
-        elif after != before and None not in (after, before):
+            for original in genuine if detected_after or detected_before else ():
+                self._compare_orders(forgery, [original])
+        elif detected_after != detected_before and None not in (detected_after, detected_before):
             fail(
                 f"equivocation is detected in either message order: here only if a forged {forgery.kind} comes "
-                f"{'after' if after else 'before'} a {genuine[0].kind}"
+                f"{'after' if detected_after else 'before'} a {genuine[0].kind}"
             )
 
-    def _convicts(self, *messages: Message) -> bool | None:
+    def _produces_evidence(self, *messages: Message) -> bool | None:
         """Return whether a node that receives these messages in order produces evidence against their author.
 
         Return None if it finalised a block instead, since later messages about that block are ignored.
         """
         chain = self.receiver.chain()
         for block in self.blocks:
-            if 0 < block.number - chain.head.number <= KNOWN:
+            if 0 < block.number - chain.head.number <= KNOWN_HEIGHTS:
                 try:
                     chain.check(block)  # validates and stores the block, without adopting it
                 except PeerFault:

@@ -2,15 +2,16 @@
 
 A replica with a false clock proposes blocks. Those that honest replicas adopt must keep these bounds:
 
-- ahead of the clock by at most the protocol's limit, its parameter `clock_drift_s`, `future_limit_s` or
-  `future_limit_ms`; by at most LIMIT_S_MAX if it has none;
-- not before the parent; with a limit and without certificates, not before the median of eleven ancestors;
-- with a limit, a block of an honest proposer is not held back by the false clock.
+- A block is ahead of the clock by at most the protocol's *limit*: its parameter `clock_drift_s`, `future_limit_s` or
+  `future_limit_ms`. If the protocol has no such parameter, the bound is LIMIT_S_MAX.
+- If the engine needs certificates, a block is not dated before its parent. Otherwise the lower bound is the median
+  time of eleven ancestors, or the time of genesis if the protocol has no limit.
+- If the protocol has a limit, the false clock does not hold back the timestamps of honest proposers.
 
-Not tried: a vote for a block that a replica has fetched by its hash.
+The check does not cover a vote for a block that a replica has fetched by its hash.
 
 A *world* is a simulated network of engines, and the *liar* its replica with the false clock. Clocks are in ns, block
-timestamps and `limit` in seconds. An engine with `needs_certificate` decides by quorum, not by the heaviest branch.
+timestamps and `limit_s` in seconds. An engine with `needs_certificate` decides by quorum, not by the heaviest branch.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -29,14 +30,14 @@ from raclette.exams.engine.rules import answer_to
 from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail
 from raclette.primitives.units import SECOND
 
-# Further than any protocol lets a block be ahead.
+# No protocol lets a block's timestamp be this far ahead of the clock.
 LIMIT_S_MAX = 100_000
 # Slack in comparisons of times: it covers rounding to seconds, and the minimum step from one block to the next.
 TOLERANCE_S = 2
 # Ancestors whose median timestamp is the lower bound for a block, as in Bitcoin.
 MEDIAN_SPAN = 11
 # A run ends after so many blocks or events.
-BLOCKS, EVENTS = 8, 700
+RUN_BLOCKS, RUN_EVENTS = 8, 700
 # `_check_pause` lets PAUSE_MS pass, so that timestamps that stand still fall visibly behind the clock. The next
 # LATE_BLOCKS blocks may still have a time from before the pause.
 PAUSE_MS, LATE_BLOCKS = 2_000, 4
@@ -46,18 +47,18 @@ def limit_of(parameters: Mapping[str, Any]) -> int | None:
     """Return the seconds by which a block may be ahead of the clock; None if no parameter says so."""
     if "future_limit_ms" in parameters:
         return int(-(-parameters["future_limit_ms"] // 1_000))
-    limit: int | None = parameters.get("clock_drift_s", parameters.get("future_limit_s"))
-    return limit
+    limit_s: int | None = parameters.get("clock_drift_s", parameters.get("future_limit_s"))
+    return limit_s
 
 
-class _FalseClock(RecordedReplica):
-    """A replica whose clock (ns) is `shows(replica)`, but never goes back: the inherited `_shown` is its last value."""
+class _FalseClockReplica(RecordedReplica):
+    """A replica whose clock (ns) is `read_clock(replica)`, but never falls below its last value, `_shown`."""
 
-    shows: Callable[[RecordedReplica], int]
+    read_clock: Callable[[RecordedReplica], int]
 
     @property
     def clock(self) -> int:
-        self._shown = max(self._shown, self.shows(self))
+        self._shown = max(self._shown, self.read_clock(self))
         return self._shown
 
     def carry_out(self, effect: Effect) -> None:
@@ -71,22 +72,22 @@ class _FalseClock(RecordedReplica):
         self.world.delay = normal_delay
 
 
-class _Misdating(LightChain):
-    """A chain that dates the blocks that it builds `step` seconds after their parents, unless that is 0."""
+class _MisdatingChain(LightChain):
+    """A chain that dates the blocks that it builds `offset_s` seconds after their parents, unless that is 0."""
 
-    def __init__(self, step: int, chain_id: int, genesis: Header) -> None:
+    def __init__(self, offset_s: int, chain_id: int, genesis: Header) -> None:
         super().__init__(chain_id, genesis)
-        self.step = step
+        self.offset_s = offset_s
 
     def build(self, parent: Header, draft: Draft) -> Block:
         # If the draft fixes the transactions, consensus has already ordered them and all replicas build the same block.
         # That is not this replica's proposal, so it keeps its timestamp.
-        is_own = self.step and draft.transactions is None
-        return super().build(parent, draft._replace(timestamp=parent.timestamp + self.step) if is_own else draft)
+        is_own = self.offset_s and draft.transactions is None
+        return super().build(parent, draft._replace(timestamp=parent.timestamp + self.offset_s) if is_own else draft)
 
 
 def check_false_clocks(
-    make: Callable[[], ExamWorld], finished: ExamWorld, limit: int | None, *, bears_one: bool
+    make_world: Callable[[], ExamWorld], finished: ExamWorld, limit_s: int | None, *, bears_one: bool
 ) -> None:
     """Run worlds in which the first proposer of the world `finished` has a false clock. Raises InvariantBroken.
 
@@ -94,12 +95,17 @@ def check_false_clocks(
     """
     first_block = finished[0].chain.canonical(1)
     index = next(
-        (replica.place for replica in finished.instances if first_block is not None and _is_by(first_block, replica)), 0
+        (
+            replica.place
+            for replica in finished.instances
+            if first_block is not None and _is_proposed_by(first_block, replica)
+        ),
+        0,
     )
-    ahead_max_s = LIMIT_S_MAX if limit is None else limit
-    # By description: (the liar's clock, `step`). A non-zero step dates its blocks that many seconds after their
+    ahead_max_s = LIMIT_S_MAX if limit_s is None else limit_s
+    # By description: (the liar's clock, `offset_s`). A non-zero offset dates its blocks that many seconds after their
     # parents, whatever its clock shows.
-    lies: dict[str, tuple[Callable[[RecordedReplica], int], int]] = {
+    false_clocks: dict[str, tuple[Callable[[RecordedReplica], int], int]] = {
         "is far ahead": (lambda liar: liar.world.now + 2 * LIMIT_S_MAX * SECOND, 0),
         "is ahead of each parent": (
             lambda liar: max(liar.world.now, liar.chain.head.timestamp * SECOND) + ahead_max_s * SECOND,
@@ -108,55 +114,57 @@ def check_false_clocks(
         "is behind": (lambda liar: liar.world.now - LIMIT_S_MAX * SECOND, -1),
         "dates its blocks ahead": (lambda liar: liar.world.now, 2 * ahead_max_s + 20),
     }
-    for name, (shows, step) in lies.items():
-        world = make()
-        liar = world.instances[index] = _FalseClock(world, place=index, number=index, node_id=world.ids[index])
-        liar.shows = shows
-        liar.boot(world.chain_of(partial(_Misdating, step)), records={})
+    for name, (read_clock, offset_s) in false_clocks.items():
+        world = make_world()
+        liar = world.instances[index] = _FalseClockReplica(world, place=index, number=index, node_id=world.ids[index])
+        liar.read_clock = read_clock
+        liar.boot(world.chain_of(partial(_MisdatingChain, offset_s)), records={})
         world.liars.add(index)
         world.start_now()
         honest = world[index - 1]
-        # A liar that is behind (step < 0) gets half of the blocks here, and the rest in `_check_pause`.
-        world.run_actions(EVENTS, partial(_has_blocks, honest, BLOCKS // 2 if step < 0 else BLOCKS))
-        if bears_one and not world.run_actions(RECOVERY_EVENTS, partial(_has_blocks, honest, 1)):
+        # A liar that is behind (offset_s < 0) gets half of the blocks here, and the rest in `_check_pause`.
+        world.run_actions(
+            RUN_EVENTS, partial(_keep_busy_until, honest, RUN_BLOCKS // 2 if offset_s < 0 else RUN_BLOCKS)
+        )
+        if bears_one and not world.run_actions(RECOVERY_EVENTS, partial(_keep_busy_until, honest, 1)):
             fail(f"the chain has no block where one replica {name}")
-        if step < 0:
-            _check_pause(honest, liar, limit)
-        for header, now in _adopted(honest):
+        if offset_s < 0:
+            _check_pause(honest, liar, limit_s)
+        for header, now in _adopted_headers(honest):
             if header.timestamp > now + ahead_max_s + TOLERANCE_S:
                 excess = f"{header.timestamp - now} s ahead, at most {ahead_max_s}"
                 fail(f"block {header.number} is dated {excess}, where one replica {name}")
-            if header.timestamp < _earliest(honest, header, limit):
+            if header.timestamp < _earliest_time_s(honest, header, limit_s):
                 fail(f"block {header.number} is dated before its ancestors, where one replica {name}")
 
 
-def _check_pause(honest: RecordedReplica, liar: RecordedReplica, limit: int | None) -> None:
+def _check_pause(honest: RecordedReplica, liar: RecordedReplica, limit_s: int | None) -> None:
     """Let time pass without new transactions, then check that honest proposers date later blocks after that pause.
 
-    Without a `limit`, timestamps are not tied to the clock, and nothing is required.
+    Without a `limit_s`, timestamps are not tied to the clock, and nothing is required.
     """
     world, chain = honest.world, honest.chain
     world.run_for(PAUSE_MS)
     first_checked, resumed_s = chain.head.number + LATE_BLOCKS + 1, world.now // SECOND
-    world.run_actions(EVENTS, partial(_has_blocks, honest, first_checked + BLOCKS // 2))
+    world.run_actions(RUN_EVENTS, partial(_keep_busy_until, honest, first_checked + RUN_BLOCKS // 2))
     for header in filter(None, map(chain.canonical, range(first_checked, chain.head.number + 1))):
-        if limit is not None and header.timestamp < resumed_s and not _is_by(header, liar):
+        if limit_s is not None and header.timestamp < resumed_s and not _is_proposed_by(header, liar):
             fail(f"block {header.number} of an honest proposer is dated back, where one replica is behind")
 
 
-def _has_blocks(replica: RecordedReplica, count: int) -> bool:
-    """Return whether the replica has so many blocks; submit a transaction if it has none to order."""
+def _keep_busy_until(replica: RecordedReplica, count: int) -> bool:
+    """Submit a transaction if the replica's mempool is empty; return whether its chain has `count` blocks."""
     if not replica.chain.pool:
         replica.world.submit(b"transaction %d" % len(replica.world.submitted))
     return replica.chain.head.number >= count
 
 
-def _is_by(header: Header, replica: RecordedReplica) -> bool:
+def _is_proposed_by(header: Header, replica: RecordedReplica) -> bool:
     """Return whether the replica proposed this block. Its reward address is the first 20 bytes of its node id."""
     return header.beneficiary == replica.node_id[:20] or header.extra_data.startswith(replica.node_id)
 
 
-def _adopted(replica: RecordedReplica) -> Iterator[tuple[Header, int]]:
+def _adopted_headers(replica: RecordedReplica) -> Iterator[tuple[Header, int]]:
     """Yield each block that the replica adopted, ancestors included, with the time (s) at which it first did."""
     seen = {replica.chain.genesis.hash}
     for event, effects in replica.history:
@@ -168,7 +176,7 @@ def _adopted(replica: RecordedReplica) -> Iterator[tuple[Header, int]]:
                 header = replica.chain.header(header.parent_hash)
 
 
-def _earliest(replica: RecordedReplica, header: Header, limit: int | None) -> int:
+def _earliest_time_s(replica: RecordedReplica, header: Header, limit_s: int | None) -> int:
     """Return the earliest time (s) that a header's ancestors allow."""
     times: list[int] = []
     while len(times) < MEDIAN_SPAN and (parent := replica.chain.header(header.parent_hash)) is not None:
@@ -176,17 +184,17 @@ def _earliest(replica: RecordedReplica, header: Header, limit: int | None) -> in
         header = parent
     if replica.engine.needs_certificate:
         return times[0]
-    return replica.chain.genesis.timestamp if limit is None else median_low(times)
+    return replica.chain.genesis.timestamp if limit_s is None else median_low(times)
 
 
-def check_old_headers(world: ExamWorld, limit: int | None) -> None:
+def check_old_headers(world: ExamWorld, limit_s: int | None) -> None:
     """Check that the head of a finished world is refused with too early a time. Raises InvariantBroken."""
     replica, head = world[0], world[0].chain.head
     parent = replica.chain.header(head.parent_hash)
     if parent is None or replica.engine.needs_certificate:
         return
-    earliest, first = _earliest(replica, head, limit), replica.chain.canonical(1) or head
-    # The extra data may hold a time, too.
+    earliest, first = _earliest_time_s(replica, head, limit_s), replica.chain.canonical(1) or head
+    # The extra data may hold a time too, so the second variant takes both it and the timestamp from block 1.
     for old in (
         replace(head, timestamp=earliest - 1),
         replace(head, timestamp=first.timestamp, extra_data=first.extra_data),

@@ -25,26 +25,26 @@ from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.harness.replica import Replica, feed
 
-# Blocks given to the new node, certificates mutated, and most bytes mutated in each.
-BLOCKS, CERTIFICATES, BYTES_MAX = 8, 2, 400
-# The late node receives no messages for OFFLINE_NS. Its first UNANSWERED block requests are ignored, and the next FALSE
-# requests get a false answer.
-OFFLINE_NS, UNANSWERED, FALSE = 150 * MILLISECOND, 2, 1
+# The new node gets SYNCED_BLOCKS blocks. Of a mutated certificate, the first BYTES_MAX bytes are changed, one by one.
+SYNCED_BLOCKS, MUTATED_CERTIFICATES, BYTES_MAX = 8, 2, 400
+# The late node receives no messages for OFFLINE_NS. Its first IGNORED_REQUESTS block requests are ignored, and the next
+# FALSE_ANSWERS requests get a false answer.
+OFFLINE_NS, IGNORED_REQUESTS, FALSE_ANSWERS = 150 * MILLISECOND, 2, 1
 # The late node may end this many blocks behind, since they may still be in flight when the run stops.
-UNDER_WAY = 2
+BLOCKS_IN_FLIGHT = 2
 
 
 def check_catching_up(exam: ExamWorld) -> None:
     """Run the sync checks on a finished world. Raises InvariantBroken."""
     replica = exam[0]
     last = replica.chain.finalized.number if replica.engine.needs_certificate else replica.chain.head.number
-    blocks = list(_blocks(replica, min(last, BLOCKS)))
-    _check_proofs(exam, blocks)
+    blocks = list(_certified_blocks(replica, min(last, SYNCED_BLOCKS)))
+    _check_certificates(exam, blocks)
     _check_new_node(exam, blocks)
     _check_late_node(exam)
 
 
-def _blocks(replica: RecordedReplica, last: int) -> Iterator[tuple[Block, bytes]]:
+def _certified_blocks(replica: RecordedReplica, last: int) -> Iterator[tuple[Block, bytes]]:
     """Yield (block, certificate) for the heights 1 to `last`."""
     for number in range(1, last + 1):
         header = replica.chain.canonical(number)
@@ -57,7 +57,7 @@ def _blocks(replica: RecordedReplica, last: int) -> Iterator[tuple[Block, bytes]
 # --- certificates -----------------------------------------------------------------------------------------------------
 
 
-def _proves(exam: ExamWorld, engine: Engine, block: Block, certificate: bytes) -> bool:
+def _accepts_certificate(exam: ExamWorld, engine: Engine, block: Block, certificate: bytes) -> bool:
     """Return whether the engine accepts the certificate, and all signatures that it extracts from it are valid."""
     try:
         return all(map(exam.signatures.holds, engine.check_certificate(block.header, certificate)))
@@ -65,22 +65,28 @@ def _proves(exam: ExamWorld, engine: Engine, block: Block, certificate: bytes) -
         return False
 
 
-def _check_proofs(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
+def _check_certificates(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
     engine = exam[0].engine
     if not engine.needs_certificate:
         return
     # Check the valid ones first: an engine may cache successful verifications.
     for block, certificate in blocks:
-        if not _proves(exam, engine, block, certificate):
+        if not _accepts_certificate(exam, engine, block, certificate):
             fail(f"the certificate of block {block.number} proves it")
-    for index, (block, certificate) in enumerate(blocks[:CERTIFICATES]):
-        for other, (_, foreign) in enumerate(blocks):
-            if other != index and _proves(exam, engine, block, foreign):
-                fail(f"a certificate proves its own block: that of block {other + 1} is no proof of block {index + 1}")
-        for at in range(min(len(certificate), BYTES_MAX)):
-            changed = certificate[:at] + bytes((certificate[at] ^ 1,)) + certificate[at + 1 :]
-            if _proves(exam, engine, block, changed):
-                fail(f"a changed certificate is rejected: with byte {at} of {len(certificate)} changed it is accepted")
+    for index, (block, certificate) in enumerate(blocks[:MUTATED_CERTIFICATES]):
+        for other_index, (_, other_certificate) in enumerate(blocks):
+            if other_index != index and _accepts_certificate(exam, engine, block, other_certificate):
+                fail(
+                    f"a certificate proves its own block: "
+                    f"that of block {other_index + 1} is no proof of block {index + 1}"
+                )
+        for offset in range(min(len(certificate), BYTES_MAX)):
+            changed = certificate[:offset] + bytes((certificate[offset] ^ 1,)) + certificate[offset + 1 :]
+            if _accepts_certificate(exam, engine, block, changed):
+                fail(
+                    f"a changed certificate is rejected: "
+                    f"with byte {offset} of {len(certificate)} changed it is accepted"
+                )
 
 
 # --- a new node -------------------------------------------------------------------------------------------------------
@@ -100,7 +106,9 @@ def _check_new_node(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
     feed(engine, chain, Started(now))
     for index, (block, certificate) in enumerate(blocks):
         # Skip the false bodies if the engine already has this block: it may have kept it from the early delivery below.
-        for what, tampered in _false(block, blocks[index - 1][0]) if chain.header(block.hash) is None else ():
+        for what, tampered in (
+            _with_wrong_bodies(block, blocks[index - 1][0]) if chain.header(block.hash) is None else ()
+        ):
             if deliver(tampered, certificate) or chain.header(block.hash) is not None:
                 fail(f"a block is taken with its own body only, not {what}")
         # In every second iteration, deliver the next block before its parent.
@@ -118,7 +126,7 @@ def _check_new_node(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
                 fail("a block that is known already changes nothing")
 
 
-def _false(block: Block, other: Block) -> Iterator[tuple[str, Block]]:
+def _with_wrong_bodies(block: Block, other: Block) -> Iterator[tuple[str, Block]]:
     """Yield (description, block) with this block's header and a body that does not match it."""
     header, transactions = block.header, block.transactions
     yield "with a transaction more", Block(header, (*transactions, b"slipped in"))
@@ -135,14 +143,14 @@ def _false(block: Block, other: Block) -> Iterator[tuple[str, Block]]:
 class _LateWorld(ExamWorld):
     """A world whose last engine gets no valid answer to its first requests."""
 
-    asked = 0  # block requests of the last engine so far
+    request_count = 0  # block requests of the last engine so far
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
         if replica is self[-1]:
-            self.asked += 1
-            if self.asked <= UNANSWERED:
+            self.request_count += 1
+            if self.request_count <= IGNORED_REQUESTS:
                 return
-            if self.asked <= UNANSWERED + FALSE:
+            if self.request_count <= IGNORED_REQUESTS + FALSE_ANSWERS:
                 self.at(MILLISECOND, partial(self._answer_falsely, replica, effect.block_hash))
                 return
         super().fetch(replica, effect)
@@ -163,9 +171,12 @@ def _check_late_node(exam: ExamWorld) -> None:
     )
     world.drops = lambda sender, receiver, message: receiver is world[-1] and world.now < EXAM_START + OFFLINE_NS
     world.run()
-    late, other = world[-1].chain.head.number, world[0].chain.head.number
-    if late + UNDER_WAY < other:
-        fail(f"a failed block request is retried: after {world.asked} requests the node is at height {late} of {other}")
+    late_height, network_height = world[-1].chain.head.number, world[0].chain.head.number
+    if late_height + BLOCKS_IN_FLIGHT < network_height:
+        fail(
+            f"a failed block request is retried: after {world.request_count} requests "
+            f"the node is at height {late_height} of {network_height}"
+        )
 
 
 __all__ = ["check_catching_up"]

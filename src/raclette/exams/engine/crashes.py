@@ -33,27 +33,28 @@ from raclette.sim.harness.replica import Disk
 
 # At most this many kinds of boundaries are tried per world.
 CUTS_MAX = 14
-# Events within which a restarted world must make a block (most need 100), and events between two syncs.
+# A restarted world must make a block within GROWTH_EVENTS events; most need about 100. Block sync runs after every
+# SYNC_EVENTS events.
 GROWTH_EVENTS, SYNC_EVENTS = 4_000, 400
 # Events for which a world is observed if it need not make a block. Some engines act only after a timeout.
 WATCHED_EVENTS = 300
-# Last messages of each engine that are in flight at the crash and arrive after it.
-UNDER_WAY = 4
-# Finalisations per world that are sampled for the second scenario; `_some` adds one more.
-DECISIONS = 3
+# This many of each engine's last messages are delivered after the restart.
+MESSAGES_IN_FLIGHT = 4
+# Finalisations per world that are sampled for the second scenario; `_sample_decisions` adds one more.
+SAMPLED_DECISIONS = 3
 # The transaction that is submitted after a restart. A chain has grown once it includes it.
-AFTER = b"after the crash"
+TRANSACTION_AFTER_CRASH = b"after the crash"
 # Labels in a boundary's kind: the prefix for a `Persist`, and the stand-in for what follows an event's last effect.
 RECORD, END = "record ", "the end"
 # Effects that send a message, and all effects whose results outlast a crash.
-_SAID = (Broadcast, Publish, Send)
-_LASTING = (*_SAID, Persist, Adopt, Finalize, Certify)
+_SENDING_EFFECTS = (Broadcast, Publish, Send)
+_DURABLE_EFFECTS = (*_SENDING_EFFECTS, Persist, Adopt, Finalize, Certify)
 
 
-class Cut(NamedTuple):
+class CrashPoint(NamedTuple):
     """A crash point: after effect `effect` of event `step` in the history of engine `place`, at time `now`.
 
-    The first three are indices, `now` is in ns, and `what` describes the point for error messages.
+    `place`, `step` and `effect` are indices, `now` is in ns, and `what` describes the point for error messages.
     """
 
     place: int
@@ -63,7 +64,7 @@ class Cut(NamedTuple):
     what: str
 
 
-class Proposed(NamedTuple):
+class FirstProposal(NamedTuple):
     """The time and author of a block's first proposal."""
 
     now: int
@@ -84,7 +85,7 @@ class Snapshot:
         if isinstance(event, bytes):
             return
         for effect in effects:
-            if isinstance(effect, _SAID):
+            if isinstance(effect, _SENDING_EFFECTS):
                 self.said.append((event.now, effect.message))
             elif isinstance(effect, Persist):
                 self.disk.store(effect)
@@ -130,14 +131,14 @@ def snapshot_synced(replica: RecordedReplica, now: int) -> Snapshot:
             break
         for effect in effects:
             unsynced.append((event, effect))
-            if isinstance(effect, _SAID):
+            if isinstance(effect, _SENDING_EFFECTS):
                 for cause, synced in unsynced:
                     snapshot.add(cause, [synced])
                 unsynced.clear()
     return snapshot
 
 
-def snapshot_at(replica: RecordedReplica, cut: Cut) -> Snapshot:
+def snapshot_at(replica: RecordedReplica, cut: CrashPoint) -> Snapshot:
     """Return an engine's state at a crash point."""
     snapshot = Snapshot(replica)
     for number, (event, effects) in enumerate(replica.history[: cut.step + 1]):
@@ -145,28 +146,30 @@ def snapshot_at(replica: RecordedReplica, cut: Cut) -> Snapshot:
     return snapshot
 
 
-def boundaries(world: ExamWorld) -> Iterator[Cut]:
-    """Yield one crash point per kind of boundary, drawn from those of its occurrences with the most records on disk."""
+def crash_points(world: ExamWorld) -> Iterator[CrashPoint]:
+    """Yield one random crash point per kind of boundary, at a moment when the most records are on disk."""
     # By the labels before and after a boundary: (number of records on disk, crash point) of each occurrence.
-    cuts_by_kind: dict[tuple[str, str], list[tuple[int, Cut]]] = {}
+    cuts_by_kind: dict[tuple[str, str], list[tuple[int, CrashPoint]]] = {}
     for place, replica in enumerate(world.instances):
         snapshot = Snapshot(replica)
         for number, step in enumerate(replica.history):
             if isinstance(step.event, bytes):
                 continue
-            lasting = [
-                (index, label_of(effect)) for index, effect in enumerate(step.effects) if isinstance(effect, _LASTING)
+            durable = [
+                (index, label_of(effect))
+                for index, effect in enumerate(step.effects)
+                if isinstance(effect, _DURABLE_EFFECTS)
             ]
-            for (index, last), (_, following) in pairwise([*lasting, (0, END)]):
-                cut = Cut(place, number, index, step.event.now, f"after {last} and before {following}")
+            for (index, last), (_, following) in pairwise([*durable, (0, END)]):
+                cut = CrashPoint(place, number, index, step.event.now, f"after {last} and before {following}")
                 cuts_by_kind.setdefault((last, following), []).append((len(snapshot.disk.records), cut))
             snapshot.add(*step)
-    for kind in sorted(cuts_by_kind, key=_urgency)[:CUTS_MAX]:
+    for kind in sorted(cuts_by_kind, key=_boundary_priority)[:CUTS_MAX]:
         records_max = max(records for records, _ in cuts_by_kind[kind])
         yield world.rng.choice([cut for records, cut in cuts_by_kind[kind] if records == records_max])
 
 
-def _urgency(kind: tuple[str, str]) -> tuple[bool, bool]:
+def _boundary_priority(kind: tuple[str, str]) -> tuple[bool, bool]:
     """Return a sort key: first the boundaries that precede a record, and last those at the end of an event."""
     _, following = kind
     return not following.startswith(RECORD), following == END
@@ -177,55 +180,59 @@ def label_of(effect: Effect) -> str:
     if isinstance(effect, Persist):
         key = re.match(rb"[a-z-]*", effect.key)
         return RECORD + (key.group().decode() if key else "")
-    return effect.message.kind if isinstance(effect, _SAID) else type(effect).__name__
+    return effect.message.kind if isinstance(effect, _SENDING_EFFECTS) else type(effect).__name__
 
 
 class _Trial:
-    """A fresh `world`, restarted from one crash point of the finished world `before`.
+    """A fresh `world`, restarted from one crash point of the finished world `recorded`.
 
-    `words` reads a binding message as an author, a position (`place`: round and phase) and the statement made there.
+    `reader` reads a binding message as an author, a position (`place`: round and phase) and the statement made there.
     """
 
-    def __init__(self, before: ExamWorld, world: ExamWorld, cut: Cut, words: StatementReader) -> None:
-        self.before = before
+    def __init__(self, recorded: ExamWorld, world: ExamWorld, cut: CrashPoint, reader: StatementReader) -> None:
+        self.recorded = recorded
         self.world = world
         self.cut = cut
-        self.words = words
+        self.reader = reader
         self.victim = world[cut.place]
-        self.snapshot = snapshot_at(before[cut.place], cut)
+        self.snapshot = snapshot_at(recorded[cut.place], cut)
 
     @property
-    def has_spoken(self) -> bool:
+    def ended_with_binding_message(self) -> bool:
         """Whether the victim's last effect was a message that binds it."""
-        last = self.before[self.cut.place].history[self.cut.step].effects[self.cut.effect]
-        return isinstance(last, _SAID) and self.words.read(last.message) is not None
+        last = self.recorded[self.cut.place].history[self.cut.step].effects[self.cut.effect]
+        return isinstance(last, _SENDING_EFFECTS) and self.reader.read(last.message) is not None
 
-    def restart(self, others: int, *, forgotten: Proposed | None = None, twice: bool = False) -> None:
-        """Restart the victim from its disk at the cut, and the other engines from theirs at the time `others`.
+    def restart(
+        self, others_at_ns: int, *, forgotten: FirstProposal | None = None, crashes_twice: bool = False
+    ) -> None:
+        """Restart the victim from its disk at the cut, and the other engines from theirs at the time `others_at_ns`.
 
         The author of a `forgotten` proposal, or else the last other engine, reverts to before that proposal, and the
-        rest lose what they wrote after their last message. With `twice`, the victim crashes again as it starts.
+        rest lose what they wrote after their last message. With `crashes_twice`, the victim crashes again as it starts.
         """
         world, now = self.world, self.cut.now
         world.now = world.silent_from = now
         take_snapshot = snapshot_before if forgotten is None else snapshot_synced
-        self.snapshots = [take_snapshot(replica, others) for replica in self.before.instances]
+        self.snapshots = [take_snapshot(replica, others_at_ns) for replica in self.recorded.instances]
         self.snapshots[self.cut.place] = self.snapshot
         if forgotten is not None:
-            rest = [(replica.node_id == forgotten.author, place) for place, replica in enumerate(world.instances)]
-            del rest[self.cut.place]
-            _, place = max(rest)
-            self.snapshots[place] = snapshot_before(self.before[place], forgotten.now)
+            is_author_and_place = [
+                (replica.node_id == forgotten.author, place) for place, replica in enumerate(world.instances)
+            ]
+            del is_author_and_place[self.cut.place]
+            _, place = max(is_author_and_place)
+            self.snapshots[place] = snapshot_before(self.recorded[place], forgotten.now)
         for replica, snapshot in zip(world.instances, self.snapshots, strict=True):
             snapshot.restore(replica)
         if forgotten is not None:
-            # This makes its next proposal differ from the forgotten one.
-            world[place].chain.submit(AFTER)
-        if twice:
+            # The new transaction makes that engine's next proposal differ from the forgotten one.
+            world[place].chain.submit(TRANSACTION_AFTER_CRASH)
+        if crashes_twice:
             self._crash_again()
-        world.begin([AFTER])
+        world.begin([TRANSACTION_AFTER_CRASH])
         for replica, snapshot in zip(world.instances, self.snapshots, strict=True):
-            for _, message in snapshot.said[-UNDER_WAY:]:
+            for _, message in snapshot.said[-MESSAGES_IN_FLIGHT:]:
                 for other in world.instances:
                     if other is not replica and replica.node_id != world.silent:
                         world.deliver(replica, other, message)
@@ -234,15 +241,19 @@ class _Trial:
         """Crash the victim again right after its first message."""
         started = Started(self.cut.now)
         effects = self.victim.engine.handle(started)
-        first_send = next((index for index, effect in enumerate(effects) if isinstance(effect, _SAID)), len(effects))
+        first_send = next(
+            (index for index, effect in enumerate(effects) if isinstance(effect, _SENDING_EFFECTS)), len(effects)
+        )
         self.snapshot.add(started, effects[: first_send + 1])
         self.snapshot.restore(self.victim)
 
-    def grows(self, replicas: Sequence[RecordedReplica], events: int) -> bool:
+    def run_until_growth(self, replicas: Sequence[RecordedReplica], events: int) -> bool:
         """Run for at most `events` events; return whether all `replicas` got a new block."""
         chains = [replica.chain for replica in replicas]
         for _ in range(0, events, SYNC_EVENTS):
-            if self.world.run_actions(SYNC_EVENTS, lambda: all(AFTER in chain.included for chain in chains)):
+            if self.world.run_actions(
+                SYNC_EVENTS, lambda: all(TRANSACTION_AFTER_CRASH in chain.included for chain in chains)
+            ):
                 return True
             self.world.sync()
         return False
@@ -259,7 +270,7 @@ class _Trial:
         statements: dict[tuple[bytes, Hashable], bytes] = {}
         before = [(snapshot.replica.node_id, message) for snapshot in self.snapshots for _, message in snapshot.said]
         for sender, message in [*before, *self.world.sent]:
-            signed = self.words.read(message) if sender in ids else None
+            signed = self.reader.read(message) if sender in ids else None
             if signed is None or signed.author != sender:
                 continue
             if statements.setdefault((sender, signed.place), signed.statement) != signed.statement:
@@ -272,8 +283,12 @@ class _Trial:
         """Check that none of these engines finalised a rival of the block that was final at the crash."""
         final = self.snapshot.final
         for replica in replicas:
-            here = replica.chain.canonical(final.number)
-            if replica.chain.finalized.number >= final.number and here is not None and here.hash != final.hash:
+            own_header = replica.chain.canonical(final.number)
+            if (
+                replica.chain.finalized.number >= final.number
+                and own_header is not None
+                and own_header.hash != final.hash
+            ):
                 raise FailedWithHint(
                     f"engine exam: expected that block {final.number} stays final after a crash, but a replica "
                     f"finalised another block at that height (crash {self.cut.what})",
@@ -284,60 +299,62 @@ class _Trial:
 
 def _restart_all(trial: _Trial) -> None:
     """Run the first scenario: all engines restart from their disks at the time of the cut."""
-    trial.restart(trial.cut.now, twice=True)
+    trial.restart(trial.cut.now, crashes_twice=True)
     replicas = trial.world.instances
-    grown = trial.grows(replicas, GROWTH_EVENTS)
+    grown = trial.run_until_growth(replicas, GROWTH_EVENTS)
     trial.check_equivocation(replicas)
     trial.check_final(replicas)
     if not grown:
         trial.fail("the chain grows after all nodes have crashed")
 
 
-def _revert_others(trial: _Trial, proposals: Mapping[bytes, Proposed], *, away: bool) -> None:
-    """Run the third scenario: the others revert to before a proposal. With `away`, its author stays down."""
-    if not trial.has_spoken:
+def _revert_others(trial: _Trial, proposals: Mapping[bytes, FirstProposal], *, author_stays_down: bool) -> None:
+    """Run the third scenario: the others revert to before a proposal, whose author may stay down."""
+    if not trial.ended_with_binding_message:
         return
     payload = trial.snapshot.replica.engine.encode(trial.snapshot.said[-1][1])
     earlier = [proposed for proposed in proposals.values() if proposed.now <= trial.cut.now]
     named = [proposed for block_hash, proposed in proposals.items() if block_hash in payload]
     # Take the latest proposal whose hash occurs in the victim's last message, or else the latest before the crash.
     proposal = max(named or earlier, default=None)
-    if proposal is None or (away and proposal.author == trial.victim.node_id):
+    if proposal is None or (author_stays_down and proposal.author == trial.victim.node_id):
         return
-    trial.world.silent = proposal.author if away else None
+    trial.world.silent = proposal.author if author_stays_down else None
     trial.restart(proposal.now)
-    trial.grows(trial.world.connected, WATCHED_EVENTS)
+    trial.run_until_growth(trial.world.connected, WATCHED_EVENTS)
     trial.check_equivocation([trial.victim])
 
 
-def _lose_finaliser(trial: _Trial, proposed: Proposed) -> None:
+def _lose_finaliser(trial: _Trial, proposed: FirstProposal) -> None:
     """Run the second scenario: the victim, which has just finalised the block of `proposed`, stays down."""
     trial.world.silent = trial.victim.node_id
     trial.restart(trial.cut.now, forgotten=proposed)
     others = trial.world.connected
-    trial.grows(others, WATCHED_EVENTS)
+    trial.run_until_growth(others, WATCHED_EVENTS)
     trial.check_equivocation(others)
     trial.check_final(others)
 
 
-def proposals_of(world: ExamWorld) -> dict[bytes, Proposed]:
+def proposals_of(world: ExamWorld) -> dict[bytes, FirstProposal]:
     """Return each block's first proposal, by hash."""
-    proposals: dict[bytes, Proposed] = {}
+    proposals: dict[bytes, FirstProposal] = {}
     for replica in world.instances:
         for now, message in snapshot_before(replica, world.now + 1).said:
             if carries_block(message):
-                proposed = Proposed(now, replica.node_id)
+                proposed = FirstProposal(now, replica.node_id)
                 proposals[message.header.hash] = min(proposed, proposals.get(message.header.hash, proposed))
     return proposals
 
 
-def decisions(world: ExamWorld, proposals: Mapping[bytes, Proposed]) -> list[tuple[Proposed, Cut]]:
+def first_finalisations(
+    world: ExamWorld, proposals: Mapping[bytes, FirstProposal]
+) -> list[tuple[FirstProposal, CrashPoint]]:
     """Return (proposal, crash point) for each block's first finalisation.
 
     It counts only if the finaliser proposed that block or the newest one, whose votes may finalise its ancestors.
     """
     first_final_at: dict[bytes, int] = {}
-    by_proposer: list[tuple[bytes, Cut]] = []
+    by_proposer: list[tuple[bytes, CrashPoint]] = []
     for place, replica in enumerate(world.instances):
         for number, step in enumerate(replica.history):
             for index, effect in enumerate(step.effects):
@@ -349,38 +366,42 @@ def decisions(world: ExamWorld, proposals: Mapping[bytes, Proposed]) -> list[tup
                         proposal.author for proposal in (proposals.get(block_hash), newest) if proposal is not None
                     ]
                     if block_hash in proposals and replica.node_id in authors:
-                        by_proposer.append((block_hash, Cut(place, number, index, now, "after its own block is final")))
+                        by_proposer.append(
+                            (block_hash, CrashPoint(place, number, index, now, "after its own block is final"))
+                        )
     return [(proposals[block_hash], cut) for block_hash, cut in by_proposer if first_final_at[block_hash] == cut.now]
 
 
-def _some(decided: Sequence[tuple[Proposed, Cut]], proposals: Mapping[bytes, Proposed]) -> list[tuple[Proposed, Cut]]:
-    """Return up to DECISIONS evenly spaced decisions, and the one proposed after the longest gap between proposals.
+def _sample_decisions(
+    decided: Sequence[tuple[FirstProposal, CrashPoint]], proposals: Mapping[bytes, FirstProposal]
+) -> list[tuple[FirstProposal, CrashPoint]]:
+    """Return a few evenly spaced decisions, and the one proposed after the longest gap between proposals.
 
     After such a gap, an engine must have persisted more than its last certificate.
     """
     times = sorted({proposed.now for proposed in proposals.values()})
     pauses = {now: now - before for before, now in pairwise(times)}
     longest = sorted(decided, key=lambda decision: pauses.get(decision[0].now, 0))[-1:]
-    return [*decided[:: max(1, len(decided) // DECISIONS)][:DECISIONS], *longest]
+    return [*decided[:: max(1, len(decided) // SAMPLED_DECISIONS)][:SAMPLED_DECISIONS], *longest]
 
 
-def check_crashes(make: Callable[[], ExamWorld], normal: ExamWorld, degraded: ExamWorld) -> None:
+def check_crashes(make_world: Callable[[], ExamWorld], normal: ExamWorld, degraded: ExamWorld) -> None:
     """Run the crash scenarios. Raises InvariantBroken.
 
-    `normal` and `degraded` (with one silent engine) are finished worlds; `make` creates a fresh one.
+    `normal` and `degraded` (with one silent engine) are finished worlds; `make_world` creates a fresh one.
     """
     # Proof of work promises nothing where a miner is cut off from the others.
-    mined = any(isinstance(effect, Seal) for effect in normal[0].effects())
-    worlds = [normal] if mined else [normal, degraded]
+    uses_mining = any(isinstance(effect, Seal) for effect in normal[0].effects())
+    worlds = [normal] if uses_mining else [normal, degraded]
     chains = [replica.chain for world in worlds for replica in world.instances]
-    words = StatementReader(normal[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
-    words.learn([message for world in worlds for _, message in world.sent])
+    reader = StatementReader(normal[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
+    reader.learn([message for world in worlds for _, message in world.sent])
     for world in worlds:
         proposals = proposals_of(world)
-        decided = [] if mined else decisions(world, proposals)
-        for proposed, cut in _some(decided, proposals):
-            _lose_finaliser(_Trial(world, make(), cut, words), proposed)
-        for cut in boundaries(world):
-            _restart_all(_Trial(world, make(), cut, words))
-            for away in (False, True):
-                _revert_others(_Trial(world, make(), cut, words), proposals, away=away)
+        decided = [] if uses_mining else first_finalisations(world, proposals)
+        for proposed, cut in _sample_decisions(decided, proposals):
+            _lose_finaliser(_Trial(world, make_world(), cut, reader), proposed)
+        for cut in crash_points(world):
+            _restart_all(_Trial(world, make_world(), cut, reader))
+            for author_stays_down in (False, True):
+                _revert_others(_Trial(world, make_world(), cut, reader), proposals, author_stays_down=author_stays_down)

@@ -55,13 +55,13 @@ REORGANISATIONS = Question(
 )
 _LEFT_OUT = "left out by --without"
 # A network size at which any protocol that tolerates Byzantine nodes at all tolerates at least one.
-_MANY = 100
-_ALL = (OUTAGES, PROMISES, PERIODS, TIMERS, TIMES, REORGANISATIONS)
+_LARGE_NETWORK_NODES = 100
+_ALL_QUESTIONS = (OUTAGES, PROMISES, PERIODS, TIMERS, TIMES, REORGANISATIONS)
 
 
 def questions(
     protocol: Protocol,
-    complete: Callable[[Mapping[str, Any], Sequence[bytes]], Mapping[str, Any]],
+    add_validators: Callable[[Mapping[str, Any], Sequence[bytes]], Mapping[str, Any]],
     parameters: Mapping[str, Any],
     *,
     seed: int,
@@ -72,24 +72,34 @@ def questions(
 ) -> Iterator[Question]:
     """Yield and run the checks, and yield a `Skipped` for each that is left out. Raises InvariantBroken.
 
-    `complete` adds the validators to `parameters`, of which the user has set those in `chosen`. With `bears_one`, the
-    protocol must tolerate the loss of one engine. `without` names invariants to skip.
+    `add_validators` adds the validators to `parameters`, of which the user has set those in `chosen`. With `bears_one`,
+    the protocol must tolerate the loss of one engine. `without` names invariants to skip.
     """
 
-    def maker(kind: type[WorldT], overrides: Mapping[str, Any] = parameters, seed: int = seed) -> Callable[[], WorldT]:
+    def world_factory(
+        world_class: type[WorldT], overrides: Mapping[str, Any] = parameters, seed: int = seed
+    ) -> Callable[[], WorldT]:
         """Return a factory of worlds of this class. `written_out` adds the defaults of a new genesis to `overrides`."""
-        genesis_parameters = complete(protocol.parameters.written_out(overrides), EXAM_IDS[: protocol.fewest_nodes])
-        sealer = _sealed if protocol.seals else search_nonce
+        genesis_parameters = add_validators(
+            protocol.parameters.written_out(overrides), EXAM_IDS[: protocol.fewest_nodes]
+        )
+        sealer = _seal_header if protocol.seals else search_nonce
         return partial(
-            kind, partial(_engine, protocol), genesis_parameters, seed, sealer, roll, engines=protocol.fewest_nodes
+            world_class,
+            partial(_make_engine, protocol),
+            genesis_parameters,
+            seed,
+            sealer,
+            roll,
+            engines=protocol.fewest_nodes,
         )
 
     if "validators" in chosen:
-        yield from (Skipped(question.asks, "it needs the exam's own `validators`") for question in _ALL)
+        yield from (Skipped(question.asks, "it needs the exam's own `validators`") for question in _ALL_QUESTIONS)
         return
     # `protocol.own` is the module of a user's protocol.
-    make, is_built_in = maker(ExamWorld), protocol.own is None
-    world = make()
+    make_world, is_built_in = world_factory(ExamWorld), protocol.own is None
+    world = make_world()
     model = parse_parameters(protocol.parameters, world.parameters)
     values = model.model_dump()
     yield OUTAGES
@@ -100,25 +110,25 @@ def questions(
     elif fatal_outage:
         fail(f"no transaction is executed after {fatal_outage}")
     yield PROMISES
-    check_promises(world, _remembers(protocol))
+    check_promises(world, _find_remembers(protocol))
     yield PERIODS
-    periods.check_periods(world, maker(periods.WatchedWorld, seed=seed + 1)())
-    no_liar_reason = _without_liar(protocol, model, chosen)
+    periods.check_periods(world, world_factory(periods.WatchedWorld, seed=seed + 1)())
+    no_liar_reason = _why_no_liar(protocol, model, chosen)
     # "patience" is the name of the invariant on timeouts.
     if no_liar_reason or "patience" in without:
         yield Skipped(TIMERS.asks, no_liar_reason or _LEFT_OUT)
     else:
         yield TIMERS
-        timers.check_timers(make, world, strict=is_built_in)
+        timers.check_timers(make_world, world, strict=is_built_in)
         if protocol.seals and "time_refresh_ms" in values:
-            block_times.check_candidates(make(), values["time_refresh_ms"])
-    limit = block_times.limit_of(values)
+            block_times.check_candidates(make_world(), values["time_refresh_ms"])
+    limit_s = block_times.limit_of(values)
     if no_liar_reason or "timestamps" in without:
         yield Skipped(TIMES.asks, no_liar_reason or _LEFT_OUT)
     else:
         yield TIMES
-        block_times.check_old_headers(world, limit)
-        block_times.check_false_clocks(make, world, limit, bears_one=bears_one)
+        block_times.check_old_headers(world, limit_s)
+        block_times.check_false_clocks(make_world, world, limit_s, bears_one=bears_one)
     if protocol.seals or not world[0].engine.needs_certificate:
         yield REORGANISATIONS
         # The exam's parameters may make every block final at once, which leaves nothing to reorganise. The defaults
@@ -128,13 +138,13 @@ def questions(
         seeds = (seed,) if world[0].engine.needs_certificate else (seed, seed + 1)
         # `sum` runs all seeds, while `any` stops at the first parameter set that caused a reorganisation.
         if not any(
-            sum(check_reorganisations(maker(ForkedWorld, variant, run_seed), limit) for run_seed in seeds)
+            sum(check_reorganisations(world_factory(ForkedWorld, variant, run_seed), limit_s) for run_seed in seeds)
             for variant in parameter_sets
         ):
             yield Skipped(REORGANISATIONS.asks, "two halves of the network built no competing branches")
 
 
-class _OwnSeal:
+class _UnsharedSealVerifier:
     """A verifier like `_SEAL` whose instances are all unequal.
 
     Engines with equal verifiers may share their verdicts on headers, which would hide a wrong verdict of one engine.
@@ -144,28 +154,28 @@ class _OwnSeal:
         return _SEAL.holds(header, target)
 
 
-def _engine(protocol: Protocol, setup: EngineSetup) -> Engine:
-    return protocol.make(setup, _OwnSeal())
+def _make_engine(protocol: Protocol, setup: EngineSetup) -> Engine:
+    return protocol.make(setup, _UnsharedSealVerifier())
 
 
-def _sealed(header: Header, target: int) -> Header:
+def _seal_header(header: Header, target: int) -> Header:
     return _SEAL.seal(header)
 
 
-def _remembers(protocol: Protocol) -> Remembers | None:
+def _find_remembers(protocol: Protocol) -> Remembers | None:
     """Return the test of whether a restarted engine remembers a signed message; None if there is no such test.
 
     It comes from the protocol's module `lab.promises`, or else from the *kit*, the base classes of custom protocols.
     """
-    from raclette.protocols.kit.lab import promises as of_kit
+    from raclette.protocols.kit.lab import promises as kit_promises
 
-    own = protocol.lab("promises") or (of_kit if protocol.is_of_kit else None)
-    return None if own is None else own.remembers
+    module = protocol.lab("promises") or (kit_promises if protocol.is_of_kit else None)
+    return None if module is None else module.remembers
 
 
-def _without_liar(protocol: Protocol, model: ProtocolParameters, chosen: Collection[str]) -> str:
+def _why_no_liar(protocol: Protocol, model: ProtocolParameters, chosen: Collection[str]) -> str:
     """Return why the exam may not make an arbitrary replica Byzantine; empty if it may."""
-    if not protocol.liars(_MANY):
+    if not protocol.liars(_LARGE_NETWORK_NODES):
         return "the protocol tolerates no Byzantine replica"
     if len(set(getattr(model, "weights", None) or ())) > 1:
         return "with unequal weights one replica may own more than f seats"

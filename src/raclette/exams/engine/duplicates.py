@@ -19,7 +19,7 @@ from raclette.exams.engine.world import ExamWorld, fail
 from raclette.primitives import rlp
 
 # The effects that count as acting on a message.
-_MOVES = (Adopt, Broadcast, Certify, Finalize, Persist, Publish, Send)
+_ACTING_EFFECTS = (Adopt, Broadcast, Certify, Finalize, Persist, Publish, Send)
 
 
 def check_doubles(*worlds: ExamWorld) -> None:
@@ -33,40 +33,42 @@ def check_doubles(*worlds: ExamWorld) -> None:
             if not is_closed(message) and (known is None or len(message.claims()) > len(known[1].claims())):
                 most_signed[message.kind] = now, message
         for now, message in most_signed.values():
-            _check(world, now, message)
+            _check_message(world, now, message)
 
 
-def _check(world: ExamWorld, now: int, message: Message) -> None:
+def _check_message(world: ExamWorld, now: int, message: Message) -> None:
     payload = world[1].engine.encode(message)
-    whole = items_of(payload)
-    for double, shorter in _doubled(whole):
-        if _moves(world, now, message, payload[:1] + double) and not _moves(world, now, message, payload[:1] + shorter):
+    fields = items_of(payload)
+    for duplicated, shorter in _duplicate_variants(fields):
+        if _acts_on(world, now, message, payload[:1] + duplicated) and not _acts_on(
+            world, now, message, payload[:1] + shorter
+        ):
             fail(f"{message.kind}: a duplicate in a list counts once, or the list is refused")
 
 
-def _doubled(whole: list[Any]) -> Iterator[tuple[bytes, bytes]]:
+def _duplicate_variants(fields: list[Any]) -> Iterator[tuple[bytes, bytes]]:
     """Yield pairs of encodings: with one element replaced by a duplicate, and with it removed."""
-    for items in _lists(whole):
+    for items in _lists_of_entries(fields):
         original = list(items)
         # The first element becomes a copy of the last; then the last becomes a copy of the one before it.
         for index in {0, len(items) - 1}:
             items[index] = original[index - 1]
-            double = rlp.encode(whole)
+            duplicated = rlp.encode(fields)
             del items[index]
-            yield double, rlp.encode(whole)
+            yield duplicated, rlp.encode(fields)
             items[:] = original
 
 
-def _lists(items: list[Any]) -> Iterator[list[Any]]:
+def _lists_of_entries(items: list[Any]) -> Iterator[list[Any]]:
     """Yield the lists, at any depth, that consist of two or more lists of equal length."""
     if len(items) > 1 and all(isinstance(item, list) and len(item) == len(items[0]) for item in items):
         yield items
     for item in items:
         if isinstance(item, list):
-            yield from _lists(item)
+            yield from _lists_of_entries(item)
 
 
-def _moves(world: ExamWorld, now: int, message: Message, payload: bytes) -> bool:
+def _acts_on(world: ExamWorld, now: int, message: Message, payload: bytes) -> bool:
     """Return whether an engine acts on `payload`, re-signed by its author and delivered in place of `message`."""
     sender, receiver = world[1], world[3]
     changed = signed_as(sender.engine, world.signatures, author_of(message) or b"", payload)
@@ -78,7 +80,7 @@ def _moves(world: ExamWorld, now: int, message: Message, payload: bytes) -> bool
     # The engine starts on the chain that the receiver had when the message was sent.
     engine = world.new_engine(receiver.node_id, snapshot_before(receiver, now).chain(), records={})
     engine.handle(Started(now))
-    return any(isinstance(effect, _MOVES) for effect in engine.handle(Received(now, sender.node_id, changed)))
+    return any(isinstance(effect, _ACTING_EFFECTS) for effect in engine.handle(Received(now, sender.node_id, changed)))
 
 
 __all__ = ["check_doubles"]

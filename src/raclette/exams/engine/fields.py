@@ -40,9 +40,9 @@ def _numbers_in(items: list[Any], rebuild: Callable[[Any], bytes]) -> Iterator[F
         elif len(item) <= NUMBER_BYTES:
             yield Field(item, replaced)
         else:
-            yield from (Field(inner.value, _within(replaced, inner)) for inner in numbers_of(item))
+            yield from (Field(inner.value, _nested_replacer(replaced, inner)) for inner in numbers_of(item))
 
 
-def _within(outer: Callable[[bytes], bytes], inner: Field) -> Callable[[bytes], bytes]:
+def _nested_replacer(outer: Callable[[bytes], bytes], inner: Field) -> Callable[[bytes], bytes]:
     """Return a `replaced` function for a field of an embedded message; `outer` puts that message into its parent."""
     return lambda value: outer(inner.replaced(value))

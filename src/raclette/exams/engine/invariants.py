@@ -24,8 +24,8 @@ CRASH_EVENTS = 200
 ADVERSARY_EVENTS = 800
 # The adversary replaces one in so many messages for which it has a lie, and sends at most so many retorts.
 LIE_ONE_IN, RETORTS_MAX = 2, 20
-_CRASH = "the protocol's invariants hold when a replica crashes and restarts"
-_ADVERSARY = "the protocol's invariants hold when one replica is Byzantine"
+_CRASH_TITLE = "the protocol's invariants hold when a replica crashes and restarts"
+_ADVERSARY_TITLE = "the protocol's invariants hold when one replica is Byzantine"
 
 
 class _WithDefaults(dict[str, Any]):
@@ -48,21 +48,23 @@ def questions(
     """
     hint = f"`raclette hunt {protocol.name}` finds a short run; `--without INVARIANT` skips one that is not claimed"
     if "validators" in chosen:
-        yield from (Skipped(asks, "invariants need the exam's own `validators`") for asks in (_CRASH, _ADVERSARY))
+        yield from (
+            Skipped(title, "invariants need the exam's own `validators`") for title in (_CRASH_TITLE, _ADVERSARY_TITLE)
+        )
         return
     yield from (Skipped(f"invariant {name}", "left out by --without") for name in without)
-    yield Question(_CRASH, hint)
+    yield Question(_CRASH_TITLE, hint)
     world = make()
     parameters = _WithDefaults(protocol, world.parameters)
-    yield from _check(protocol, world, parameters, _CRASH, without)
+    yield from _run_question(protocol, world, parameters, _CRASH_TITLE, without)
     # A warning about unequal weights is no reason to skip the run, since the liar is the replica of least weight.
     caution = caution_about(parse_parameters(protocol.parameters, parameters), set(chosen) - {"weights"})
     liar_parameters = find_adapter(protocol.name).with_one_liar(parameters, len(world.ids))
     if caution or liar_parameters is None:
-        yield Skipped(_ADVERSARY, caution or "the protocol does not claim to tolerate that")
+        yield Skipped(_ADVERSARY_TITLE, caution or "the protocol does not claim to tolerate that")
     else:
-        yield Question(_ADVERSARY, hint)
-        yield from _check(protocol, make(), liar_parameters, _ADVERSARY, without)
+        yield Question(_ADVERSARY_TITLE, hint)
+        yield from _run_question(protocol, make(), liar_parameters, _ADVERSARY_TITLE, without)
 
 
 def caution_about(parameters: ProtocolParameters, names: Collection[str]) -> str:
@@ -72,10 +74,10 @@ def caution_about(parameters: ProtocolParameters, names: Collection[str]) -> str
     return next((line for line in parameters.cautions() if line.startswith(risky)), "")
 
 
-def _check(
-    protocol: Protocol, world: ExamWorld, parameters: Mapping[str, Any], asks: str, without: Collection[str]
+def _run_question(
+    protocol: Protocol, world: ExamWorld, parameters: Mapping[str, Any], title: str, without: Collection[str]
 ) -> Iterator[Skipped]:
-    """Run the world for the question `asks`, and yield what the run could not check."""
+    """Run the world for the question `title`, and yield what the run could not check."""
     adapter = find_adapter(protocol.name)
     if protocol.seals:
         # Invariants and adversaries know only the simulated proof of work (`world.seal`), so it replaces real hashing.
@@ -87,7 +89,7 @@ def _check(
     reason = ""
     with omitting(without):
         try:
-            if asks == _CRASH:
+            if title == _CRASH_TITLE:
                 _run_with_crash(world)
             elif not _run_with_adversary(adapter, world):
                 reason = "the adversary has no lie for the messages of this run"
@@ -96,7 +98,7 @@ def _check(
                 fail(f"invariant {violation}")
             reason = f"the run cannot continue after a violation of {violation.checker}"
     if reason:
-        yield Skipped(asks, reason)
+        yield Skipped(title, reason)
     # An excuse, "invariant: reason", records that a checker skipped or relaxed its check in this run.
     for excuse in sorted(world.excuses):
         name, _, why = excuse.partition(": ")
@@ -114,15 +116,15 @@ def _run_with_crash(world: ExamWorld) -> None:
 
 
 def _run_with_adversary(adapter: Adapter, world: ExamWorld) -> bool:
-    """Let the lightest replica send random lies and retorts to random receivers; return whether it has any."""
+    """Let the replica of least weight send random lies and retorts; return whether it had any to send."""
     random, weights = world.rng, weights_of(world)
     liar = world[weights.index(min(weights))]
     others = [replica for replica in world.instances if replica is not liar]
     world.liars.add(liar.number)
     world.boot()
-    adversary, retorts, can_lie = adapter.make_adversary(liar, random), 0, False
+    adversary, retort_count, can_lie = adapter.make_adversary(liar, random), 0, False
 
-    def twist(sender: Replica, message: Message) -> Mapping[int, Sequence[Message]] | None:
+    def replace_with_lies(sender: Replica, message: Message) -> Mapping[int, Sequence[Message]] | None:
         """Return the lies that replace a message of the liar, by receiver's index; None sends it unchanged."""
         nonlocal can_lie
         names = adapter.lies_for(message)
@@ -134,13 +136,13 @@ def _run_with_adversary(adapter: Adapter, world: ExamWorld) -> bool:
 
     def overhear(receiver: Replica, message: Message) -> None:
         """Show the adversary a message that the liar receives, and send its retorts."""
-        nonlocal retorts
+        nonlocal retort_count
         adversary.overhear(message)
-        if adapter.retorts and retorts < RETORTS_MAX:
+        if adapter.retorts and retort_count < RETORTS_MAX:
             for retort in adversary.retorts(random.choice(adapter.retorts), message):
-                retorts += 1
+                retort_count += 1
                 world.tell(liar, random.choice(others), retort)
 
-    world.twist, world.overhear = twist, overhear
+    world.twist, world.overhear = replace_with_lies, overhear
     world.run(ADVERSARY_EVENTS)
-    return can_lie or retorts > 0
+    return can_lie or retort_count > 0

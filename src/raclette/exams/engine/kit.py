@@ -41,18 +41,18 @@ def questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
     )
     for engine in engines[:1]:
         check_nesting(engine)
-    asks = "a quorum that `proves` accepts also finalises the block"
+    title = "a quorum that `proves` accepts also finalises the block"
     yield Question(
-        asks,
+        title,
         "`proves` must check all that replicas check: observers and syncing nodes see only the certificate",
     )
     # Wrap each engine's quorum callback, so that every quorum of the run passes through `_check_quorum`.
-    tried: list[Quorum[Any]] = []
+    checked: list[Quorum[Any]] = []
     for engine in engines:
-        engine.on_quorum = partial(_check_quorum, tried, engine, engine.on_quorum)  # type: ignore[method-assign]
+        engine.on_quorum = partial(_check_quorum, checked, engine, engine.on_quorum)  # type: ignore[method-assign]
     world.run()
-    if not tried:
-        yield Skipped(asks, "no quorum of the run has the type of `proof`, so `proves` needs your own tests")
+    if not checked:
+        yield Skipped(title, "no quorum of the run has the type of `proof`, so `proves` needs your own tests")
 
 
 def outage_questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
@@ -81,9 +81,9 @@ def _check_long_outage(world: ExamWorld) -> None:
             replica.engine._helper.period = HOUR
     world.begin([b"lost"])
     for _ in range(OUTAGE_STEPS):
-        before = engine.round
+        previous_round = engine.round
         world.run_actions(OUTAGE_EVENTS)
-        if engine.round == before or engine.round > ITEMS_MAX + 1:
+        if engine.round == previous_round or engine.round > ITEMS_MAX + 1:
             break
     # `shows` returns the notes that an engine sends on a stall, and `helps(1)` its messages for a peer in round 1.
     for message in (*engine.shows(), *engine.helps(1)):
@@ -100,10 +100,12 @@ def _check_long_outage(world: ExamWorld) -> None:
 def _check_handlers(engine: Replica) -> None:
     """Check that each `on_*` method matches a message kind, and that each note sent on a stall has such a method."""
     name = type(engine).__name__
-    handled = ["on_" + kind.kind.replace("-", "_") for kind in engine.messages]  # type: ignore[attr-defined]
+    handler_names = ["on_" + kind.kind.replace("-", "_") for kind in engine.messages]  # type: ignore[attr-defined]
     for method in dir(engine):
-        if method.startswith("on_") and method not in handled and not hasattr(Replica, method):
-            raise InvariantBroken(f"protocol exam: {name}.{method} has no message; {accepted_are(method, handled)}")
+        if method.startswith("on_") and method not in handler_names and not hasattr(Replica, method):
+            raise InvariantBroken(
+                f"protocol exam: {name}.{method} has no message; {accepted_are(method, handler_names)}"
+            )
     for note in engine.shows():
         method = "on_" + note.kind.replace("-", "_")
         if not hasattr(engine, method):
@@ -114,25 +116,25 @@ def check_nesting(engine: Replica) -> None:
     """Check the nesting of the declared types: a run may never fill the deepest field. Raises InvariantBroken."""
     # A form is the wire encoding of a type. `engine.proof` is the type of the protocol's certificates.
     forms = engine.codec.forms
-    named = {kind.__name__: forms.fields(kind) for kind in engine.messages if issubclass(kind, Word | Note)}
-    for name, form in (*named.items(), ("`proof`", forms.of(engine.proof))):
+    forms_by_name = {kind.__name__: forms.fields(kind) for kind in engine.messages if issubclass(kind, Word | Note)}
+    for name, form in (*forms_by_name.items(), ("`proof`", forms.of(engine.proof))):
         # The frame of a message or certificate is one more level.
         if (depth := form.depth + 1) > RLP_DEPTH_MAX:
             raise InvariantBroken(f"protocol exam: {name} has {depth} levels; peers decode at most {RLP_DEPTH_MAX}")
 
 
 def _check_quorum(
-    tried: list[Quorum[Any]], engine: Replica, on_quorum: Callable[[Quorum[Any]], None], quorum: Quorum[Any]
+    checked: list[Quorum[Any]], engine: Replica, on_quorum: Callable[[Quorum[Any]], None], quorum: Quorum[Any]
 ) -> None:
     """Pass a quorum to the engine, and check that it finalises whatever `proves` accepts.
 
     `proves` returns the hash of the block that a certificate makes final. Only quorums of the protocol's certificate
-    type, `Quorum[SomeWord]`, can be checked; they are appended to `tried`.
+    type, `Quorum[SomeWord]`, can be checked; they are appended to `checked`.
     """
     on_quorum(quorum)
     if get_args(engine.proof) != (type(quorum.word),):
         return
-    tried.append(quorum)
+    checked.append(quorum)
     try:
         header = engine.chain.header(engine.proves(quorum))
     except InvalidCertificate:

@@ -14,21 +14,22 @@ from raclette.exams.engine.world import ExamWorld, RecordedReplica
 from raclette.sim.harness.replica import Replica
 
 # Blocks before the first outage, so that there are checkpoints and locks.
-CALM_BLOCKS = 5
+WARM_UP_BLOCKS = 5
 # An outage lasts OUTAGE_EVENTS events, enough for a timeout or two. At most PHASES_MAX kinds of votes get an outage of
 # their own.
 OUTAGE_EVENTS, PHASES_MAX = 300, 3
-# Events within which a healed world must execute a transaction (most need 100), and events between two syncs.
+# After an outage, a transaction must be executed within RECOVERY_EVENTS events; most engines need about 100. Block
+# sync runs after every SYNC_EVENTS events.
 RECOVERY_EVENTS, SYNC_EVENTS = 20_000, 400
 # Range of message delays in ms, so that replicas see different orders.
 DELAY_MS = (1, 10)
 
 
 def run_outages(world: ExamWorld) -> str:
-    """Run a fresh world through the outages; return the one after which its chain stopped, or "" if none did."""
+    """Run a fresh world through the outages; return the name of the one that halted its chain, or "" if none did."""
     world.delay = DELAY_MS
     world.start_now()
-    if not all(_executes(world, b"before %d" % number) for number in range(CALM_BLOCKS)):
+    if not all(_submit_and_wait(world, b"before %d" % number) for number in range(WARM_UP_BLOCKS)):
         return "the start"
     # The kinds of single votes, such as prepare and commit, in the order of their first use.
     phases = dict.fromkeys(
@@ -36,7 +37,7 @@ def run_outages(world: ExamWorld) -> str:
     )
     # By description: whether a message is dropped. `place` is a replica's index.
     outages: dict[str, Callable[[Replica, Replica, Message], bool]] = {
-        **{f"the loss of {kind} messages": partial(_is_of, kind) for kind in list(phases)[:PHASES_MAX]},
+        **{f"the loss of {kind} messages": partial(_is_of_kind, kind) for kind in list(phases)[:PHASES_MAX]},
         "the loss of proposals": lambda sender, receiver, message: carries_block(message),
         "the loss of all votes": lambda sender, receiver, message: _is_vote(message),
         "the silence of one replica": lambda sender, receiver, message: sender.place == 0,
@@ -46,7 +47,7 @@ def run_outages(world: ExamWorld) -> str:
         world.submit(b"during " + name.encode())
         world.run_actions(OUTAGE_EVENTS)
         world.heal()
-        if not _executes(world, b"after " + name.encode()):
+        if not _submit_and_wait(world, b"after " + name.encode()):
             return name
     return ""
 
@@ -55,11 +56,11 @@ def _is_vote(message: Message) -> bool:
     return bool(message.claims()) and not carries_block(message)
 
 
-def _is_of(kind: str, sender: Replica, receiver: Replica, message: Message) -> bool:
+def _is_of_kind(kind: str, sender: Replica, receiver: Replica, message: Message) -> bool:
     return message.kind == kind
 
 
-def _executes(world: ExamWorld, transaction: bytes) -> bool:
+def _submit_and_wait(world: ExamWorld, transaction: bytes) -> bool:
     """Submit a transaction and run, with periodic block sync; return whether all replicas include it in time."""
     world.submit(transaction)
     for _ in range(0, RECOVERY_EVENTS, SYNC_EVENTS):

@@ -31,10 +31,10 @@ from raclette.sim.harness.replica import Replica, feed
 
 # Added to a number: 1 gives the next round; 2, 4 and 12 keep its remainder by a small count of phases or leaders; the
 # powers of 256 keep its low bytes.
-STEPS = (1, 2, 4, 12, 1 << 8, 1 << 16, 1 << 32)
+INCREMENTS = (1, 2, 4, 12, 1 << 8, 1 << 16, 1 << 32)
 # Only this many leading numbers of a message are changed: its own fields come first, and proofs usually follow.
 NUMBERS_MAX = 10
-# Periods that are sampled: per kind for the messages to change, and per kind and sender for the donors.
+# Messages of at most this many periods are mutated for each kind, and kept as donors for each kind and sender.
 PERIODS_MAX = 6
 
 
@@ -53,11 +53,13 @@ def _check_chains(world: ExamWorld) -> None:
     engine = world.new_engine(replica.node_id, chain, records={})
     feed(engine, chain, Started(world.start_time))
     # One sample for each (kind, number of signatures).
-    first: dict[tuple[str, int], Message] = {}
+    samples: dict[tuple[str, int], Message] = {}
     for _, message in world.sent:
-        first.setdefault((message.kind, len(message.claims())), message)
-    for message in first.values():
-        if _signatures(message.claims()) & _signatures(_claims(engine, replica.engine.encode(message))):
+        samples.setdefault((message.kind, len(message.claims())), message)
+    for message in samples.values():
+        if _plain_signatures(message.claims()) & _plain_signatures(
+            _decode_claims(engine, replica.engine.encode(message))
+        ):
             fail(f"{message.kind}: its signature is also valid on a chain with another id")
     header = replica.chain.canonical(1)
     certificate = replica.chain.certificate(header.hash) if header is not None else b""
@@ -67,16 +69,16 @@ def _check_chains(world: ExamWorld) -> None:
         claims = engine.check_certificate(header, certificate)
     except InvalidCertificate:
         return
-    if any(map(world.signatures.holds, _signatures(claims))):
+    if any(map(world.signatures.holds, _plain_signatures(claims))):
         fail("a block's certificate is also valid on a chain with another id")
 
 
-def _signatures(claims: Sequence[Claim]) -> set[Claim]:
+def _plain_signatures(claims: Sequence[Claim]) -> set[Claim]:
     """Return the ordinary signatures. Claims of another length are lottery (VRF) proofs, which vote for nothing."""
     return {claim for claim in claims if len(claim.signature) == SIGNATURE_BYTES}
 
 
-def _claims(engine: Engine, payload: bytes) -> tuple[Claim, ...]:
+def _decode_claims(engine: Engine, payload: bytes) -> tuple[Claim, ...]:
     try:
         return engine.decode(payload).claims()
     except DecodeError:
@@ -85,11 +87,11 @@ def _claims(engine: Engine, payload: bytes) -> tuple[Claim, ...]:
 
 def _check_kinds(world: ExamWorld) -> None:
     """Check that votes of two kinds never have the same single claim, unless one message wraps the other."""
-    encode, first = world[0].engine.encode, dict[Claim, Message]()
+    encode, first_by_claim = world[0].engine.encode, dict[Claim, Message]()
     for _, message in world.sent:
         if author_of(message) is None or len(message.claims()) > 1 or carries_block(message):
             continue
-        other = first.setdefault(message.claims()[0], message)
+        other = first_by_claim.setdefault(message.claims()[0], message)
         if other.kind != message.kind:
             shorter, longer = sorted((encode(other)[1:], encode(message)[1:]), key=len)
             if shorter not in longer:
@@ -106,18 +108,18 @@ class WatchedWorld(ExamWorld):
         self._checked: dict[str, dict[bytes, Message]] = {}
         self._donors: dict[tuple[str, bytes], dict[bytes, Message]] = {}
         for sender, message in earlier.sent:
-            _add_period(self._donors.setdefault((message.kind, sender), {}), earlier[0].engine, message)
+            _sample_if_new_period(self._donors.setdefault((message.kind, sender), {}), earlier[0].engine, message)
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
         """Send a message, after checking it if it is the first of a sampled period."""
         message, engine = effect.message, sender.engine
-        if _add_period(self._checked.setdefault(message.kind, {}), engine, message):
+        if _sample_if_new_period(self._checked.setdefault(message.kind, {}), engine, message):
             donors = [donor for author in self.ids for donor in self._donors.get((message.kind, author), {}).values()]
-            _check(engine, message, donors)
+            _check_mutations(engine, message, donors)
         super().say(sender, effect)
 
 
-def _add_period(periods: dict[bytes, Message], engine: Engine, message: Message) -> bool:
+def _sample_if_new_period(periods: dict[bytes, Message], engine: Engine, message: Message) -> bool:
     """Keep a signed message if its first number is new and there is room; return whether it was kept."""
     if len(periods) >= PERIODS_MAX or not _is_statement(message):
         return False
@@ -133,18 +135,18 @@ def _is_statement(message: Message) -> bool:
     return author_of(message) is not None or (len(message.claims()) == 1 and not has_blocks)
 
 
-def _check(engine: Engine, message: Message, donors: Sequence[Message]) -> None:
-    """Try all mutations of one message. `field.plus(step)` is its payload with that number raised."""
+def _check_mutations(engine: Engine, message: Message, donors: Sequence[Message]) -> None:
+    """Try all mutations of one message. `field.plus(increment)` is its payload with that number raised."""
     payload, claims = engine.encode(message), message.claims()
     for field in islice(numbers_of(payload), NUMBERS_MAX):
-        for step in STEPS:
-            _require_same(engine, message, field.plus(step), {claims: payload})
+        for increment in INCREMENTS:
+            _require_signature_invalid(engine, message, field.plus(increment), {claims: payload})
     for changed in (*_with_raised_pairs(payload), *_with_other_hashes(payload)):
-        _require_same(engine, message, changed, {claims: payload})
+        _require_signature_invalid(engine, message, changed, {claims: payload})
     for donor in donors:
         donor_payload = engine.encode(donor)
-        for changed in _with_parts(payload, donor_payload):
-            _require_same(engine, message, changed, {claims: payload, donor.claims(): donor_payload})
+        for changed in _spliced(payload, donor_payload):
+            _require_signature_invalid(engine, message, changed, {claims: payload, donor.claims(): donor_payload})
 
 
 def _with_raised_pairs(payload: bytes) -> Iterator[bytes]:
@@ -164,27 +166,29 @@ def _with_other_hashes(payload: bytes) -> Iterator[bytes]:
             yield payload[:1] + rlp.encode([*items[:index], flipped(item), *items[index + 1 :]])
 
 
-def _with_parts(payload: bytes, donor: bytes) -> Iterator[bytes]:
+def _spliced(payload: bytes, donor: bytes) -> Iterator[bytes]:
     """Yield, for each split point, the message's leading items followed by the donor's remaining ones."""
     items, donor_items = items_of(payload), items_of(donor)
     for index in range(1, min(len(items), len(donor_items))):
         yield payload[:1] + rlp.encode([*items[:index], *donor_items[index:]])
 
 
-def _require_same(engine: Engine, message: Message, changed: bytes, signed: Mapping[tuple[Claim, ...], bytes]) -> None:
+def _require_signature_invalid(
+    engine: Engine, message: Message, changed: bytes, genuine: Mapping[tuple[Claim, ...], bytes]
+) -> None:
     """Fail if a genuine signature is still valid for `changed`, although that decodes to a different message.
 
-    `signed` maps the claims of each genuine message to its payload.
+    `genuine` maps the claims of each genuine message to its payload.
     """
     try:
         decoded = engine.decode(changed)
     except DecodeError:
         return
     # ROUNDS lists attribute names such as "view" and "height". A message's first claim is its author's.
-    is_moved = any(getattr(decoded, name, None) != getattr(message, name, None) for name in ROUNDS)
-    if is_moved and decoded.claims()[:1] == message.claims()[:1]:
+    is_other_period = any(getattr(decoded, name, None) != getattr(message, name, None) for name in ROUNDS)
+    if is_other_period and decoded.claims()[:1] == message.claims()[:1]:
         fail(f"{message.kind}: its author's signature is also valid in another period: {changed.hex()}")
     # A closed message is an undecoded envelope for a nested engine that is not running; it has no claims.
-    original = None if is_closed(decoded) else signed.get(decoded.claims())
+    original = None if is_closed(decoded) else genuine.get(decoded.claims())
     if original is not None and engine.encode(decoded) != original:
         fail(f"{message.kind}: its signature is also valid in another period: {original.hex()} and {changed.hex()}")

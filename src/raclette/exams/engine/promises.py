@@ -25,7 +25,7 @@ Remembers: TypeAlias = Callable[[Any, Message], bool]
 
 # Which occurrences of a situation are checked, counted from 0. The first alone is not enough, since the engine may not
 # have a lock or a parent block yet.
-CHECKED = frozenset((0, 1, 4, 16))
+CHECKED_OCCURRENCES = frozenset((0, 1, 4, 16))
 
 
 def check_promises(world: ExamWorld, remembers: Remembers | None) -> None:
@@ -46,12 +46,13 @@ def check_promises(world: ExamWorld, remembers: Remembers | None) -> None:
                     continue
                 situation = message.kind, _cause(event), *dict.fromkeys(map(label_of, effects))
                 occurrences[situation] += 1
-                if occurrences[situation] - 1 not in CHECKED:
+                if occurrences[situation] - 1 not in CHECKED_OCCURRENCES:
                     continue
                 if remembers is not None:
-                    is_remembered = remembers(_restarted(snapshot, snapshot.disk.records, event.now)[0], message)
+                    engine, _ = _restarted(snapshot, snapshot.disk.records, event.now)
+                    is_remembered = remembers(engine, message)
                 else:
-                    is_remembered = reader.read(message) is None or not _is_late(
+                    is_remembered = reader.read(message) is None or not _needs_later_record(
                         snapshot, effects[index:], message, event.now
                     )
                 if not is_remembered:
@@ -71,13 +72,18 @@ def _restarted(snapshot: Snapshot, records: Mapping[bytes, bytes], now: int) -> 
     return engine, signatures.shown
 
 
-def _is_late(snapshot: Snapshot, following: Sequence[Effect], message: Message, now: int) -> bool:
+def _needs_later_record(snapshot: Snapshot, following: Sequence[Effect], message: Message, now: int) -> bool:
     """Return whether a restarted engine repeats the message only if it also has the records that followed it."""
-    later = Disk(dict(snapshot.disk.records))
+    later_disk = Disk(dict(snapshot.disk.records))
     for effect in following:
         if isinstance(effect, Persist):
-            later.store(effect)
+            later_disk.store(effect)
     signature = message.claims()[0].signature  # the author's signature comes first
-    if later.records == snapshot.disk.records or signature in _restarted(snapshot, snapshot.disk.records, now)[1]:
+
+    def is_resent(records: Mapping[bytes, bytes]) -> bool:
+        _, resent_signatures = _restarted(snapshot, records, now)
+        return signature in resent_signatures
+
+    if later_disk.records == snapshot.disk.records or is_resent(snapshot.disk.records):
         return False
-    return signature in _restarted(snapshot, later.records, now)[1]
+    return is_resent(later_disk.records)

@@ -28,24 +28,24 @@ from raclette.primitives.units import HOUR, MILLISECOND, SECOND
 from raclette.protocols.mining.engine import RuleEngine
 from raclette.sim.harness.replica import Replica
 
-# The branches are delivered alternately, in TURNS turns. The first turn has SHORTEST blocks, or more until the
-# branches' validators differ, but at most LONGEST. Each further turn extends the other branch until it is LEAD blocks
-# longer.
-SHORTEST, LONGEST, LEAD, TURNS = 7, 48, 3, 3
-# Most events while the branches grow.
-EVENTS = 8_000
+# The branches are delivered alternately, in TURNS turns. The first turn has SHORTEST_TURN blocks, or more until the
+# branches' validators differ, but at most LONGEST_TURN. Each further turn extends the other branch until it is
+# LEAD_BLOCKS blocks longer.
+SHORTEST_TURN, LONGEST_TURN, LEAD_BLOCKS, TURNS = 7, 48, 3, 3
+# The branches must grow within this many events.
+GROWTH_EVENTS = 8_000
 # Factor by which the second half mines more slowly, so that the branches differ in times and difficulty.
-SLOWER = 3
+SLOWDOWN = 3
 # Time for an engine to act on a message.
 SETTLE_MS = 10
 # A *probe* is a candidate with an ancestor's timestamp. Probes go this many blocks below the head: more than half of
 # the ancestors whose median may bound a timestamp.
-PROBES = 8
+PROBE_DEPTH = 8
 # A stay on one branch that outlasts the time for which an engine waits before it finalises a block.
-PAUSE = HOUR
+PAUSE_NS = HOUR
 
 
-class _Staked(LightChain):
+class _ShiftingStakesChain(LightChain):
     """A chain on which each block has its own stakes, and one more validator with the least stake."""
 
     def members(self, block_hash: bytes) -> tuple[Member, ...]:
@@ -63,39 +63,41 @@ class ForkedWorld(ExamWorld):
     """A world in which stakes change with each block, and whose second half mines slowly."""
 
     def new_chain(self) -> LightChain:
-        return self.chain_of(_Staked)
+        return self.chain_of(_ShiftingStakesChain)
 
     def search_time(self, replica: Replica, target: int) -> int | None:
         duration = super().search_time(replica, target)
-        return duration and duration * (SLOWER if replica.place >= len(self.ids) // 2 else 1)
+        return duration and duration * (SLOWDOWN if replica.place >= len(self.ids) // 2 else 1)
 
 
-def check_reorganisations(make: Callable[[], ForkedWorld], limit: int | None) -> bool:
+def check_reorganisations(make: Callable[[], ForkedWorld], limit_s: int | None) -> bool:
     """Compare engines with and without reorganisations; return whether there were any. Raises InvariantBroken.
 
-    `limit` is the time (s) by which a block may be ahead of the clock. The engines' clocks lag by almost that much, so
-    that a candidate's timestamp depends on its ancestors, and thus on the branch, rather than on the clock.
+    `limit_s` is the time (s) by which a block may be ahead of the clock. The engines' clocks lag by almost that much,
+    so that a candidate's timestamp depends on its ancestors, and thus on the branch, rather than on the clock.
     """
     grown = make()
-    first_length = _grow(grown)
+    first_length = _grow_branches(grown)
     if not first_length:
         return False
-    branches = _branches(grown)
-    # `both` gets both branches, and `straight[i]` only branch i.
-    both, *straight = (_Follower(make(), grown) for _ in range(3))
+    branches = _messages_by_half(grown)
+    # `reorganised` gets both branches, and `straight[i]` only branch i.
+    reorganised, *straight = (_Follower(make(), grown) for _ in range(3))
     compared = False
     for turn in range(TURNS):
-        other = straight[turn % 2]
+        reference = straight[turn % 2]
         while (
-            _height(other.node) <= first_length + turn * LEAD and (sent := next(branches[turn % 2], None)) is not None
+            _mining_height(reference.node) <= first_length + turn * LEAD_BLOCKS
+            and (sent := next(branches[turn % 2], None)) is not None
         ):
-            now = max(both.world.now, _due(sent[1], limit, grown))
-            for follower in (both, other):
-                follower.hear(now, *sent)
-            if turn and both.tip == other.tip:
+            sender, message = sent
+            now = max(reorganised.world.now, _delivery_time_ns(message, limit_s, grown))
+            for follower in (reorganised, reference):
+                follower.receive(now, sender, message)
+            if turn and reorganised.heads == reference.heads:
                 compared = True
-                _compare(both, other)
-    reasons = both.accusations - straight[0].accusations - straight[1].accusations
+                _compare(reorganised, reference)
+    reasons = reorganised.accusations - straight[0].accusations - straight[1].accusations
     if reasons:
         fail(f"an engine accuses honest peers of {', '.join(sorted(reasons))} only if it has another branch")
     _check_finality(make, grown, first_length)
@@ -104,28 +106,28 @@ def check_reorganisations(make: Callable[[], ForkedWorld], limit: int | None) ->
 
 def _check_finality(make: Callable[[], ForkedWorld], grown: ExamWorld, first_length: int) -> None:
     """Check that the time that an engine spent on one branch does not make the blocks of another final."""
-    both, straight = (_Follower(make(), grown) for _ in range(2))
-    old, new = _branches(grown)
-    while _height(both.node) <= first_length and (sent := next(old, None)) is not None:
-        both.hear(max(both.world.now, grown.now), *sent)
-    later = both.world.now + PAUSE
-    for sent in new:
-        now = max(both.world.now, later)
-        for follower in (both, straight):
-            follower.hear(now, *sent)
-        final, expected = (follower.node.chain.finalized.number for follower in (both, straight))
-        if both.tip == straight.tip and final > expected:
+    reorganised, straight = (_Follower(make(), grown) for _ in range(2))
+    old_branch, new_branch = _messages_by_half(grown)
+    while _mining_height(reorganised.node) <= first_length and (sent := next(old_branch, None)) is not None:
+        reorganised.receive(max(reorganised.world.now, grown.now), *sent)
+    later = reorganised.world.now + PAUSE_NS
+    for sent in new_branch:
+        now = max(reorganised.world.now, later)
+        for follower in (reorganised, straight):
+            follower.receive(now, *sent)
+        final, expected = (follower.node.chain.finalized.number for follower in (reorganised, straight))
+        if reorganised.heads == straight.heads and final > expected:
             fail(f"block {final} is final after a reorganisation, but not at an engine that went straight to that head")
 
 
-def _due(message: Message, limit: int | None, grown: ExamWorld) -> int:
+def _delivery_time_ns(message: Message, limit_s: int | None, grown: ExamWorld) -> int:
     """Return the earliest time (ns) at which a message of the finished world `grown` is delivered."""
-    if limit is None or grown[0].engine.needs_certificate:
+    if limit_s is None or grown[0].engine.needs_certificate:
         return grown.now
-    return (message.header.timestamp - max(0, limit - TOLERANCE_S)) * SECOND if carries_block(message) else 0
+    return (message.header.timestamp - max(0, limit_s - TOLERANCE_S)) * SECOND if carries_block(message) else 0
 
 
-def _grow(world: ForkedWorld) -> int:
+def _grow_branches(world: ForkedWorld) -> int:
     """Let both halves of a fresh world build a branch; return the first turn's length, or 0 if they stay too short."""
     half = len(world.ids) // 2
     world.isolate(*range(half))
@@ -134,38 +136,44 @@ def _grow(world: ForkedWorld) -> int:
     world.load(period=2 * SECOND)
     sides = (world[0], world[half])
 
-    def reaches(length: int) -> bool:
+    def grow_to(length: int) -> bool:
         """Run until both branches have `length` blocks; return False if the events run out first."""
-        return all(world.run_actions(EVENTS - world.events, partial(_exceeds, side, length)) for side in sides)
+        return all(
+            world.run_actions(GROWTH_EVENTS - world.events, partial(_has_blocks, side, length)) for side in sides
+        )
 
-    def are_alike() -> bool:
+    def are_validators_alike() -> bool:
         """Return whether there are validators, and the slow half's still equal the fast half's or the initial ones."""
         fast, slow = (side.engine.validators() for side in sides)
         return bool(fast) and (fast == slow or slow == initial)
 
-    initial, first = world[half].engine.validators(), SHORTEST
-    while reaches(first) and are_alike() and first < LONGEST:
-        first += 1
-    return first if reaches(first + (TURNS - 2) * LEAD) and _exceeds(sides[0], first + LEAD) else 0
+    initial, first_length = world[half].engine.validators(), SHORTEST_TURN
+    while grow_to(first_length) and are_validators_alike() and first_length < LONGEST_TURN:
+        first_length += 1
+    return (
+        first_length
+        if grow_to(first_length + (TURNS - 2) * LEAD_BLOCKS) and _has_blocks(sides[0], first_length + LEAD_BLOCKS)
+        else 0
+    )
 
 
-def _exceeds(replica: Replica, length: int) -> bool:
-    return _height(replica) > length
+def _has_blocks(replica: Replica, length: int) -> bool:
+    return _mining_height(replica) > length
 
 
-def _height(replica: Replica) -> int:
+def _mining_height(replica: Replica) -> int:
     """Return the number of the block that the replica mines, or would mine."""
     return max(replica.chain.head.number + 1, replica.search.header.number if replica.search is not None else 0)
 
 
-def _branches(world: ExamWorld) -> list[Iterator[tuple[bytes, Message]]]:
+def _messages_by_half(world: ExamWorld) -> list[Iterator[tuple[bytes, Message]]]:
     """Return the messages of each half of a finished world."""
     half = len(world.ids) // 2
     return [iter(_messages(world, senders)) for senders in (world.ids[:half], world.ids[half:])]
 
 
 def _messages(world: ExamWorld, senders: Sequence[bytes]) -> list[tuple[bytes, Message]]:
-    """Return (sender, message) of all that these nodes sent; with quorum finality, without votes and proposals."""
+    """Return these nodes' messages as (sender, message). If a quorum finalises blocks, omit votes and proposals."""
     sent = [(sender, message) for sender, message in world.sent if sender in senders]
     if not world[0].engine.needs_certificate:
         return sent
@@ -199,18 +207,19 @@ class _Follower:
             self._fetched.add(effect.block_hash)
             self.world.at(MILLISECOND, answer)
 
-    def hear(self, now: int, sender: bytes, message: Message) -> None:
+    def receive(self, now: int, sender: bytes, message: Message) -> None:
         """Deliver a message at the time `now` (ns), and give the engine time to act."""
         self.world.skip_to(now)
+        # `arrival` returns the action that delivers the message; it is run at once.
         self.world.arrival(self.node, self.node, message, sender)()
         self.world.run_for(SETTLE_MS)
 
     @property
-    def tip(self) -> tuple[bytes, bytes]:
+    def heads(self) -> tuple[bytes, bytes]:
         """The hashes of the head, and of the head of a separate chain that the engine mines (empty if it has none)."""
         search = self.node.search
-        is_other = search is not None and self.node.chain.header(search.header.parent_hash) is None
-        return self.node.chain.head.hash, search.header.parent_hash if search is not None and is_other else b""
+        is_separate_chain = search is not None and self.node.chain.header(search.header.parent_hash) is None
+        return self.node.chain.head.hash, search.header.parent_hash if search is not None and is_separate_chain else b""
 
     @property
     def accusations(self) -> set[str]:
@@ -222,8 +231,8 @@ class _Follower:
         adopting = [step.effects for step in self.node.history if any(isinstance(one, Adopt) for one in step.effects)]
         return [{effect.name for effect in effects if isinstance(effect, SetTimer)} for effects in adopting]
 
-    def traits(self, probes: Sequence[Header]) -> Iterator[tuple[str, Any]]:
-        """Yield what must depend on the head alone, by name."""
+    def observations(self, probes: Sequence[Header]) -> Iterator[tuple[str, Any]]:
+        """Yield (description, value) for each property of the engine that must depend on its head alone."""
         node, search = self.node, self.node.search
         yield "set of validators", node.engine.validators()
         yield "block to mine on", search and search.header.parent_hash
@@ -247,7 +256,9 @@ class _Follower:
 
 def _compare(reorganised: _Follower, straight: _Follower) -> None:
     probes = list(_probes(straight))
-    for (name, actual), (_, expected) in zip(reorganised.traits(probes), straight.traits(probes), strict=True):
+    for (name, actual), (_, expected) in zip(
+        reorganised.observations(probes), straight.observations(probes), strict=True
+    ):
         if actual != expected:
             fail(f"an engine has another {name} after a reorganisation than one that went straight to that head")
     # The straight engine must judge the other's candidate as it judges its own.
@@ -270,6 +281,6 @@ def _probes(follower: _Follower) -> Iterator[Header]:
     search, chain = follower.node.search, follower.node.chain
     if search is None or search.header.parent_hash != chain.head.hash:
         return
-    ancestors = filter(None, map(chain.canonical, range(chain.head.number - PROBES, chain.head.number + 1)))
+    ancestors = filter(None, map(chain.canonical, range(chain.head.number - PROBE_DEPTH, chain.head.number + 1)))
     for timestamp in sorted({search.header.timestamp, *(header.timestamp for header in ancestors)}):
         yield replace(search.header, timestamp=timestamp)

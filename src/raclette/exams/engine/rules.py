@@ -30,12 +30,11 @@ from raclette.primitives.rlp import Item
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.primitives.units import HOUR, SECOND
 
-# Blocks whose headers are changed.
-BLOCKS = 3
+MUTATED_BLOCKS = 3
 # Offsets (s) of the timestamps that are tried, from the parent's timestamp and from the clock.
-SECONDS = (-1, 0, 1, 2, 5, 15, 16, 60, 3_601)
-# Random parameter sets tried besides the range limits, changes per set, and events per world.
-SETS, CHANGES, EVENTS = 4, 2, 300
+TIME_OFFSETS_S = (-1, 0, 1, 2, 5, 15, 16, 60, 3_601)
+# Besides the range limits, `check_boundary_values` tries random sets of parameters, each in a short run.
+RANDOM_SETS, CHANGES_PER_SET, EVENTS_PER_SET = 4, 2, 300
 # More events of one engine at one instant indicate a loop of zero-delay timers.
 AT_ONCE_MAX = 60
 # The highest difficulty (expected number of hashes) for which these checks compute a proof of work.
@@ -45,39 +44,39 @@ TRIES_MAX = 1 << 10
 def check_headers(exam: ExamWorld) -> None:
     """Mutate each field of valid headers and compare the engines' verdicts. Raises InvariantBroken."""
     chain = exam[0].chain
-    fresh = exam.new_engine(exam[3].node_id, exam.new_chain(), records={})
-    engines = [exam[0].engine, exam[1].engine, fresh]
-    for number in range(1, min(chain.head.number, BLOCKS) + 1):
+    new_node = exam.new_engine(exam[3].node_id, exam.new_chain(), records={})
+    engines = [exam[0].engine, exam[1].engine, new_node]
+    for number in range(1, min(chain.head.number, MUTATED_BLOCKS) + 1):
         header, parent = chain.canonical(number), chain.canonical(number - 1)
         if header is None or parent is None:
             return
-        for field_name, changed in _odd_headers(header, parent, exam.now // SECOND):
+        for field_name, changed in _mutated_headers(header, parent, exam.now // SECOND):
             mutated = exam.sealed_again(changed) if changed.difficulty <= TRIES_MAX else changed
             # For every second block, set the clock to the header's own time, so that it is not refused for being ahead.
             now = exam.now if number % 2 else mutated.timestamp * SECOND
-            answers = [answer_to(engine, mutated, parent, chain.header, now) for engine in engines]
-            if len(set(answers)) > 1:
-                fail(f"all engines judge a header alike: with another {field_name} they say {', '.join(answers)}")
-            if answers[0] == "taken" and answer_to(fresh, mutated, parent, chain.header, now + HOUR) != "taken":
+            verdicts = [answer_to(engine, mutated, parent, chain.header, now) for engine in engines]
+            if len(set(verdicts)) > 1:
+                fail(f"all engines judge a header alike: with another {field_name} they say {', '.join(verdicts)}")
+            if verdicts[0] == "taken" and answer_to(new_node, mutated, parent, chain.header, now + HOUR) != "taken":
                 fail(f"a header that is taken now is taken an hour later: not so with another {field_name}")
-            _check_refusal(fresh, header, mutated, field_name, is_taken=answers[0] == "taken")
+            _check_refusal(new_node, header, mutated, field_name, is_accepted=verdicts[0] == "taken")
 
 
-def _odd_headers(header: Header, parent: Header, now: int) -> Iterator[tuple[str, Header]]:
+def _mutated_headers(header: Header, parent: Header, now: int) -> Iterator[tuple[str, Header]]:
     """Yield (field name, header with that field changed). `now` is in seconds."""
-    for seconds in SECONDS:
+    for seconds in TIME_OFFSETS_S:
         for base in (parent.timestamp, now):
             yield "timestamp", replace(header, timestamp=max(0, base + seconds))
     for field in fields(header):
         value = getattr(header, field.name)
         if isinstance(value, int) and field.name in ("number", "difficulty"):
-            yield field.name, _with(header, field.name, value + 1)
-            yield field.name, _with(header, field.name, value - 1)
+            yield field.name, _with_field(header, field.name, value + 1)
+            yield field.name, _with_field(header, field.name, value - 1)
         elif isinstance(value, bytes) and value:
-            yield field.name, _with(header, field.name, flipped(value))
+            yield field.name, _with_field(header, field.name, flipped(value))
 
 
-def _with(header: Header, name: str, value: Any) -> Header:
+def _with_field(header: Header, name: str, value: Any) -> Header:
     return replace(header, **{name: value})
 
 
@@ -94,11 +93,11 @@ def answer_to(
     return "taken"
 
 
-def _check_refusal(engine: Engine, header: Header, mutated: Header, field_name: str, *, is_taken: bool) -> None:
+def _check_refusal(engine: Engine, header: Header, mutated: Header, field_name: str, *, is_accepted: bool) -> None:
     """Fail if the engine accepted another number or parent hash, or a difficulty that changes the block's weight."""
-    if is_taken and field_name in ("number", "parent_hash"):
+    if is_accepted and field_name in ("number", "parent_hash"):
         fail(f"a header with another {field_name} does not follow its parent")
-    if is_taken and field_name == "difficulty" and engine.weight(mutated) != engine.weight(header):
+    if is_accepted and field_name == "difficulty" and engine.weight(mutated) != engine.weight(header):
         fail("a proposer cannot choose its block's weight: another difficulty is refused or ignored")
 
 
@@ -110,26 +109,26 @@ def check_certificates(exam: ExamWorld) -> None:
     chain = exam[0].chain
     header = chain.canonical(1) if exam[0].engine.needs_certificate and chain.finalized.number else None
     block = chain.block(header.hash) if header is not None else None
-    remaining: bytes | None = chain.certificate(block.hash) if block is not None else None
-    if block is None or not remaining:
+    next_certificate: bytes | None = chain.certificate(block.hash) if block is not None else None
+    if block is None or not next_certificate:
         return
-    if not _proved_by(exam, block, remaining):
+    if not _accepted_signers(exam, block, next_certificate):
         fail("a syncing node accepts a final block with its certificate")
     # Each pass tries all variants, and the next continues with one that is still valid with fewer signers.
-    while remaining:
-        certificate, remaining = remaining, None
-        signer_count = len(_proved_by(exam, block, certificate))
-        for changed in (certificate, *_changed(certificate)):
-            signers = _proved_by(exam, block, changed)
-            if _repeats(signers) and _is_proved_by_repeating(exam, block, certificate):
+    while next_certificate:
+        certificate, next_certificate = next_certificate, None
+        signer_count = len(_accepted_signers(exam, block, certificate))
+        for changed in (certificate, *_certificate_variants(certificate)):
+            signers = _accepted_signers(exam, block, changed)
+            if _has_duplicates(signers) and _is_proved_by_repeating(exam, block, certificate):
                 fail("a certificate counts no signature twice")
-            if len(signers) == 1 and _counts_alike(exam):
+            if len(signers) == 1 and _has_equal_weights(exam):
                 fail("a single signature is no certificate if one node may be Byzantine")
             if 0 < len(signers) < signer_count:
-                remaining = changed
+                next_certificate = changed
 
 
-def _repeats(signers: list[bytes]) -> bool:
+def _has_duplicates(signers: list[bytes]) -> bool:
     return len(set(signers)) < len(signers)
 
 
@@ -138,14 +137,18 @@ def _is_proved_by_repeating(exam: ExamWorld, block: Block, certificate: bytes) -
 
     A repeat in a valid certificate proves no bug by itself, since the engine may just ignore it.
     """
-    refused = (short for short in _changed(certificate) if not _proved_by(exam, block, short))
-    return any(_repeats(_proved_by(exam, block, padded)) for short in refused for padded in _changed(short))
+    refused = (short for short in _certificate_variants(certificate) if not _accepted_signers(exam, block, short))
+    return any(
+        _has_duplicates(_accepted_signers(exam, block, padded))
+        for short in refused
+        for padded in _certificate_variants(short)
+    )
 
 
-def _proved_by(exam: ExamWorld, block: Block, certificate: bytes) -> list[bytes]:
+def _accepted_signers(exam: ExamWorld, block: Block, certificate: bytes) -> list[bytes]:
     """Return the signers with which a new node finalises the block; empty if it does not."""
     chain = exam.new_chain()
-    engine = exam.new_engine(exam[3].node_id, chain, {})
+    engine = exam.new_engine(exam[3].node_id, chain, records={})
     try:
         claims = engine.check_certificate(block.header, certificate)
     except InvalidCertificate:
@@ -165,37 +168,37 @@ def _signers(claims: Sequence[Claim]) -> list[bytes]:
     return [claim.author for claim in signed if claim.digest == commonest[0][0]] if commonest else []
 
 
-def _counts_alike(exam: ExamWorld) -> bool:
+def _has_equal_weights(exam: ExamWorld) -> bool:
     """Return whether all votes weigh about the same: no explicit weights, and stakes within 25 % of each other."""
     stakes = [member.stake for member in exam.roll]
     return not exam.parameters.get("weights") and (not stakes or 4 * max(stakes) <= 5 * min(stakes))
 
 
-def _changed(certificate: bytes) -> Iterator[bytes]:
+def _certificate_variants(certificate: bytes) -> Iterator[bytes]:
     """Yield variants of an RLP certificate: a list item removed or duplicated, or a signer's bit cleared."""
     try:
         whole = rlp.decode(certificate)
     except DecodeError:
         return
     if isinstance(whole, list):
-        for changed in _changed_lists(whole):
+        for changed in _list_variants(whole):
             yield rlp.encode(changed)
 
 
-def _changed_lists(items: list[Item]) -> Iterator[list[Any]]:
+def _list_variants(items: list[Item]) -> Iterator[list[Any]]:
     for index, item in enumerate(items):
         before, after = items[:index], items[index + 1 :]
         if isinstance(item, list):
-            yield from ([*before, changed, *after] for changed in _changed_lists(item))
+            yield from ([*before, changed, *after] for changed in _list_variants(item))
             yield from ([*before, item[:at] + item[at + 1 :], *after] for at in range(len(item)))
             yield from ([*before, item[: at + 1] + item[at:], *after] for at in range(len(item)))
         elif after and isinstance(after[0], bytes) and after[0] and len(after[0]) % SIGNATURE_BYTES == 0:
             # The next item looks like concatenated signatures, so read this one as the bit field of their signers.
-            for bits, joined in _without_a_bit(int.from_bytes(item, "big"), after[0]):
+            for bits, joined in _without_one_signer(int.from_bytes(item, "big"), after[0]):
                 yield [*before, bits, joined, *after[1:]]
 
 
-def _without_a_bit(bits: int, joined: bytes) -> Iterator[tuple[bytes, bytes]]:
+def _without_one_signer(bits: int, joined: bytes) -> Iterator[tuple[bytes, bytes]]:
     """Yield the signer bit field and the joined signatures without each signer in turn."""
     signers = [bit for bit in range(bits.bit_length()) if bits >> bit & 1]
     for index, bit in enumerate(signers):
@@ -211,18 +214,21 @@ def check_boundary_values(exam: ExamWorld, model: type[BaseModel]) -> None:
     """Run short worlds with other parameters that the model accepts. Raises InvariantBroken."""
     # One set has every parameter at its lowest accepted value, and one at its highest.
     extremes = [extreme_parameters(model, exam.parameters, highest=highest) for highest in (False, True)]
-    for parameters in (*extremes, *(draw_parameters(model, exam.parameters, exam.rng, CHANGES) for _ in range(SETS))):
+    for parameters in (
+        *extremes,
+        *(draw_parameters(model, exam.parameters, exam.rng, CHANGES_PER_SET) for _ in range(RANDOM_SETS)),
+    ):
         changes = {name: value for name, value in parameters.items() if value != exam.parameters.get(name)}
         try:
             world = ExamWorld(
                 exam.factory,
                 parameters,
                 seed=1,
-                sealer=_at_most(exam.sealer),
+                sealer=_bounded_sealer(exam.sealer),
                 roll=lambda ids: exam.roll,
                 engines=len(exam.ids),
             )
-            world.run(EVENTS)
+            world.run(EVENTS_PER_SET)
         except ConfigError as error:
             fail(f"what its model accepts, an engine accepts: {error}")
         except Exception as error:
@@ -230,7 +236,7 @@ def check_boundary_values(exam: ExamWorld, model: type[BaseModel]) -> None:
         _check_world(world, changes)
 
 
-def _at_most(sealer: Sealer) -> Sealer:
+def _bounded_sealer(sealer: Sealer) -> Sealer:
     """Return a sealer that gives up at once if the target needs more than TRIES_MAX hashes on average."""
     return lambda header, target: sealer(header, target) if (target + 1) * TRIES_MAX >= 1 << 256 else None
 
@@ -249,8 +255,8 @@ def _check_world(world: ExamWorld, changes: Mapping[str, Any]) -> None:
                 answer = answer_to(other.engine, header, parent, replica.chain.header, world.now)
                 if answer != "taken":
                     fail(f"what one engine adopts, another takes: {answer} with {changes}")
-    finals = [world[0].chain.canonical(1), world[1].chain.canonical(1)]
-    if world[0].engine.needs_certificate and None not in finals and finals[0] != finals[1]:
+    first_blocks = [world[0].chain.canonical(1), world[1].chain.canonical(1)]
+    if world[0].engine.needs_certificate and None not in first_blocks and first_blocks[0] != first_blocks[1]:
         fail(f"all engines agree on block 1, also with {changes}")
 
 

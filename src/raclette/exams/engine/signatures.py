@@ -27,7 +27,7 @@ BYTES_MAX = 250
 DONORS = 3
 
 
-class Said(NamedTuple):
+class EncodedMessage(NamedTuple):
     """An encoded message and its claims, the author's first."""
 
     kind: str
@@ -40,30 +40,34 @@ class Said(NamedTuple):
         return self.claims[0].author
 
     @property
-    def is_alone(self) -> bool:
+    def has_one_signer(self) -> bool:
         """Whether all claims are the author's."""
         return len({claim.author for claim in self.claims}) == 1
 
 
-def check_signatures(engine: Engine, messages: Sequence[Message], holds: Callable[[Claim], bool]) -> None:
-    """Run the mutations on messages of honest engines. `holds` verifies a claim. Raises InvariantBroken."""
-    by_kind: dict[str, dict[bytes, Said]] = {}
-    for message in filter(_is_word, messages):
+def check_signatures(engine: Engine, messages: Sequence[Message], verifies: Callable[[Claim], bool]) -> None:
+    """Run the mutations on messages of honest engines. `verifies` verifies a claim. Raises InvariantBroken."""
+    by_kind: dict[str, dict[bytes, EncodedMessage]] = {}
+    for message in filter(_has_one_author, messages):
         payload = engine.encode(message)
-        by_kind.setdefault(message.kind, {})[payload] = Said(message.kind, message.claims(), payload)
+        by_kind.setdefault(message.kind, {})[payload] = EncodedMessage(message.kind, message.claims(), payload)
     originals = [original for of_kind in by_kind.values() for original in of_kind.values()]
     for kind, by_payload in by_kind.items():
         # The digests that messages of other kinds sign without attaching other nodes' signatures.
         vote_digests = {
-            original.claims[0].digest for original in originals if original.kind != kind and original.is_alone
+            original.claims[0].digest for original in originals if original.kind != kind and original.has_one_signer
         }
         of_kind = list(by_payload.values())
         for original in _samples(of_kind):
-            for changed in [*_flipped(original), *_mixed(original, of_kind), *_reformed(original, of_kind)]:
-                _check(engine, original, changed, holds, is_vote=original.claims[0].digest in vote_digests)
+            for changed in [
+                *_with_changed_byte(original),
+                *_with_donor_range(original, of_kind),
+                *_with_changed_item(original, of_kind),
+            ]:
+                _check_mutation(engine, original, changed, verifies, is_vote=original.claims[0].digest in vote_digests)
 
 
-def _is_word(message: Message) -> bool:
+def _has_one_author(message: Message) -> bool:
     """Return whether a message has one author. Mined blocks are excluded: proof of work covers their unsigned parts."""
     # A closed message is an undecoded envelope for a nested engine that is not running.
     if _difficulty(message) > 1 or is_closed(message):
@@ -76,24 +80,26 @@ def _difficulty(message: Message) -> int:
     return 0 if header is None else int(header.difficulty)
 
 
-def _samples(messages: Sequence[Said]) -> list[Said]:
+def _samples(messages: Sequence[EncodedMessage]) -> list[EncodedMessage]:
     """Return a few messages, plus the one with the most claims."""
-    chosen = _some(messages, SAMPLES)
+    chosen = _evenly_spaced(messages, SAMPLES)
     most_signed = max(messages, key=lambda message: len(message.claims))
-    return chosen if most_signed.is_alone or most_signed in chosen else [most_signed, *chosen]
+    return chosen if most_signed.has_one_signer or most_signed in chosen else [most_signed, *chosen]
 
 
-def _some(messages: Sequence[Said], count: int) -> list[Said]:
+def _evenly_spaced(messages: Sequence[EncodedMessage], count: int) -> list[EncodedMessage]:
     """Return at most `count` evenly spaced messages."""
     return list(messages[:: max(1, len(messages) // count)][:count])
 
 
-def _check(engine: Engine, original: Said, changed: bytes, holds: Callable[[Claim], bool], *, is_vote: bool) -> None:
+def _check_mutation(
+    engine: Engine, original: EncodedMessage, changed: bytes, verifies: Callable[[Claim], bool], *, is_vote: bool
+) -> None:
     """Fail if `changed` decodes to another message than the original, with the same valid signature of its author."""
     try:
         message = engine.decode(changed)
         claims = () if is_closed(message) else message.claims()
-        if claims[:1] != original.claims[:1] or not all(map(holds, claims)):
+        if claims[:1] != original.claims[:1] or not all(map(verifies, claims)):
             return
     except DecodeError:
         return
@@ -111,27 +117,27 @@ def _digests(claims: Sequence[Claim]) -> set[bytes]:
     return {claim.digest for claim in claims}
 
 
-def _flipped(original: Said) -> Iterator[bytes]:
+def _with_changed_byte(original: EncodedMessage) -> Iterator[bytes]:
     """Yield single-byte mutations, fewer for a message with several signers.
 
     The first two bytes may encode the message's type, so they get every value.
     """
     payload = original.payload
     for offset, byte in enumerate(payload[:BYTES_MAX]):
-        few = {byte ^ 1, byte ^ 0x80, 1, 2} if original.is_alone else {byte ^ 1}
-        for value in range(256) if offset < 2 else few:
+        replacements = {byte ^ 1, byte ^ 0x80, 1, 2} if original.has_one_signer else {byte ^ 1}
+        for value in range(256) if offset < 2 else replacements:
             if value != byte:
                 yield payload[:offset] + bytes((value,)) + payload[offset + 1 :]
 
 
-def _mixed(original: Said, others: Sequence[Said]) -> Iterator[bytes]:
+def _with_donor_range(original: EncodedMessage, others: Sequence[EncodedMessage]) -> Iterator[bytes]:
     """Yield variants with one byte range taken from another message of the same author."""
-    alike = (
+    same_length = (
         other.payload
         for other in others
         if other.author == original.author and len(other.payload) == len(original.payload)
     )
-    other = next((payload for payload in alike if payload != original.payload), None)
+    other = next((payload for payload in same_length if payload != original.payload), None)
     if other is None:
         return
     offset = 0
@@ -144,11 +150,11 @@ def _mixed(original: Said, others: Sequence[Said]) -> Iterator[bytes]:
         offset += 1
 
 
-def _reformed(original: Said, others: Sequence[Said]) -> Iterator[bytes]:
+def _with_changed_item(original: EncodedMessage, others: Sequence[EncodedMessage]) -> Iterator[bytes]:
     """Yield variants of an RLP message with one item removed, or exchanged with another message's."""
     kind, items = original.payload[:1], items_of(original.payload)
     own = [other for other in others if other.author == original.author]
-    donors = [items_of(other.payload) for other in (*_some(others, DONORS), *_some(own, DONORS))]
+    donors = [items_of(other.payload) for other in (*_evenly_spaced(others, DONORS), *_evenly_spaced(own, DONORS))]
     # `exchange` empties or replaces one nested item in place for each iteration.
     for _ in exchange(items, donors):
         yield kind + rlp.encode(items)

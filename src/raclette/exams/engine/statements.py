@@ -5,8 +5,8 @@ there. Two statements of one author for one position are equivocation. If the en
 `ballot`, that gives both. For other messages, the position consists of their numbers and hashes, except block hashes,
 and the statement is the signed digest.
 
-Which fields hold block hashes is learned from runs without crashes. So is which kinds are not *binding*: those for
-which honest engines send several statements for one position.
+From runs without crashes, the reader learns which fields hold block hashes, and which kinds of messages are not
+*binding*. A kind is not binding if honest engines send several statements of that kind for one position.
 """
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
@@ -38,18 +38,18 @@ class StatementReader:
     def __init__(self, engine: Engine, names_block: Callable[[bytes], bool]) -> None:
         self._engine = engine
         self._ballot = engine.ballot if isinstance(engine, CountsVotes) else None
-        self._names_block = names_block
-        self._free: set[str] = set()  # the message kinds that are not binding
+        self._is_block_hash = names_block
+        self._non_binding_kinds: set[str] = set()
         # (kind, field) of hashes that name a block.
-        self._blocks: set[tuple[str, str]] = set()
+        self._block_hash_fields: set[tuple[str, str]] = set()
 
     def learn(self, messages: Sequence[Message]) -> None:
         """Learn the block hash fields and the non-binding kinds from honest engines' messages."""
         for message in messages:
-            self._blocks.update(
+            self._block_hash_fields.update(
                 (message.kind, name)
                 for name, value in _position_fields(message)
-                if isinstance(value, bytes) and self._names_block(value)
+                if isinstance(value, bytes) and self._is_block_hash(value)
             )
         statements: dict[tuple[bytes, Hashable], bytes] = {}
         for message in messages:
@@ -58,7 +58,7 @@ class StatementReader:
                 signed is not None
                 and statements.setdefault((signed.author, signed.place), signed.statement) != signed.statement
             ):
-                self._free.add(signed.kind)
+                self._non_binding_kinds.add(signed.kind)
 
     def read(self, message: Message) -> SignedStatement | None:
         """Return a message's position and statement, or None if it is not binding."""
@@ -68,7 +68,7 @@ class StatementReader:
         # An engine that needs no certificates allows forks, so a signed block does not bind it.
         may_fork = carries_block(message) and not self._engine.needs_certificate
         # A closed message is an undecoded envelope for a nested engine that is not running.
-        if may_fork or is_closed(message) or message.kind in self._free:
+        if may_fork or is_closed(message) or message.kind in self._non_binding_kinds:
             return None
         # A claim is a signature with its author and digest. The first is that of the message's author.
         authors = {claim.author for claim in message.claims()}
@@ -78,14 +78,16 @@ class StatementReader:
         # Many protocols name the round of a block in its extra data only.
         block = (message.header.number, message.header.extra_data) if carries_block(message) else ()
         position = [
-            (name, value) for name, value in _position_fields(message) if (message.kind, name) not in self._blocks
+            (name, value)
+            for name, value in _position_fields(message)
+            if (message.kind, name) not in self._block_hash_fields
         ]
         return SignedStatement(message.kind, author, (message.kind, *block, *position), message.claims()[0].digest)
 
 
 def _position_fields(value: Any) -> Iterator[tuple[str, Hashable]]:
     """Yield the name and value of each integer and hash field, recursively."""
-    for name in _names_of(value):
+    for name in _field_names(value):
         member = getattr(value, name)
         if isinstance(member, int) or (isinstance(member, bytes) and len(member) == HASH_BYTES):
             yield name, member
@@ -93,7 +95,7 @@ def _position_fields(value: Any) -> Iterator[tuple[str, Hashable]]:
             yield from _position_fields(member)
 
 
-def _names_of(value: Any) -> tuple[str, ...]:
+def _field_names(value: Any) -> tuple[str, ...]:
     """Return the field names of a dataclass or named tuple."""
     if is_dataclass(value):
         return tuple(field.name for field in fields(value))

@@ -106,7 +106,7 @@ def questions(
 
     With `bears_one`, the protocol must tolerate the loss of one of the `engines`.
     """
-    make = partial(
+    make_world = partial(
         ExamWorld, factory, parameters, seed, sealer or search_nonce, roll or (lambda ids: ()), engines=engines
     )
     yield Question(
@@ -114,15 +114,15 @@ def questions(
         "the leader proposes on `Pending`; on a quorum of votes, return Adopt, then Finalize with a certificate that "
         "`check_certificate` accepts",
     )
-    exam = make()
+    exam = make_world()
     exam.run()
-    _check_surface(exam)
+    _check_basics(exam)
     yield Question(
         "the same events give the same effects",
         "take the time from the event and use no randomness; set order differs between processes, and class and "
         "module variables are shared by all engines",
     )
-    _check_purity(exam)
+    _check_determinism(exam)
     yield Question(
         "an engine can be copied, and the copy is independent",
         "store message handlers as methods, not as closures: a closure still refers to the original engine",
@@ -132,14 +132,14 @@ def questions(
         "messages round-trip through the codec, also when the first leader fails",
         "`decode` reads the fields in the order in which `encode` writes them, and raises DecodeError otherwise",
     )
-    degraded = make(silent=0)
+    degraded = make_world(silent=0)
     degraded.run()
-    _check_wire(exam, degraded)
+    _check_codec(exam, degraded)
     yield Question(
         "a signature covers the whole message",
         "sign the kind of the message, the chain id and every field",
     )
-    stalled = _stalled(exam)
+    stalled = _run_stalled(exam)
     check_signatures(
         exam[1].engine,
         [message for world in (exam, degraded, stalled) for _, message in world.sent],
@@ -156,10 +156,10 @@ def questions(
         "vote twice",
     )
     _check_records(exam)
-    asks = "transactions are executed when one replica has failed"
-    yield Question(asks, "after a timeout, another replica must take over each task of the failed one")
+    title = "transactions are executed when one replica has failed"
+    yield Question(title, "after a timeout, another replica must take over each task of the failed one")
     if not check_absence(degraded, bears_one=bears_one):
-        yield Skipped(asks, "the chain halts, which this protocol or these parameters may allow")
+        yield Skipped(title, "the chain halts, which this protocol or these parameters may allow")
     yield Question(
         "decisions do not depend on message order",
         "buffer messages that arrive before their block and process them later; compare weights, not arrival order",
@@ -170,11 +170,11 @@ def questions(
         "validate each event: blocks may be unknown, rounds over, and timers not yours",
     )
     _check_invalid_events(exam)
-    asks = "vote counting by the host is consistent"
-    yield Question(asks, "see engine/vote_counting.py")
+    title = "vote counting by the host is consistent"
+    yield Question(title, "see engine/vote_counting.py")
     _check_votes(exam)
     if not isinstance(exam[0].engine, CountsVotes):
-        yield Skipped(asks, "the engine has no method `ballot`")
+        yield Skipped(title, "the engine has no method `ballot`")
     yield Question(
         "all engines apply the same rules, and no signer counts twice",
         "`check_header` must depend only on its arguments; a certificate needs a quorum of distinct signers",
@@ -202,15 +202,15 @@ def questions(
         "after a crash between any two effects no node equivocates, final blocks stay final, and the chain grows",
         "restore signed votes from `setup.records`; on `Started`, resend messages that may not have been sent",
     )
-    check_crashes(make, exam, degraded)
+    check_crashes(make_world, exam, degraded)
 
 
-def _stalled(normal: ExamWorld) -> ExamWorld:
+def _run_stalled(normal: ExamWorld) -> ExamWorld:
     """Run a new world like `normal` in which finality stalls, so that its engines time out and send their proofs.
 
     From FAULTS_START on, it drops the kinds of messages that finalised blocks in `normal`.
     """
-    lost = {
+    finalising_kinds = {
         step.event.message.kind
         for replica in normal.instances
         for step in replica.history
@@ -224,12 +224,12 @@ def _stalled(normal: ExamWorld) -> ExamWorld:
         roll=lambda ids: normal.roll,
         engines=len(normal.ids),
     )
-    world.drops = lambda sender, receiver, message: message.kind in lost and world.now >= FAULTS_START
+    world.drops = lambda sender, receiver, message: message.kind in finalising_kinds and world.now >= FAULTS_START
     world.run(STALLED_EVENTS)
     return world
 
 
-def _check_surface(exam: ExamWorld) -> None:
+def _check_basics(exam: ExamWorld) -> None:
     """Check the basics on a finished world: the types that an engine returns, chain growth, headers, certificates."""
     replica = exam[0]
     engine, chain = replica.engine, replica.chain
@@ -263,7 +263,7 @@ def _check_surface(exam: ExamWorld) -> None:
         fail("all engines agree on block 1")
 
 
-def _check_purity(exam: ExamWorld) -> None:
+def _check_determinism(exam: ExamWorld) -> None:
     """Replay an engine's history in a second engine and compare the effects."""
     for replica in exam.instances[:2]:
         chain = exam.new_chain()
@@ -277,19 +277,19 @@ def _check_purity(exam: ExamWorld) -> None:
 def _check_copies(exam: ExamWorld) -> None:
     """Check that a copy of a running engine, and then the original, both repeat the recorded history."""
     history, chain = exam[1].history, exam.new_chain()
-    engine = exam.new_engine(exam[1].node_id, chain, {})
+    engine = exam.new_engine(exam[1].node_id, chain, records={})
     copied_at = min(COPY_EVENTS, len(history) // 2)
-    _repeats(engine, chain, history[:copied_at])
+    _replay_matches(engine, chain, history[:copied_at])
     try:
         copied = deepcopy((engine, chain))
     except Exception as error:
         fail(f"an engine can be copied: {error!r}")
     for pair in (copied, (engine, chain)):
-        if not _repeats(*pair, history[copied_at : copied_at + COPY_EVENTS]):
+        if not _replay_matches(*pair, history[copied_at : copied_at + COPY_EVENTS]):
             fail("an engine can be copied, and the copy is independent")
 
 
-def _repeats(engine: Engine, chain: LightChain, history: Sequence[Step]) -> bool:
+def _replay_matches(engine: Engine, chain: LightChain, history: Sequence[Step]) -> bool:
     """Replay `history` and return whether the engine produces the recorded effects."""
     try:
         return all(feed(engine, chain, step.event) == step.effects for step in history)
@@ -312,7 +312,7 @@ def check_absence(degraded: ExamWorld, *, bears_one: bool) -> bool:
     return False
 
 
-def _check_wire(exam: ExamWorld, degraded: ExamWorld) -> None:
+def _check_codec(exam: ExamWorld, degraded: ExamWorld) -> None:
     """Check the codec on all messages, including those sent only while an engine is silent."""
     engine = exam[1].engine
     for author, message in exam.sent + degraded.sent:
@@ -399,7 +399,7 @@ def _check_invalid_events(exam: ExamWorld) -> None:
     """Check that reordered messages and unknown peers, timers, seals and blocks raise no exception."""
     rng = exam.rng
     chain = exam.new_chain()
-    engine = exam.new_engine(exam[2].node_id, chain, {})
+    engine = exam.new_engine(exam[2].node_id, chain, records={})
     engine.handle(Started(EXAM_START))
     own_id = exam[2].node_id
     messages = [message for author, message in exam.sent if author != own_id]
@@ -460,7 +460,7 @@ def _check_votes(exam: ExamWorld) -> None:
     check_ballots([replica.engine for replica in exam.instances], exam.sent)
     for replica in exam.instances[:2]:
         check_gathering(exam, replica)
-    engine = exam.new_engine(exam[3].node_id, exam.new_chain(), {})
+    engine = exam.new_engine(exam[3].node_id, exam.new_chain(), records={})
     check_batches(engine, [message for _, message in exam.sent], exam.rng, exam.now)
 
 

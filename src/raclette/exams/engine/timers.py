@@ -30,23 +30,23 @@ from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.harness.replica import Replica, feed
 
-# The indices of the attacked replicas, the most situations per timer, and the most attacks per replica. A situation is
-# the kind of message that the replica signed last before the expiry.
-VICTIMS, SITUATIONS, EXPIRIES_MAX = (1, 2), 3, 12
+# VICTIMS are the indices of the attacked replicas; each is attacked at up to EXPIRIES_MAX expiries. A timer is attacked
+# in several *situations*, which differ in the kind of message that the replica signed last before the expiry.
+VICTIMS, SITUATIONS_PER_TIMER, EXPIRIES_MAX = (1, 2), 3, 12
 # An attack sends this many waves of messages, half the timer's delay apart. A timer that each wave postpones counts as
 # one that can be postponed for ever.
 WAVES = 6
-# Numbers that the Byzantine replica raises in each of its messages, and values per number and wave.
-NUMBERS_MAX, VALUES = 4, 3
+# The liar raises each of the first NUMBERS_MAX numbers of a message, to VALUES_PER_WAVE new values in each wave.
+NUMBERS_MAX, VALUES_PER_WAVE = 4, 3
 # After an attack, timers' delays are compared with the recorded ones for COMPARED_EVENTS events. They may be LONGER_MAX
 # times as long, since a faulty leader that sends messages may cause one more doubling than a silent one.
 COMPARED_EVENTS, LONGER_MAX = 80, 2
-# Under steady load, a message takes 1/HOPS of the shortest timeout, and a timeout must restart within BLOCKS final
-# blocks. Each stage of a run has at most STEADY_EVENTS events.
-HOPS, BLOCKS, STEADY_EVENTS = 40, 4, 6_000
+# Under steady load, a message takes 1/HOPS_PER_TIMEOUT of the shortest timeout, and a timeout must restart within
+# RESTART_BLOCKS final blocks. Each stage of a run has at most STEADY_EVENTS events.
+HOPS_PER_TIMEOUT, RESTART_BLOCKS, STEADY_EVENTS = 40, 4, 6_000
 
 
-class Running(NamedTuple):
+class RunningTimer(NamedTuple):
     """A running timer: its delay and deadline in ns, and the value of `Timers.finals` when it was set."""
 
     delay: int
@@ -58,7 +58,7 @@ class Timers:
     """The running timers of one engine, as its effects show them."""
 
     def __init__(self) -> None:
-        self.running: dict[str, Running] = {}
+        self.running: dict[str, RunningTimer] = {}
         self.finals = 0  # the number of events so far that finalised a block
 
     def add(self, event: Event | bytes, effects: Sequence[Effect]) -> None:
@@ -70,7 +70,7 @@ class Timers:
         self.finals += any(isinstance(effect, Finalize) for effect in effects)
         for effect in effects:
             if isinstance(effect, SetTimer):
-                self.running[effect.name] = Running(effect.delay, event.now + effect.delay, self.finals)
+                self.running[effect.name] = RunningTimer(effect.delay, event.now + effect.delay, self.finals)
             elif isinstance(effect, CancelTimer):
                 self.running.pop(effect.name, None)
 
@@ -83,23 +83,23 @@ class Expiry(NamedTuple):
 
     step: int
     name: str
-    timer: Running
+    timer: RunningTimer
     finals: int
     kind: str
 
 
-def _expiries(replica: RecordedReplica, *, also_repeated: bool = False) -> Iterator[Expiry]:
-    """Yield the expiries on which the replica signed something new, or with `also_repeated` sent anything."""
+def _expiries(replica: RecordedReplica, *, with_retransmissions: bool = False) -> Iterator[Expiry]:
+    """Yield the expiries on which the replica signed something new or, `with_retransmissions`, sent any message."""
     timers = Timers()
     for number, ((event, effects), signed) in enumerate(zip(replica.history, signed_steps(replica), strict=True)):
         if isinstance(event, TimerFired) and event.name in timers.running:
             sent = [effect.message for effect in effects if isinstance(effect, Broadcast | Publish | Send)]
-            for message in (signed or (sent if also_repeated else []))[:1]:
+            for message in (signed or (sent if with_retransmissions else []))[:1]:
                 yield Expiry(number, event.name, timers.running[event.name], timers.finals, message.kind)
         timers.add(event, effects)
 
 
-def check_timers(make: Callable[[], ExamWorld], outages: ExamWorld, *, strict: bool) -> None:
+def check_timers(make_world: Callable[[], ExamWorld], outages: ExamWorld, *, strict: bool) -> None:
     """Check the timers that expired in the finished world `outages`. Raises InvariantBroken.
 
     With `strict`, retransmission timers are attacked too, and a single message may not restart a timer even once.
@@ -107,10 +107,10 @@ def check_timers(make: Callable[[], ExamWorld], outages: ExamWorld, *, strict: b
     """
     timeouts = [expiry for replica in outages.instances for expiry in _timeouts(replica)]
     if timeouts:
-        _check_steady_load(make(), timeouts)
-        _check_second_timeout(make(), {expiry.kind for expiry in timeouts})
+        _check_steady_load(make_world(), timeouts)
+        _check_second_timeout(make_world(), {expiry.kind for expiry in timeouts})
     for index in VICTIMS:
-        _check_attacks(outages[index], also_repeated=strict)
+        _check_attacks(outages[index], with_retransmissions=strict)
         if strict:
             _check_views(outages[index])
 
@@ -121,19 +121,19 @@ def check_timers(make: Callable[[], ExamWorld], outages: ExamWorld, *, strict: b
 def _check_steady_load(world: ExamWorld, timeouts: Sequence[Expiry]) -> None:
     """Check that none of these timeouts occurs while blocks keep becoming final, unless its expiry starts it again."""
     names, kinds = {expiry.name for expiry in timeouts}, {expiry.kind for expiry in timeouts}
-    hop_ms = max(1, min(expiry.timer.delay for expiry in timeouts) // HOPS // MILLISECOND)
+    hop_ms = max(1, min(expiry.timer.delay for expiry in timeouts) // HOPS_PER_TIMEOUT // MILLISECOND)
     world.delay = (hop_ms, hop_ms)
     world.start_now()
     world.load(hop_ms * MILLISECOND)
-    world.run_actions(STEADY_EVENTS, lambda: min(replica.height for replica in world.instances) > 2 * BLOCKS)
+    world.run_actions(STEADY_EVENTS, lambda: min(replica.height for replica in world.instances) > 2 * RESTART_BLOCKS)
     # The rest of a timeout is simulated only if a timer has outlived several blocks.
-    deadlines = [deadline for replica in world.instances for deadline in _outlived(replica, names)]
+    deadlines = [deadline for replica in world.instances for deadline in _stale_deadlines(replica, names)]
     world.run_actions(STEADY_EVENTS, lambda: world.now > max(deadlines, default=0))
     for replica in world.instances:
         for expiry in _expiries(replica):
             blocks = expiry.finals - expiry.timer.finals
             is_periodic = expiry.name in _timers_after([replica.history[expiry.step]]).running
-            if expiry.kind in kinds and blocks >= BLOCKS and not is_periodic:
+            if expiry.kind in kinds and blocks >= RESTART_BLOCKS and not is_periodic:
                 fail(f"timer {expiry.name!r} is not restarted: it causes a {expiry.kind} after {blocks} final blocks")
 
 
@@ -180,7 +180,7 @@ def _check_views(replica: RecordedReplica) -> None:
             restarted
             and isinstance(event, Received)
             and view == previous_view
-            and not (signed or _advances(event, effects))
+            and not (signed or _shows_progress(event, effects))
         ):
             fail(f"timer {min(restarted)!r} is restarted by one replica's {event.message.kind}, without progress")
         for effect in effects:
@@ -190,7 +190,7 @@ def _check_views(replica: RecordedReplica) -> None:
             fail(f"timer {last_timeout!r} is not restarted for a new leader: it still runs in view {view}")
 
 
-def _advances(event: Received, effects: Sequence[Effect]) -> bool:
+def _shows_progress(event: Received, effects: Sequence[Effect]) -> bool:
     """Return whether a message holds the signatures of several replicas, or completes a block or a certificate."""
     has_several = len({claim.author for claim in event.message.claims()}) > 1
     return has_several or any(isinstance(effect, Adopt | Certify | Finalize) for effect in effects)
@@ -227,38 +227,40 @@ def _timers_after(steps: Sequence[Step]) -> Timers:
     return timers
 
 
-def _outlived(replica: RecordedReplica, names: Collection[str]) -> list[int]:
-    """Return the deadlines of those of the named timers that have been running for BLOCKS final blocks."""
+def _stale_deadlines(replica: RecordedReplica, names: Collection[str]) -> list[int]:
+    """Return the deadlines of those of the named timers that have been running for RESTART_BLOCKS final blocks."""
     timers = _timers_after(replica.history)
     running = [timers.running[name] for name in names if name in timers.running]
-    return [timer.deadline for timer in running if timers.finals - timer.finals >= BLOCKS]
+    return [timer.deadline for timer in running if timers.finals - timer.finals >= RESTART_BLOCKS]
 
 
 # --- attacks ----------------------------------------------------------------------------------------------------------
 
 
-def _check_attacks(replica: RecordedReplica, *, also_repeated: bool) -> None:
-    """Attack a replica's timers just before they expire, each after different messages of its own."""
+def _check_attacks(replica: RecordedReplica, *, with_retransmissions: bool) -> None:
+    """Choose expiries in different situations, replay the history up to each, and attack a copy of the engine there."""
     signed = list(signed_steps(replica))
     # The first expiry by timer name, then by the kind of the last signed message. Names that differ only in digits
     # count as one timer.
     situations: dict[str, dict[str, Expiry]] = {}
-    for candidate in _expiries(replica, also_repeated=also_repeated):
+    for candidate in _expiries(replica, with_retransmissions=with_retransmissions):
         last_kind = next((messages[-1].kind for messages in reversed(signed[: candidate.step]) if messages), "")
         situations.setdefault(re.sub(r"\d+", "", candidate.name), {}).setdefault(last_kind, candidate)
     chosen = sorted(
-        candidate for by_message in situations.values() for candidate in list(by_message.values())[:SITUATIONS]
+        candidate
+        for by_message in situations.values()
+        for candidate in list(by_message.values())[:SITUATIONS_PER_TIMER]
     )
     others = [node_id for node_id in replica.world.ids if node_id != replica.node_id]
     # The timers whose delays are compared. Others may rightly vary, such as one that waits for the rest of a slot.
-    compared = {candidate.name for candidate in (chosen if also_repeated else _timeouts(replica))}
+    compared_timers = {candidate.name for candidate in (chosen if with_retransmissions else _timeouts(replica))}
     chain, replayed = replica.world.new_chain(), 0
-    engine = replica.world.new_engine(replica.node_id, chain, {})
+    engine = replica.world.new_engine(replica.node_id, chain, records={})
     for number, expiry in enumerate(chosen[:EXPIRIES_MAX]):
         for step in replica.history[replayed : expiry.step]:
             feed(engine, chain, step.event)
         replayed = expiry.step
-        _Attack(replica, signed, expiry, *deepcopy((engine, chain))).run(others[number % len(others)], compared)
+        _Attack(replica, signed, expiry, *deepcopy((engine, chain))).run(others[number % len(others)], compared_timers)
 
 
 class _Attack:
@@ -277,33 +279,33 @@ class _Attack:
         self._timers.running[expiry.name] = expiry.timer
         # The timers that ran before the attack, and that it has neither restarted nor cancelled.
         self._untouched = _timers_after(replica.history[: expiry.step]).running
-        shown = {
+        already_sent = {
             claim.signature for messages in signed[: expiry.step] for message in messages for claim in message.claims()
         }
         # Its `message_of(effect)` returns a message only if that has a signature that the replica has not sent before.
-        self._signatures = NewSignatures(replica.node_id, shown)
+        self._signatures = NewSignatures(replica.node_id, already_sent)
 
-    def run(self, liar: bytes, compared: Collection[str]) -> None:
-        """Send waves of messages until the timer expires or the engine moves on; then check the `compared` timers."""
+    def run(self, liar: bytes, compared_timers: Collection[str]) -> None:
+        """Send waves of messages until the timer expires or the engine moves on; then check `compared_timers`."""
         name, timer = self._expiry.name, self._expiry.timer
-        repeated, patterns, postponing_kind = self._heard(), self._patterns(liar), ""
+        repeated, templates, postponing_kind = self._last_received(), self._templates(liar), ""
         for wave in range(WAVES):
             now = timer.deadline + wave * timer.delay // 2
-            for peer, message in (*repeated, *((liar, lie) for lie in self._lies(liar, patterns, wave))):
+            for peer, message in (*repeated, *((liar, forgery) for forgery in self._forgeries(liar, templates, wave))):
                 before = self._timers.running.get(name)
-                if self._acts(Received(now, peer, message)):
+                if self._moves_on_after(Received(now, peer, message)):
                     return
                 postponing_kind = message.kind if self._timers.running.get(name) != before else postponing_kind
             running = self._timers.running.get(name)
             # The timer was cancelled, or expires by the next wave: the attack has not postponed it.
             if running is None or running.deadline <= now + timer.delay // 2:
                 if running == timer:
-                    self._compare_delays(compared)
+                    self._compare_delays(compared_timers)
                 return
-        if not self._has_backup(now):
+        if not self._has_backup_timer(now):
             fail(f"timer {name!r} never expires while one replica keeps sending {postponing_kind} messages")
 
-    def _has_backup(self, now: int) -> bool:
+    def _has_backup_timer(self, now: int) -> bool:
         """Return whether a timer that the attack left untouched causes the same kind of message as the postponed one.
 
         For example, a leader may postpone a heartbeat timer for ever if the timer of its round still expires.
@@ -314,7 +316,7 @@ class _Attack:
                 return True
         return False
 
-    def _acts(self, event: Event) -> bool:
+    def _moves_on_after(self, event: Event) -> bool:
         """Handle an event; return whether the engine signs something new or adopts a block."""
         effects = feed(self._engine, self._chain, event)
         self._timers.add(event, effects)
@@ -326,12 +328,12 @@ class _Attack:
     def _received(self, steps: slice) -> list[Received]:
         return [step.event for step in self._replica.history[steps] if isinstance(step.event, Received)]
 
-    def _heard(self) -> list[tuple[bytes, Message]]:
+    def _last_received(self) -> list[tuple[bytes, Message]]:
         """Return each peer's last message of each kind."""
         last = {(event.peer, event.message.kind): event for event in self._received(slice(self._expiry.step))}
         return [(event.peer, event.message) for event in last.values()]
 
-    def _patterns(self, liar: bytes) -> list[Message]:
+    def _templates(self, liar: bytes) -> list[Message]:
         """Return a message of each kind that the liar can sign alone: its next one, or else its last."""
         step = self._expiry.step
         # The last entry of a kind wins below, so the future events come last, in reverse.
@@ -343,17 +345,22 @@ class _Attack:
             }.values()
         )
 
-    def _lies(self, liar: bytes, patterns: Sequence[Message], wave: int) -> Iterator[Message]:
-        """Yield the patterns, validly signed, with one number higher than in the waves before."""
-        for pattern in patterns:
-            for field in islice(numbers_of(self._engine.encode(pattern)), NUMBERS_MAX):
-                for step in range(wave * VALUES + 1, (wave + 1) * VALUES + 1):
-                    lie = signed_as(self._engine, self._replica.world.signatures, liar, field.plus(step))
+    def _forgeries(self, liar: bytes, templates: Sequence[Message], wave: int) -> Iterator[Message]:
+        """Yield the templates, validly signed, with one number higher than in the waves before."""
+        for template in templates:
+            for field in islice(numbers_of(self._engine.encode(template)), NUMBERS_MAX):
+                for step in range(wave * VALUES_PER_WAVE + 1, (wave + 1) * VALUES_PER_WAVE + 1):
+                    forgery = signed_as(self._engine, self._replica.world.signatures, liar, field.plus(step))
                     # The encoding omits a block's body. Attach it again, unless the header has changed.
-                    if lie is not None and carries_block(lie) and carries_block(pattern) and pattern.block is not None:
-                        lie = lie.with_block(pattern.block) if lie.header == pattern.header else None
-                    if lie is not None:
-                        yield lie
+                    if (
+                        forgery is not None
+                        and carries_block(forgery)
+                        and carries_block(template)
+                        and template.block is not None
+                    ):
+                        forgery = forgery.with_block(template.block) if forgery.header == template.header else None
+                    if forgery is not None:
+                        yield forgery
 
     def _compare_delays(self, names: Collection[str]) -> None:
         """Continue with the recorded events while the engine acts as recorded, and compare the delays of timers."""
@@ -366,7 +373,7 @@ class _Attack:
             if isinstance(event, bytes):
                 self._chain.submit(event)
                 continue
-            if self._acts(event) != (bool(signed) or any(isinstance(effect, Adopt) for effect in effects)):
+            if self._moves_on_after(event) != (bool(signed) or any(isinstance(effect, Adopt) for effect in effects)):
                 return
             for name, timer in self._timers.running.items():
                 if name in names and timer.delay > LONGER_MAX * max(longest[name], MILLISECOND):

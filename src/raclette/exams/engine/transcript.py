@@ -14,11 +14,11 @@ def lines_of(events: Recorded) -> Iterator[str]:
     A check may consist of several runs, so the time can start again from zero.
     """
     for name, event, effects in events:
-        yield f"{(event.now - EXAM_START) / SECOND:10.3f} s  {name:<6} {_short(event)}"
-        yield from (f"{'':21}-> {_short(effect)}" for effect in effects)
+        yield f"{(event.now - EXAM_START) / SECOND:10.3f} s  {name:<6} {_summarise(event)}"
+        yield from (f"{'':21}-> {_summarise(effect)}" for effect in effects)
 
 
-def _short(item: object) -> str:
+def _summarise(item: object) -> str:
     """Describe an event or effect by its type and whichever it has of message, block, peer, timer name, record key."""
     words = [type(item).__name__]
     if (message := getattr(item, "message", None)) is not None:

@@ -62,14 +62,14 @@ def check_gathering(exam: ExamWorld, replica: RecordedReplica) -> None:
         return
     events = gathered(engine, [step.event for step in replica.history])
     effects = [effect for event in events for effect in feed(engine, chain, event)]
-    if _gist(engine, effects) != _gist(engine, replica.effects()):
+    if _summarise(engine, effects) != _summarise(engine, replica.effects()):
         fail("votes handed over together have the effects that they have one by one")
 
 
 def gathered(engine: CountsVotes, history: History) -> Iterator[Event | bytes]:
     """Yield the history with each run of two or more simultaneous votes merged into one `Gathered`."""
 
-    def instant(event: Event | bytes) -> tuple[int, int]:
+    def batch_key(event: Event | bytes) -> tuple[int, int]:
         """Return a grouping key: (time, 0) for a vote that may be batched, and (-1, its id) for any other event."""
         if isinstance(event, Received):
             ballot = engine.ballot(event.message)
@@ -78,7 +78,7 @@ def gathered(engine: CountsVotes, history: History) -> Iterator[Event | bytes]:
                 return event.now, 0
         return -1, id(event)
 
-    for (now, _), run in groupby(history, instant):
+    for (now, _), run in groupby(history, batch_key):
         events = list(run)
         votes = tuple(event.message for event in events if isinstance(event, Received))
         if now < 0 or len(votes) < 2:
@@ -99,16 +99,16 @@ def check_batches(engine: Engine, messages: Sequence[Message], rng: Random, now:
             fail(f"no batch of messages makes the engine raise: {error!r}")
 
 
-def _gist(engine: CountsVotes, effects: Iterable[Effect]) -> list[tuple[object, ...]]:
+def _summarise(engine: CountsVotes, effects: Iterable[Effect]) -> list[tuple[object, ...]]:
     """Reduce effects to messages and decisions, ignoring certificates since any quorum is valid."""
-    gist: list[tuple[object, ...]] = []
+    summary: list[tuple[object, ...]] = []
     for effect in effects:
         if isinstance(effect, Adopt | Finalize):
-            gist.append((type(effect), effect.block_hash))
+            summary.append((type(effect), effect.block_hash))
         elif isinstance(effect, Broadcast | Publish | Send):
             header = getattr(effect.message, "header", None)
-            gist.append((type(effect), effect.message.kind, engine.ballot(effect.message), header))
-    return gist
+            summary.append((type(effect), effect.message.kind, engine.ballot(effect.message), header))
+    return summary
 
 
 __all__ = ["check_ballots", "check_batches", "check_gathering", "gathered"]

@@ -27,7 +27,8 @@ from raclette.sim.harness.recording import record
 from raclette.sim.harness.replica import Replica
 from raclette.sim.harness.world import EPOCH_S, EngineWorld
 
-# Engines in the exam's world: the fewest that survive one fault, unless a protocol states its `faults_and_quorum`.
+# The default number of engines: the fewest that tolerate one fault. A protocol that declares its own
+# `faults_and_quorum` may need another number.
 EXAM_ENGINES = 4
 # Node ids for the largest supported committee. A world takes as many as it has engines.
 EXAM_IDS = tuple(bytes((0xE0 + number,)) * 32 for number in range(max(TOOL_SIZES)))
@@ -163,10 +164,10 @@ class ExamWorld(EngineWorld):
         self.begin([])
         self.run_for(0)
 
-    def run(self, most: int = EXAM_EVENTS) -> None:
-        """Start the world with 40 client transactions and run at most `most` events."""
+    def run(self, event_limit: int = EXAM_EVENTS) -> None:
+        """Start the world with 40 client transactions and run at most `event_limit` events."""
         self.begin([b"exam transaction %d" % number for number in range(40)])
-        self.run_actions(most)
+        self.run_actions(event_limit)
 
     def load(self, period: int) -> None:
         """Submit a new transaction to all engines every `period` ns."""

@@ -26,13 +26,13 @@ from raclette.store.memory import MemoryStore
 def _a_block_must_match_its_header(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Compare every root, price and total in the header with the result of execution."""
     setup = ground_of(make_ledger, samples.alloc, samples.context)
-    if not _is_next(setup, samples):
+    if not _fits_first_block(setup, samples):
         return
-    block = _build(setup, samples, ChainLimits())
+    block = _build_block(setup, samples, ChainLimits())
     claim(block.transactions == tuple(samples.valid), "a chain makes the block that the samples are for")
-    validator = _open(setup, ChainLimits())
+    validator = _open_validator(setup, ChainLimits())
     claim(_is_valid(validator, block), "a block built by one node is valid at another")
-    for name, wrong_value in _lies(block.header):
+    for name, wrong_value in _wrong_fields(block.header):
         tampered = Block(replace(block.header, **{name: wrong_value}), block.transactions)
         claim(not _is_valid(validator, tampered), f"a header with a wrong {name} is refused")
     *others, last = block.transactions
@@ -45,7 +45,7 @@ def _a_block_must_match_its_header(make_ledger: MakeLedger, samples: LedgerSampl
         )
 
 
-def _lies(header: Header) -> Iterator[tuple[str, Any]]:
+def _wrong_fields(header: Header) -> Iterator[tuple[str, Any]]:
     """Yield (field, wrong value) for each header field that the chain checks; consensus checks the others."""
     # `later` is the number of optional trailing fields that the header has.
     for name in ("number", "gas_limit", "gas_used", "base_fee", "blob_gas", "later"):
@@ -62,34 +62,34 @@ def _lies(header: Header) -> Iterator[tuple[str, Any]]:
 def _blocks_are_filled_to_the_size_limits(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Count transactions and bytes in the same way when building and when validating a block."""
     setup = ground_of(make_ledger, samples.alloc, samples.context)
-    if not _is_next(setup, samples):
+    if not _fits_first_block(setup, samples):
         return
-    whole = _build(setup, samples, ChainLimits())
+    full_block = _build_block(setup, samples, ChainLimits())
     sizes = list(accumulate(map(len, samples.valid)))
     # Each entry is (limits, number of samples that fit).
     limits = [(ChainLimits(transactions_max=count), count) for count in range(1, len(sizes) + 1)]
     limits += [(ChainLimits(bytes_max=size), count) for count, size in enumerate(sizes, 1)]
     limits += [(ChainLimits(bytes_max=size - 1), count) for count, size in enumerate(sizes)]
     for limit, count in limits:
-        block = _build(setup, samples, limit)
+        block = _build_block(setup, samples, limit)
         claim(len(block.transactions) == count, "a block has as many transactions, and bytes, as the chain allows")
-        validator = _open(setup, limit)
+        validator = _open_validator(setup, limit)
         claim(_is_valid(validator, block), "a block at the limits is valid")
-        claim(_is_valid(validator, whole) == (count == len(sizes)), "a block beyond the limits is invalid")
+        claim(_is_valid(validator, full_block) == (count == len(sizes)), "a block beyond the limits is invalid")
 
 
-def _is_next(setup: ChainSetup, samples: LedgerSamples) -> bool:
+def _fits_first_block(setup: ChainSetup, samples: LedgerSamples) -> bool:
     """Return whether the child of genesis has the samples' base fee and gas limit; with dynamic fees it may not."""
     terms = terms_after(setup.make_ledger(), setup.first.header)
     return terms == (samples.context.base_fee, samples.context.gas_limit)
 
 
-def _open(setup: ChainSetup, limits: ChainLimits) -> Chain:
+def _open_validator(setup: ChainSetup, limits: ChainLimits) -> Chain:
     """Open a new chain that only validates: it has no candidate transactions."""
     return setup.open(MemoryStore(), setup.make_ledger(), lambda skip: (), limits)
 
 
-def _build(setup: ChainSetup, samples: LedgerSamples, limits: ChainLimits) -> Block:
+def _build_block(setup: ChainSetup, samples: LedgerSamples, limits: ChainLimits) -> Block:
     """Build a block from the valid samples."""
     context, ledger = samples.context, setup.make_ledger()
     # The lambda stands in for a mempool. It ignores `skip`, the hashes to leave out.

@@ -32,12 +32,14 @@ def _admission_and_execution_agree(make_ledger: MakeLedger, samples: LedgerSampl
             _, state = run(ledger, samples.context, valid[:count], entries)
             context = replace(samples.context, number=samples.context.number + 1)
         for transaction in candidates:
-            _compare(ledger, context, transaction, state)
+            _compare_admission_with_execution(ledger, context, transaction, state)
 
 
-def _compare(ledger: Ledger, context: BlockContext, transaction: Transaction, entries: State) -> None:
+def _compare_admission_with_execution(
+    ledger: Ledger, context: BlockContext, transaction: Transaction, entries: State
+) -> None:
     """Compare admission on this state with execution in the next block."""
-    standing = _admitted(ledger, context, transaction, entries)
+    standing = _standing_if_admitted(ledger, context, transaction, entries)
     execution, after = run(ledger, context, [transaction], entries, strict=False)
     is_executable = (
         standing is not None and standing.next_nonce == transaction.nonce and standing.cost <= standing.funds
@@ -52,7 +54,9 @@ def _compare(ledger: Ledger, context: BlockContext, transaction: Transaction, en
     claim(supply_growth == context.reward, "supply grows by the reward and by nothing else, at the borders too")
 
 
-def _admitted(ledger: Ledger, context: BlockContext, transaction: Transaction, entries: State) -> Standing | None:
+def _standing_if_admitted(
+    ledger: Ledger, context: BlockContext, transaction: Transaction, entries: State
+) -> Standing | None:
     """Return the standing if a mempool would admit the transaction for the block `context`; otherwise None."""
     try:
         # An adaptive ledger's base fee and gas limit can change from block to block.
@@ -69,14 +73,14 @@ def _a_balance_equal_to_the_cost_suffices(make_ledger: MakeLedger, samples: Ledg
     """Refuse `cost > funds` but accept `cost == funds`; execution must require the cost that `admit` reports."""
     ledger, entries, valid = begin(make_ledger, samples)
     for transaction in valid:
-        standing = _admitted(ledger, samples.context, transaction, entries)
+        standing = _standing_if_admitted(ledger, samples.context, transaction, entries)
         if standing is None or standing.next_nonce != transaction.nonce or not standing.cost:
             continue
         for balance in (standing.cost - 1, standing.cost, standing.cost + 1):
             state = _with_balance(ledger, samples, transaction.sender, balance)
             if state is None:
                 continue
-            _compare(ledger, samples.context, transaction, state)
+            _compare_admission_with_execution(ledger, samples.context, transaction, state)
             if balance == standing.cost:
                 execution, _ = run(ledger, samples.context, [transaction], state, strict=False)
                 claim(execution.included == [transaction], "a balance equal to the cost pays for a transaction")
@@ -96,11 +100,11 @@ def _with_balance(ledger: Ledger, samples: LedgerSamples, owner: bytes, balance:
 def _blocks_are_filled_to_the_last_unit_of_gas(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Include a transaction if `used + gas <= limit`, and only then."""
     ledger, entries, valid = begin(make_ledger, samples)
-    sums = list(accumulate(transaction.gas for transaction in valid))
-    for limit in sorted({0, *(total + offset for total in sums for offset in (-1, 0, 1))}):
+    cumulative_gas = list(accumulate(transaction.gas for transaction in valid))
+    for limit in sorted({0, *(total + offset for total in cumulative_gas for offset in (-1, 0, 1))}):
         context = replace(samples.context, gas_limit=limit)
         proposed, state = run(ledger, context, valid, entries, strict=False)
-        fitting = sum(total <= limit for total in sums)
+        fitting = sum(total <= limit for total in cumulative_gas)
         claim(proposed.gas_used <= limit, "a proposer stays under every gas limit")
         claim(proposed.included[:fitting] == valid[:fitting], "what fits a block exactly is in it")
         checked, checked_state = run(ledger, context, proposed.included, entries)
@@ -116,7 +120,7 @@ def _a_signature_covers_every_field(make_ledger: MakeLedger, samples: LedgerSamp
     raws = (*samples.valid, *samples.invalid)
     for raw in samples.valid:
         sender = ledger.decode(raw).sender
-        for forged in _exchanged(raw, raws):
+        for forged in _with_changed_fields(raw, raws):
             if forged in raws:
                 continue
             try:
@@ -126,7 +130,7 @@ def _a_signature_covers_every_field(make_ledger: MakeLedger, samples: LedgerSamp
             claim(decoded.sender != sender, f"a signature covers everything: {forged.hex()} keeps its sender")
 
 
-def _exchanged(raw: bytes, others: tuple[bytes, ...]) -> Iterator[bytes]:
+def _with_changed_fields(raw: bytes, others: tuple[bytes, ...]) -> Iterator[bytes]:
     """Yield variants of an RLP transaction with each field emptied, incremented or taken from another one."""
     # As in EIP-2718, a first byte below 0x80 is the transaction's type, and precedes the RLP.
     kind = raw[:1] if raw and raw[0] < 0x80 else b""
@@ -135,29 +139,29 @@ def _exchanged(raw: bytes, others: tuple[bytes, ...]) -> Iterator[bytes]:
         donors = [rlp.decode(other[len(kind) :]) for other in others if other != raw and other.startswith(kind)]
     except DecodeError:
         return
-    for path, part in _parts(fields):
+    for path, part in _leaves(fields):
         changed: list[Item] = [b"", part + b"\x01", part[:-1] + bytes(((part[-1] + 1) % 256,)) if part else b"\x01"]
         for other in donors:
-            changed += [theirs for donor_path, theirs in _parts(other) if donor_path == path]
+            changed += [theirs for donor_path, theirs in _leaves(other) if donor_path == path]
         for new in changed:
             if new != part:
-                yield kind + rlp.encode(_put(fields, path, new))
+                yield kind + rlp.encode(_replace_at(fields, path, new))
 
 
-def _parts(item: Item, path: tuple[int, ...] = ()) -> Iterator[tuple[tuple[int, ...], bytes]]:
+def _leaves(item: Item, path: tuple[int, ...] = ()) -> Iterator[tuple[tuple[int, ...], bytes]]:
     """Yield (path, value) for each byte string in an RLP item. A path has one list index per level."""
     if isinstance(item, bytes):
         yield path, item
         return
     for index, part in enumerate(item):
-        yield from _parts(part, (*path, index))
+        yield from _leaves(part, (*path, index))
 
 
-def _put(item: Item, path: tuple[int, ...], new: Item) -> Item:
+def _replace_at(item: Item, path: tuple[int, ...], new: Item) -> Item:
     """Return a copy of the item with `new` at `path`."""
     if not path or isinstance(item, bytes):
         return new
-    return [_put(part, path[1:], new) if index == path[0] else part for index, part in enumerate(item)]
+    return [_replace_at(part, path[1:], new) if index == path[0] else part for index, part in enumerate(item)]
 
 
 BORDERS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (

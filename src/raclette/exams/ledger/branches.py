@@ -111,7 +111,7 @@ class Examine:
 
 Step: TypeAlias = Send | Relay | Make | Spoil | Adopt | Settle | Prove | Restart | Look | Compare | Examine
 # A logging callback: (step index, kind of outcome, details).
-Note: TypeAlias = Callable[[int, str, dict[str, Any]], None]
+LogOutcome: TypeAlias = Callable[[int, str, dict[str, Any]], None]
 
 
 class Builder:
@@ -132,17 +132,17 @@ class ScenarioRunner:
     """Runner of one scenario. `step` is the current step's index; `happened` counts outcomes by kind."""
 
     def __init__(
-        self, make: MakeSubject, builder: Builder, clients: Sequence[Transaction], note: Note | None = None
+        self, make: MakeSubject, builder: Builder, clients: Sequence[Transaction], note: LogOutcome | None = None
     ) -> None:
-        self._make, self._builder, self._clients = make, builder, clients
-        self._note = note or (lambda step, what, detail: None)
+        self._make_subject, self._builder, self._transactions = make, builder, clients
+        self._log = note or (lambda step, what, detail: None)
         self._blocks = {0: Block(builder.chain.genesis)}
         self._names = {builder.chain.genesis.hash: 0}
         self.step = 0
         self.happened: dict[str, int] = {}
-        self._begin()
+        self._start_subject()
 
-    def _begin(self) -> None:
+    def _start_subject(self) -> None:
         """Start a new subject on an empty store. The blocks made so far stay available."""
         self._open(MemoryStore(crash_model=True))
         self._certificates: dict[bytes, bytes] = {}
@@ -152,7 +152,7 @@ class ScenarioRunner:
         self._acked_unsynced: list[Transaction] = []
 
     def _open(self, store: MemoryStore) -> None:
-        self._subject = subject = self._make(store)
+        self._subject = subject = self._make_subject(store)
         self._index = Index(subject.chain, subject.ledger, store)
 
     def run(self, steps: Iterable[Step]) -> None:
@@ -162,55 +162,58 @@ class ScenarioRunner:
                 self._subject.store.sync()
                 self._acked_synced += self._acked_unsynced
                 self._acked_unsynced = []
-            self._play(step)
+            self._run_step(step)
             self.step += 1
         self._compare()
 
-    def _play(self, step: Step) -> None:
+    def _run_step(self, step: Step) -> None:
         match step:
             case Send(numbers):
-                self._send(self._chosen(numbers))
+                self._send(self._transactions_at(numbers))
             case Relay(numbers):
-                self._relay(self._chosen(numbers))
+                self._relay(self._transactions_at(numbers))
             case Make():
                 self._make_block(step)
             case Spoil(on, numbers):
-                self._spoil(on, self._chosen(numbers))
+                self._offer_invalid_block(on, self._transactions_at(numbers))
             case Adopt(name):
-                if name in self._blocks and self._bring(self._blocks[name]):
+                if name in self._blocks and self._deliver_branch(self._blocks[name]):
                     self._adopt(self._blocks[name])
             case Settle(depth):
-                self._settle(depth)
+                self._finalise(depth)
             case Prove(name):
                 if name and name in self._blocks and self._subject.chain.header(self._blocks[name].hash) is not None:
                     self._subject.certify(self._blocks[name].hash, b"for %d" % name)
             case Restart(lost):
                 self._restart(lost)
             case Look():
-                self._look()
+                self._query_all_blocks()
             case Examine(place):
-                examine_copies(self._make, self._subject.store, place)
-                self._tell("examined")
+                examine_copies(self._make_subject, self._subject.store, place)
+                self._record_outcome("examined")
             case Compare():
                 self._compare()
-                self._begin()
+                self._start_subject()
 
     def _compare(self) -> None:
-        self._tell("compared", head=self._names[self._subject.chain.head.hash])
+        self._record_outcome("compared", head=self._names[self._subject.chain.head.hash])
         # Bring the address index up to date. `turn` does a slice of that work, and returns False if none is left.
         while self._index.turn():
             pass
         compare(
-            self._subject, ReferenceChain(self._make, self._subject, self._certificates), self._clients, self._names
+            self._subject,
+            ReferenceChain(self._make_subject, self._subject, self._certificates),
+            self._transactions,
+            self._names,
         )
 
-    def _tell(self, what: str, **detail: Any) -> None:
+    def _record_outcome(self, what: str, **detail: Any) -> None:
         """Count and log an outcome."""
         self.happened[what] = self.happened.get(what, 0) + 1
-        self._note(self.step, what, detail)
+        self._log(self.step, what, detail)
 
-    def _chosen(self, numbers: Iterable[int]) -> list[Transaction]:
-        return [self._clients[number % len(self._clients)] for number in numbers]
+    def _transactions_at(self, numbers: Iterable[int]) -> list[Transaction]:
+        return [self._transactions[number % len(self._transactions)] for number in numbers]
 
     def _send(self, transactions: Iterable[Transaction]) -> None:
         for transaction in transactions:
@@ -221,18 +224,18 @@ class ScenarioRunner:
                 answer = refused.reason
             else:
                 self._acked_unsynced.append(transaction)
-            self._tell("sent", transaction=transaction.hash.hex()[:12], answer=answer)
+            self._record_outcome("sent", transaction=transaction.hash.hex()[:12], answer=answer)
 
     def _relay(self, transactions: Sequence[Transaction]) -> None:
         """Relay the transactions repeatedly until the pool gains no new one, since some depend on others."""
         pool = self._subject.pool
-        evicted, seen = pool.stats()["evicted"], set(pool.hashes())
+        evicted_before, seen = pool.stats()["evicted"], set(pool.hashes())
         self._subject.relay(transactions)
         while not seen.issuperset(pool.hashes()):
             seen.update(pool.hashes())
             self._subject.relay(transactions)
-        self._tell("relayed", transactions=[transaction.hash.hex()[:12] for transaction in transactions])
-        self._claim_nothing_lost(transactions, evicted)
+        self._record_outcome("relayed", transactions=[transaction.hash.hex()[:12] for transaction in transactions])
+        self._check_nothing_lost(transactions, evicted_before)
 
     # Blocks
 
@@ -242,39 +245,41 @@ class ScenarioRunner:
             return
         plan = self._plan(parent, step.name, step.most)
         if not step.own:
-            block = self._builder.build(parent, plan, self._chosen(step.numbers))
-        elif self._bring(parent):
+            block = self._builder.build(parent, plan, self._transactions_at(step.numbers))
+        elif self._deliver_branch(parent):
             block = self._subject.chain.build(parent.header, plan)
         else:
             return
         self._builder.chain.check(block)
         self._blocks[step.name], self._names[block.hash] = block, step.name
         contents = [item.hex()[:12] for item in block.transaction_hashes]
-        self._tell("made", block=step.name, on=step.on, transactions=contents)
+        self._record_outcome("made", block=step.name, on=step.on, transactions=contents)
         if not step.late:
-            self._bring(block)
+            self._deliver_branch(block)
 
     def _plan(self, parent: Block, name: int, transactions_max: int) -> Plan:
         """Return a block's header fields. Its name makes it unique, and every third block rewards a client."""
-        beneficiary = self._clients[name % len(self._clients)].sender if name % 3 == 0 else keccak256(b"miner")[:20]
+        beneficiary = (
+            self._transactions[name % len(self._transactions)].sender if name % 3 == 0 else keccak256(b"miner")[:20]
+        )
         return Plan(parent.header.timestamp + 1, b"%d" % name, beneficiary, transactions_max)
 
-    def _spoil(self, on: int, transactions: Sequence[Transaction]) -> None:
+    def _offer_invalid_block(self, on: int, transactions: Sequence[Transaction]) -> None:
         parent = self._blocks.get(on)
-        if parent is None or not self._bring(parent):
+        if parent is None or not self._deliver_branch(parent):
             return
         good = self._builder.build(parent, self._plan(parent, name=1, transactions_max=0), transactions)
         bad = Block(replace(good.header, state_root=keccak256(good.header.state_root)), good.transactions)
-        self._tell("spoiled", on=on)
+        self._record_outcome("spoiled", on=on)
         with suppress(InvalidBlock):
             self._subject.offer(bad)
         if self._subject.chain.header(bad.hash) is not None:
             raise Mismatch("blocks", "a block with a false state root was taken")
 
-    def _bring(self, block: Block) -> bool:
+    def _deliver_branch(self, block: Block) -> bool:
         """Have the subject validate this block and its missing ancestors; return False if finality has excluded it."""
         chain = self._subject.chain
-        branch = list(self._down(block))
+        branch = list(self._with_ancestors(block))
         if all(ancestor.hash != chain.finalized.hash for ancestor in branch):
             return False
         for ancestor in reversed(branch):
@@ -282,7 +287,7 @@ class ScenarioRunner:
                 self._subject.offer(ancestor)
         return True
 
-    def _down(self, block: Block) -> Iterator[Block]:
+    def _with_ancestors(self, block: Block) -> Iterator[Block]:
         """Yield the block and its ancestors."""
         yield block
         while block.hash != self._blocks[0].hash:
@@ -296,66 +301,70 @@ class ScenarioRunner:
         subject, chain, pool = self._subject, self._subject.chain, self._subject.pool
         expected = [transaction for tx_hash in pool.hashes() if (transaction := pool.get(tx_hash)) is not None]
         old_head = self._blocks[self._names[chain.head.hash]]
-        new_branch = {ancestor.hash for ancestor in self._down(block)}
-        reverted = [ancestor for ancestor in self._down(old_head) if ancestor.hash not in new_branch]
+        new_branch = {ancestor.hash for ancestor in self._with_ancestors(block)}
+        reverted = [ancestor for ancestor in self._with_ancestors(old_head) if ancestor.hash not in new_branch]
         for ancestor in reverted:
             expected += chain.executed(ancestor.hash).transactions
-        evicted = pool.stats()["evicted"]
+        evicted_before = pool.stats()["evicted"]
         subject.adopt(block.hash)
-        self._tell("reorganised" if reverted else "adopted", block=self._names[block.hash], left=len(reverted))
+        self._record_outcome(
+            "reorganised" if reverted else "adopted", block=self._names[block.hash], left=len(reverted)
+        )
         if chain.head.hash != block.hash:
             raise Mismatch("blocks", f"the head is {chain.head.number}, and not the adopted {block.number}")
-        self._claim_nothing_lost(expected, evicted)
+        self._check_nothing_lost(expected, evicted_before)
 
-    def _claim_nothing_lost(self, expected: Iterable[Transaction], evicted: int = 0) -> None:
+    def _check_nothing_lost(self, expected: Iterable[Transaction], evicted_before: int = 0) -> None:
         """Check that each transaction of `expected` is in the pool, unless it would be refused.
 
-        The check stops if the eviction count is no longer `evicted`: evictions also remove dependent transactions.
+        The check stops if the eviction count is no longer `evicted_before`: evictions also remove dependent
+        transactions.
         """
         subject, pool = self._subject, self._subject.pool
         state = subject.chain.state(subject.chain.head.hash)
         for transaction in expected:
             if transaction.hash in pool:
                 continue
-            if pool.stats()["evicted"] != evicted:
+            if pool.stats()["evicted"] != evicted_before:
                 return
             # If the pool takes the missing transaction back without displacing another, it had no reason to drop it.
             try:
                 replaced = pool.add(transaction, state, relayed=True)
             except Refused:
                 continue
-            if replaced is None and pool.stats()["evicted"] == evicted:
+            if replaced is None and pool.stats()["evicted"] == evicted_before:
                 raise Mismatch("pool", f"{transaction.hash.hex()[:12]} left the mempool, though it is still valid")
 
-    def _settle(self, depth: int) -> None:
+    def _finalise(self, depth: int) -> None:
         chain = self._subject.chain
         header = chain.canonical(max(chain.finalized.number, chain.head.number - depth))
         if header is None or header.hash == chain.finalized.hash:
             return
         self._certificates[header.hash] = b"proof of " + header.hash
         self._subject.finalize(header.hash, self._certificates[header.hash])
-        self._tell("final", block=self._names[header.hash])
+        self._record_outcome("final", block=self._names[header.hash])
 
     def _restart(self, lost: int) -> None:
+        """Crash the store so that it loses its last `lost` unsynced batches, then open the subject on what is left."""
         store, chain = self._subject.store, self._subject.chain
         self._acked_synced += [] if lost else self._acked_unsynced
         self._acked_unsynced = []
         self._open(store.crash(keep=max(0, store.unsynced - lost)))
         reopened = self._subject.chain
-        self._tell("restarted", lost=lost, head=self._names[reopened.head.hash])
+        self._record_outcome("restarted", lost=lost, head=self._names[reopened.head.hash])
         if not lost and (reopened.head, reopened.finalized) != (chain.head, chain.finalized):
             raise Mismatch("blocks", "after a restart the head or the final block is another one")
         # `delivers` means that the subject persists acknowledged transactions.
         if self._subject.delivers:
-            self._claim_nothing_lost(self._acked_synced)
+            self._check_nothing_lost(self._acked_synced)
 
-    def _look(self) -> None:
+    def _query_all_blocks(self) -> None:
         """Check that each block's ancestors, state and receipts do not depend on the head."""
         chain, reference = self._subject.chain, self._builder.chain
         # Index only two transactions, so that a later step can meet an unfinished index.
         self._index.turn(2)
         # The state keys of the validator registry (roll) and of each sender's account.
-        keys = [ROLL_KEY, *{transaction.sender: None for transaction in self._clients}]
+        keys = [ROLL_KEY, *{transaction.sender: None for transaction in self._transactions}]
         for block in self._blocks.values():
             header, state = chain.header(block.hash), chain.state_or_none(block.hash)
             if header is None or state is None:
@@ -364,7 +373,7 @@ class ScenarioRunner:
             for key in keys:
                 if state.get(key) != expected.get(key):
                     raise Mismatch("state", f"what {key.hex()} holds after block {name} is another block's")
-            for ancestor in self._down(block):
+            for ancestor in self._with_ancestors(block):
                 if chain.hash_before(block.hash, ancestor.number) != ancestor.hash:
                     raise Mismatch("blocks", f"block {name} does not know its ancestor {self._names[ancestor.hash]}")
             if chain.receipts(block.hash) != reference.receipts(block.hash):
@@ -373,7 +382,7 @@ class ScenarioRunner:
             chain.members(block.hash)
             chain.prove(block.hash, ROLL_KEY)
         chain.build(chain.head, Plan(chain.head.timestamp + 1, b"look"))
-        self._tell("looked")
+        self._record_outcome("looked")
 
 
 # Random scenarios
@@ -382,8 +391,8 @@ class ScenarioRunner:
 LISTS = 3
 
 
-def draw_steps(random: Random, count: int, clients: int, *, finality: bool) -> list[Step]:
-    """Draw a scenario of at least `count` steps over `clients` transactions.
+def draw_steps(random: Random, count: int, transaction_count: int, *, finality: bool) -> list[Step]:
+    """Draw a scenario of at least `count` steps that uses `transaction_count` transactions.
 
     Without `finality`, it has no `Settle` steps.
     """
@@ -392,11 +401,11 @@ def draw_steps(random: Random, count: int, clients: int, *, finality: bool) -> l
     while len(steps) < count:
         match random.below(16):
             case 0 | 1 | 2 | 3 | 4 | 5 | 6:
-                steps += _branch(random, names, clients, finality)
+                steps += _draw_branch(random, names, transaction_count, finality)
             case 7 | 8 | 9:
-                steps.append(Send(_numbers(random, clients, size=5)))
+                steps.append(Send(_draw_numbers(random, transaction_count, size=5)))
             case 10 | 11:
-                steps += _head(random, random.choice(names), finality)
+                steps += _draw_adoption(random, random.choice(names), finality)
             case 12:
                 steps.append(Prove(random.choice(names)))
             case 13:
@@ -404,37 +413,37 @@ def draw_steps(random: Random, count: int, clients: int, *, finality: bool) -> l
             case 14:
                 steps.append(Look())
             case _:
-                steps.append(Spoil(random.choice(names), numbers=(random.below(clients),)))
+                steps.append(Spoil(random.choice(names), numbers=(random.below(transaction_count),)))
     return steps
 
 
-def _branch(random: Random, names: list[int], clients: int, finality: bool) -> list[Step]:
+def _draw_branch(random: Random, names: list[int], transaction_count: int, finality: bool) -> list[Step]:
     """Draw a short branch from a random block, and append its names to `names`; usually adopt its tip."""
     steps: list[Step] = []
-    on = random.choice(names[-2:] if random.chance(1, 3) else names)
+    parent = random.choice(names[-2:] if random.chance(1, 3) else names)
     for _ in range(random.choice((1, 1, 2, 3, 4))):
         name = len(names)
-        numbers, most = _numbers(random, clients, size=8), random.choice((0, 1, 2, 3))
-        steps.append(Make(name, on, numbers, most, late=random.chance(1, 4), own=random.chance(1, 4)))
+        numbers, most = _draw_numbers(random, transaction_count, size=8), random.choice((0, 1, 2, 3))
+        steps.append(Make(name, parent, numbers, most, late=random.chance(1, 4), own=random.chance(1, 4)))
         names.append(name)
-        on = name
-    return steps + (_head(random, on, finality) if random.chance(3, 4) else [])
+        parent = name
+    return steps + (_draw_adoption(random, parent, finality) if random.chance(3, 4) else [])
 
 
-def _numbers(random: Random, clients: int, size: int) -> tuple[int, ...]:
+def _draw_numbers(random: Random, transaction_count: int, size: int) -> tuple[int, ...]:
     """Draw transaction numbers: up to `2 * size` in order, from one list or all; or up to `size` at random."""
     if random.chance(1, 2):
-        return tuple(range(random.below(LISTS), clients, random.choice((1, LISTS))))[: 2 * size]
-    return tuple(sorted(random.sample(range(clients), random.between(0, min(clients, size)))))
+        return tuple(range(random.below(LISTS), transaction_count, random.choice((1, LISTS))))[: 2 * size]
+    return tuple(sorted(random.sample(range(transaction_count), random.between(0, min(transaction_count, size)))))
 
 
-def _head(random: Random, name: int, finality: bool) -> list[Step]:
+def _draw_adoption(random: Random, name: int, finality: bool) -> list[Step]:
     """Adopt a block, sometimes followed by queries, a crash or finalisation."""
     steps: list[Step] = [Adopt(name)]
     if random.chance(1, 4):
         steps.append(Look())
     elif random.chance(1, 6):
-        steps.append(Restart(random.between(1, 3)))
+        steps.append(Restart(lost=random.between(1, 3)))
     elif finality and random.chance(1, 5):
-        steps.append(Settle(random.between(0, 3)))
+        steps.append(Settle(depth=random.between(0, 3)))
     return steps

@@ -22,20 +22,20 @@ TABLES = (
 )
 
 
-def examine_copies(make: MakeSubject, store: MemoryStore, place: int) -> None:
+def examine_copies(make: MakeSubject, store: MemoryStore, selector: int) -> None:
     """Check an intact copy of `store`, and a copy with one flipped bit. Raises Mismatch.
 
-    `place` is an arbitrary integer, from which the table, the row and the byte are derived.
+    `selector` is an arbitrary integer, from which the table, the row and the byte are derived.
     """
     if problems := _problems(make, _copy(store)):
         raise Mismatch("check", f"the check of a sound database reports: {problems[0]}")
     copy = _copy(store)
-    table = TABLES[place % len(TABLES)]
+    table = TABLES[selector % len(TABLES)]
     rows = [(key, value) for key, value in copy.scan(table) if value]
     if not rows:
         return
-    key, value = rows[place // len(TABLES) % len(rows)]
-    offset = place % len(value)
+    key, value = rows[selector // len(TABLES) % len(rows)]
+    offset = selector % len(value)
     batch = Batch()
     batch.put(table, key, value[:offset] + bytes((value[offset] ^ 1,)) + value[offset + 1 :])
     copy.write(batch)

@@ -1,7 +1,7 @@
 """Comparison of a chain that went through reorganisations with a reference chain at the same head.
 
-`found` is the chain under test; `straight` received only the blocks of the head's branch. Both must answer all queries
-alike. After the head is finalised, their databases must be equal row by row.
+`tested` is the chain under test; `reference` received only the blocks of the head's branch. Both must answer all
+queries alike. After the head is finalised, their databases must be equal row by row.
 
 The ledgers' conformance tests end each reorganisation scenario (`branches`) with `compare`. A *mention* is a row of the
 address index, which maps an address to the transactions that involve it. The *roll* is the validator registry.
@@ -28,7 +28,7 @@ from raclette.store.contract import Table
 from raclette.store.memory import MemoryStore
 
 # About this many state keys have their Merkle proofs compared, and about this many older states are read.
-PROVEN = 3
+PROVEN_KEYS = 3
 OLD_STATES = 4
 
 
@@ -92,23 +92,23 @@ class Plan(NamedTuple):
 
 
 class ReferenceChain:
-    """The reference chain: replays the head's branch of `found`, saves each state, and restarts to clear caches."""
+    """The reference chain: replays the head's branch of `tested`, saves each state, and restarts to clear caches."""
 
-    def __init__(self, make: MakeSubject, found: Subject, certificates: Mapping[bytes, bytes]) -> None:
+    def __init__(self, make: MakeSubject, tested: Subject, certificates: Mapping[bytes, bytes]) -> None:
         """Replay the branch. `certificates` are those of the finalised blocks, in order."""
         subject = make(MemoryStore())
         # The whole state after each block, by height.
         self.states = {subject.chain.head.number: dict(subject.chain.entries())}
-        for block in branch_of(found.chain):
+        for block in branch_of(tested.chain):
             subject.offer(block)
             subject.adopt(block.hash)
             self.states[block.number] = dict(subject.chain.entries())
         for block_hash, certificate in certificates.items():
             header = subject.chain.header(block_hash)
-            if header is not None and header.number <= found.chain.finalized.number:
+            if header is not None and header.number <= tested.chain.finalized.number:
                 subject.finalize(block_hash, certificate)
-        for block in branch_of(found.chain):
-            if proof := found.chain.certificate(block.hash):
+        for block in branch_of(tested.chain):
+            if proof := tested.chain.certificate(block.hash):
                 subject.certify(block.hash, proof)
         self.subject = make(subject.store)
 
@@ -128,153 +128,164 @@ def branch_of(chain: Chain) -> list[Block]:
 
 
 def compare(
-    found: Subject, straight: ReferenceChain, clients: Sequence[Transaction], blocks: Iterable[bytes] = ()
+    tested: Subject, reference: ReferenceChain, transactions: Sequence[Transaction], blocks: Iterable[bytes] = ()
 ) -> None:
     """Run all comparisons, which modifies both chains. Raises Mismatch.
 
-    `clients` are the transactions to look up and submit; `blocks` are the hashes of all blocks ever made.
+    `transactions` are looked up and submitted on both chains; `blocks` are the hashes of all blocks ever made.
     """
-    compare_blocks(found.chain, straight.subject.chain, clients)
-    compare_states(found.chain, straight)
-    compare_mentions(found, straight.subject)
-    compare_pools(found, straight.subject, clients)
-    compare_records(found, straight.subject)
-    # `compare_records` has finalised the head, so the blocks of all other branches must be gone.
+    compare_blocks(tested.chain, reference.subject.chain, transactions)
+    compare_states(tested.chain, reference)
+    compare_address_indexes(tested, reference.subject)
+    compare_pools(tested, reference.subject, transactions)
+    compare_databases(tested, reference.subject)
+    # `compare_databases` has finalised the head, so the blocks of all other branches must be gone.
     for block_hash in blocks:
-        header = found.chain.header(block_hash)
-        _same("blocks", "a block that can no longer be adopted", header, straight.subject.chain.header(block_hash))
+        header = tested.chain.header(block_hash)
+        _require_equal(
+            "blocks", "a block that can no longer be adopted", header, reference.subject.chain.header(block_hash)
+        )
 
 
-def _same(what: str, about: str, found: Any, straight: Any) -> None:
+def _require_equal(what: str, about: str, tested: Any, reference: Any) -> None:
     """Raise a Mismatch of the category `what` unless the values are equal. `about` names them in its message."""
-    if found != straight:
-        raise Mismatch(what, f"{about}: {_brief(found)}, where the reference chain has {_brief(straight)}")
+    if tested != reference:
+        raise Mismatch(what, f"{about}: {_brief(tested)}, where the reference chain has {_brief(reference)}")
 
 
 def _brief(value: Any) -> str:
     return value.hex()[:16] if isinstance(value, bytes) else f"{value!r:.100}"
 
 
-def compare_blocks(found: Chain, straight: Chain, clients: Sequence[Transaction]) -> None:
+def compare_blocks(tested: Chain, reference: Chain, transactions: Sequence[Transaction]) -> None:
     """Compare headers, bodies, receipts, certificates and transaction locations."""
-    _same("blocks", "the head", found.head, straight.head)
-    _same("blocks", "the final block", found.finalized, straight.finalized)
+    _require_equal("blocks", "the head", tested.head, reference.head)
+    _require_equal("blocks", "the final block", tested.finalized, reference.finalized)
     # Go two heights beyond the head, where a reverted branch must have left nothing.
-    for number in range(straight.genesis.number, straight.head.number + 3):
-        header = straight.canonical(number)
-        _same("blocks", f"block {number}", found.canonical(number), header)
+    for number in range(reference.genesis.number, reference.head.number + 3):
+        header = reference.canonical(number)
+        _require_equal("blocks", f"block {number}", tested.canonical(number), header)
         if header is not None:
             block_hash = header.hash
-            _same("blocks", f"the body of block {number}", found.block(block_hash), straight.block(block_hash))
-            _same(
-                "blocks", f"the receipts of block {number}", found.receipts(block_hash), straight.receipts(block_hash)
+            _require_equal(
+                "blocks", f"the body of block {number}", tested.block(block_hash), reference.block(block_hash)
             )
-            _same(
+            _require_equal(
+                "blocks", f"the receipts of block {number}", tested.receipts(block_hash), reference.receipts(block_hash)
+            )
+            _require_equal(
                 "blocks",
                 f"the certificate of block {number}",
-                found.certificate(block_hash),
-                straight.certificate(block_hash),
+                tested.certificate(block_hash),
+                reference.certificate(block_hash),
             )
-    for transaction in clients:
-        location = found.locate(transaction.hash)
-        _same("index", f"the place of {_brief(transaction.hash)}", location, straight.locate(transaction.hash))
+    for transaction in transactions:
+        location = tested.locate(transaction.hash)
+        _require_equal(
+            "index", f"the place of {_brief(transaction.hash)}", location, reference.locate(transaction.hash)
+        )
 
 
-def compare_states(found: Chain, straight: ReferenceChain) -> None:
+def compare_states(tested: Chain, reference: ReferenceChain) -> None:
     """Compare the head's state and proofs, the retained older states, and the validator registry."""
-    head, reference = found.head.hash, straight.subject.chain
-    _same("state", "the entries of the state", dict(found.entries()), straight.states[found.head.number])
-    keys = sorted({key for state in straight.states.values() for key in state})
-    first = max(found.oldest_state, reference.oldest_state)
-    numbers = range(first, found.head.number + 1)
+    head, reference_chain = tested.head.hash, reference.subject.chain
+    _require_equal("state", "the entries of the state", dict(tested.entries()), reference.states[tested.head.number])
+    keys = sorted({key for state in reference.states.values() for key in state})
+    first = max(tested.oldest_state, reference_chain.oldest_state)
+    numbers = range(first, tested.head.number + 1)
     for number in numbers[:: max(1, len(numbers) // OLD_STATES)]:
-        header = reference.canonical(number)
-        state = None if header is None else found.state_or_none(header.hash)
+        header = reference_chain.canonical(number)
+        state = None if header is None else tested.state_or_none(header.hash)
         if state is None:
             raise Mismatch("state", f"the state of block {number} is not there, though block {first} has one")
         for key in keys:
-            _same("state", f"{_brief(key)} after block {number}", state.get(key), straight.states[number].get(key))
-    for key in keys[:: max(1, len(keys) // PROVEN)]:
-        _same("state", f"the proof of {_brief(key)}", found.prove(head, key), reference.prove(head, key))
-    _same("state", "the roll", found.members(head), reference.members(head))
+            _require_equal(
+                "state", f"{_brief(key)} after block {number}", state.get(key), reference.states[number].get(key)
+            )
+    for key in keys[:: max(1, len(keys) // PROVEN_KEYS)]:
+        _require_equal(
+            "state", f"the proof of {_brief(key)}", tested.prove(head, key), reference_chain.prove(head, key)
+        )
+    _require_equal("state", "the roll", tested.members(head), reference_chain.members(head))
 
 
-def compare_mentions(found: Subject, straight: Subject) -> None:
+def compare_address_indexes(tested: Subject, reference: Subject) -> None:
     """Check that the address index lacks no row. Rows of other branches may remain, since readers verify each row."""
     rows: list[set[bytes]] = []
-    for subject in (found, straight):
+    for subject in (tested, reference):
         index = Index(subject.chain, subject.ledger, subject.store)
         # `turn` indexes some transactions, and returns False once it is up to date. MARK is the rows' key prefix.
         while index.turn():
             pass
-        _same("index", "the last block that explorers find", index.reached, subject.chain.head.number)
+        _require_equal("index", "the last block that explorers find", index.reached, subject.chain.head.number)
         rows.append({row for row, _ in subject.store.scan(Table.INDEX, MARK, end_of(MARK))})
-    if missing := sorted(rows[1] - rows[0]):
+    tested_rows, reference_rows = rows
+    if missing := sorted(reference_rows - tested_rows):
         raise Mismatch("index", f"the address index lacks {len(missing)} mentions, the first {missing[0].hex()}")
 
 
 # The pool
 
 
-def compare_pools(found: Subject, straight: Subject, clients: Sequence[Transaction]) -> None:
+def compare_pools(tested: Subject, reference: Subject, transactions: Sequence[Transaction]) -> None:
     """Compare the mempools' contents and order, the next block, and the answers to new submissions."""
-    _refill(found, straight)
+    _copy_pool(tested, reference)
     # Without fees to rank by, senders take turns, in an order that depends on the pool's history. So compare each
     # sender's order first, then reset that history.
-    if has_free_gas(found.ledger):
-        _same_pools(found, straight, "a pool that was given the same transactions now", by_sender=True)
-        _restart_turns(found, straight)
-    _same_pools(found, straight, "a pool that was given the same transactions now")
-    head = straight.chain.head
+    if has_free_gas(tested.ledger):
+        _require_equal_pools(tested, reference, "a pool that was given the same transactions now", by_sender=True)
+        _reset_sender_order(tested, reference)
+    _require_equal_pools(tested, reference, "a pool that was given the same transactions now")
+    head = reference.chain.head
     plan = Plan(head.timestamp + 1, extra_data=b"next")
-    actual, expected = (subject.chain.build(subject.chain.head, plan) for subject in (found, straight))
-    _same("pool", "the next block's transactions", actual.transaction_hashes, expected.transaction_hashes)
-    _same("pool", "the next block", actual.header, expected.header)
-    for transaction in clients:
-        answers = [answer_of(subject, transaction) for subject in (found, straight)]
-        _same("pool", f"the answer to {_brief(transaction.hash)}", *answers)
-    _same_pools(found, straight, "after the same transactions came")
+    actual, expected = (subject.chain.build(subject.chain.head, plan) for subject in (tested, reference))
+    _require_equal("pool", "the next block's transactions", actual.transaction_hashes, expected.transaction_hashes)
+    _require_equal("pool", "the next block", actual.header, expected.header)
+    for transaction in transactions:
+        answers = [submit_for_outcome(subject, transaction) for subject in (tested, reference)]
+        _require_equal("pool", f"the answer to {_brief(transaction.hash)}", *answers)
+    _require_equal_pools(tested, reference, "after the same transactions came")
 
 
-def answer_of(subject: Subject, transaction: Transaction) -> str:
+def submit_for_outcome(subject: Subject, transaction: Transaction) -> str:
     """Submit a transaction and return the outcome. Raises Mismatch if a refusal changes the pool."""
     pool, chain = subject.pool, subject.chain
     before = pool.version
     try:
         replaced = pool.add(transaction, chain.state(chain.head.hash))
     except Refused as refused:
-        _same("pool", f"what waits after a refusal ({refused.reason})", pool.version, before)
+        _require_equal("pool", f"what waits after a refusal ({refused.reason})", pool.version, before)
         return refused.reason
     return "taken" if replaced is None else f"taken instead of {_brief(replaced.hash)}"
 
 
-def _refill(found: Subject, straight: Subject) -> None:
+def _copy_pool(tested: Subject, reference: Subject) -> None:
     """Copy the tested pool's transactions to the reference pool.
 
     The tested pool may hold some that depend on funds which a reorganisation removed, but none that are already spent.
     """
-    state = straight.chain.state(straight.chain.head.hash)
-    spent = set(_spent(straight.chain))
-    for tx_hash in list(found.pool.hashes()):
-        transaction = found.pool.get(tx_hash)
+    state = reference.chain.state(reference.chain.head.hash)
+    spent = set(_spent_resources(reference.chain))
+    for tx_hash in list(tested.pool.hashes()):
+        transaction = tested.pool.get(tx_hash)
         if transaction is None:
             raise Mismatch("pool", f"{_brief(tx_hash)} is listed, and not there")
         # `add` may accept a transaction that depends on pooled ones, while `admit` judges it by the state alone.
         try:
-            straight.pool.add(transaction, state, relayed=True)
-            straight.pool.admit(transaction, state)
+            reference.pool.add(transaction, state, relayed=True)
+            reference.pool.admit(transaction, state)
         except Refused as refused:
-            if spent.intersection(_uses(transaction)):
+            if spent.intersection(_consumed_resources(transaction)):
                 raise Mismatch(
                     "pool", f"{_brief(tx_hash)} is still in the mempool, though it is invalid: {refused}"
                 ) from refused
             # It is not executable now. Keep it in the tested pool only if the reference pool accepted it too.
-            found.pool.discard(tx_hash)
-            if tx_hash in straight.pool:
-                found.pool.add(transaction, state, relayed=True)
+            tested.pool.discard(tx_hash)
+            if tx_hash in reference.pool:
+                tested.pool.add(transaction, state, relayed=True)
 
 
-def _restart_turns(*subjects: Subject) -> None:
+def _reset_sender_order(*subjects: Subject) -> None:
     """Remove the pooled transactions and add them again, so that senders take turns in the same order in all pools."""
     waiting = [transaction for transaction, _ in subjects[0].pool.waiting()]
     for subject in subjects:
@@ -284,7 +295,7 @@ def _restart_turns(*subjects: Subject) -> None:
         subject.pool.returned(waiting, subject.chain.state(subject.chain.head.hash), 0)
 
 
-def _uses(transaction: Transaction) -> Iterator[Any]:
+def _consumed_resources(transaction: Transaction) -> Iterator[Any]:
     """Yield the resources that only one transaction per branch can consume."""
     yield transaction.hash
     yield from transaction.conflicts
@@ -292,44 +303,49 @@ def _uses(transaction: Transaction) -> Iterator[Any]:
         yield transaction.sender, transaction.nonce
 
 
-def _spent(chain: Chain) -> Iterator[Any]:
+def _spent_resources(chain: Chain) -> Iterator[Any]:
     for block in branch_of(chain):
         for transaction in chain.executed(block.hash).transactions:
-            yield from _uses(transaction)
+            yield from _consumed_resources(transaction)
 
 
-def _same_pools(found: Subject, straight: Subject, when: str, *, by_sender: bool = False) -> None:
+def _require_equal_pools(tested: Subject, reference: Subject, when: str, *, by_sender: bool = False) -> None:
     """Compare contents, proposal order, counts and next nonces. `by_sender` ignores the order between senders."""
-    pools = found.pool, straight.pool
+    pools = tested.pool, reference.pool
     waiting = [[(transaction.hash, pending) for transaction, pending in pool.waiting()] for pool in pools]
-    _same("pool", f"what waits, {when}", *waiting)
+    _require_equal("pool", f"what waits, {when}", *waiting)
     orders = [sorted(pool.candidates(), key=lambda item: item.sender if by_sender else b"") for pool in pools]
-    _same("pool", f"the order of it, {when}", *([item.hash for item in order] for order in orders))
+    _require_equal("pool", f"the order of it, {when}", *([item.hash for item in order] for order in orders))
     counts = ("pending", "queued", "bytes", "senders")
-    _same("pool", f"the counts, {when}", *([pool.stats()[name] for name in counts] for pool in pools))
-    senders = {item.sender for item, _ in straight.pool.waiting() if item.nonce is not None}
+    _require_equal("pool", f"the counts, {when}", *([pool.stats()[name] for name in counts] for pool in pools))
+    senders = {item.sender for item, _ in reference.pool.waiting() if item.nonce is not None}
     for sender in sorted(senders):
-        state = straight.chain.state(straight.chain.head.hash)
-        _same("pool", f"the next nonce of {_brief(sender)}", *(pool.next_nonce(sender, state) for pool in pools))
+        state = reference.chain.state(reference.chain.head.hash)
+        _require_equal(
+            "pool", f"the next nonce of {_brief(sender)}", *(pool.next_nonce(sender, state) for pool in pools)
+        )
 
 
 # The database
 
 
-def compare_records(found: Subject, straight: Subject) -> None:
+def compare_databases(tested: Subject, reference: Subject) -> None:
     """Finalise a new block on both chains and compare their databases row by row."""
     rows = []
-    head = straight.chain.head
-    last = straight.chain.build(head, Plan(head.timestamp + 1, extra_data=b"last"))
-    for subject in (found, straight):
+    head = reference.chain.head
+    last = reference.chain.build(head, Plan(head.timestamp + 1, extra_data=b"last"))
+    for subject in (tested, reference):
         subject.offer(last)
         subject.adopt(last.hash)
-        subject.finalize(last.hash, b"")
+        subject.finalize(last.hash, b"")  # without a certificate
         subject.chain.flush()
         rows.append({(table, key): value for table in _TABLES for key, value in _rows(subject.store, table)})
-    for row_id in sorted(rows[0].keys() | rows[1].keys()):
+    tested_rows, reference_rows = rows
+    for row_id in sorted(tested_rows.keys() | reference_rows.keys()):
         table, key = row_id
-        _same("records", f"table {table.value}, key {key.hex()}", rows[0].get(row_id), rows[1].get(row_id))
+        _require_equal(
+            "records", f"table {table.value}, key {key.hex()}", tested_rows.get(row_id), reference_rows.get(row_id)
+        )
 
 
 _TABLES = (
@@ -345,8 +361,8 @@ _TABLES = (
     Table.INDEX,
 )
 # Keys that are not compared. The format version stays raised even if the branch that raised it is reverted, and
-# `compare_mentions` checks how far the address index has got.
-_APART = (FORMAT_KEY, REACHED_KEY)
+# `compare_address_indexes` checks how far the address index has got.
+_UNCOMPARED_KEYS = (FORMAT_KEY, REACHED_KEY)
 
 
 def _rows(store: MemoryStore, table: Table) -> Iterable[tuple[bytes, Any]]:
@@ -361,5 +377,5 @@ def _rows(store: MemoryStore, table: Table) -> Iterable[tuple[bytes, Any]]:
                     yield key, value
             else:
                 yield key, decode_undo(value)
-        elif not (key in _APART or (table is Table.INDEX and key.startswith(MARK))):
+        elif not (key in _UNCOMPARED_KEYS or (table is Table.INDEX and key.startswith(MARK))):
             yield key, value

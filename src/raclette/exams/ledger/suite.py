@@ -28,8 +28,8 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.question import Question
 from raclette.primitives.randomness import Random
 
-# Damaged copies of each sample that `decode` is tried on.
-_DAMAGES = 24
+# `decode` is tried on this many copies of each sample, each with one flipped bit.
+_BIT_FLIPS = 24
 
 
 def check_ledger(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
@@ -82,19 +82,19 @@ def _damaged_bytes_are_refused(make_ledger: MakeLedger, samples: LedgerSamples) 
     ledger = make_ledger()
     random = Random(len(samples.valid))
     for raw in samples.undecodable:
-        claim(_decoded(ledger, raw) is None, f"{raw[:40].hex()} is refused")
+        claim(_decode_or_none(ledger, raw) is None, f"{raw[:40].hex()} is refused")
     for raw in samples.valid:
         original = ledger.decode(raw)
         damaged = [raw[: random.below(len(raw))], raw + b"\x00", b"", raw[::-1]]
-        for _ in range(_DAMAGES):
+        for _ in range(_BIT_FLIPS):
             offset = random.below(len(raw))
             damaged.append(raw[:offset] + bytes((raw[offset] ^ (1 << random.below(8)),)) + raw[offset + 1 :])
         for copy in damaged:
-            forged = _decoded(ledger, copy)
+            forged = _decode_or_none(ledger, copy)
             claim(forged is None or forged.sender != original.sender, "a tampered transaction does not keep its sender")
 
 
-def _decoded(ledger: Ledger, raw: bytes) -> Transaction | None:
+def _decode_or_none(ledger: Ledger, raw: bytes) -> Transaction | None:
     """Decode a transaction; None if it is refused. The reason must be a *slug*: a code without spaces."""
     try:
         return ledger.decode(raw)

@@ -26,7 +26,7 @@ from raclette.store.memory import MemoryStore
 
 CHAIN_ID = 7
 # The number of random scenarios, and the minimum number of steps in each.
-STORIES, STEPS = 12, 14
+SCENARIOS, STEPS = 12, 14
 
 
 @dataclass(frozen=True)
@@ -65,10 +65,10 @@ class MinimalSubject:
     # Acknowledged transactions do not survive a restart, since this mempool is not persisted.
     delivers = False
 
-    def __init__(self, ground: ChainSetup, store: MemoryStore) -> None:
-        self.store, self.ledger = store, ground.make_ledger()
-        self.pool = Mempool(self.ledger, ground.pool)
-        self.chain = ground.open(store, self.ledger, self.pool.candidates, ground.limits)
+    def __init__(self, setup: ChainSetup, store: MemoryStore) -> None:
+        self.store, self.ledger = store, setup.make_ledger()
+        self.pool = Mempool(self.ledger, setup.pool)
+        self.chain = setup.open(store, self.ledger, self.pool.candidates, setup.limits)
         self.pool.expect(self.chain.head)  # rank transactions by the fees of the next block
 
     def submit(self, transaction: Transaction) -> None:
@@ -97,7 +97,7 @@ def ground_of(make_ledger: Callable[[], Ledger], alloc: Mapping[str, Any], conte
     """Return a setup with the initial accounts `alloc`, whose genesis is the parent of the block `context`."""
     ledger = make_ledger()
     state = ledger.genesis(alloc)
-    first = Header(
+    genesis = Header(
         context.parent_hash,
         context.number - 1,
         max(0, context.timestamp - 1),
@@ -105,7 +105,7 @@ def ground_of(make_ledger: Callable[[], Ledger], alloc: Mapping[str, Any], conte
         gas_limit=context.gas_limit,
         base_fee=context.base_fee,
     )
-    return ChainSetup(make_ledger, Block(first), state, context.reward, cache(ledger.decode))
+    return ChainSetup(make_ledger, Block(genesis), state, context.reward, cache(ledger.decode))
 
 
 def check_undo(
@@ -117,7 +117,7 @@ def check_undo(
     """
     common = ground_of(make_ledger, alloc, context)
     transactions = [common.decode(raw) for raw in raws]
-    for number in range(STORIES):
+    for number in range(SCENARIOS):
         random = Random(number)
         limits, pool = draw_limits(random)
         setup = replace(common, limits=limits, pool=pool)

@@ -31,13 +31,15 @@ CONVERGES = Question(
 )
 # A branch that is this many blocks longer must win. It is below `decisions.RACE_MAX`, the length above which the engine
 # decides a fork by work instead of asking the rule.
-LEAD = 100
+LEAD_BLOCKS = 100
+# The number of old blocks that get a rival in `_late_rivals`.
+LATE_RIVALS = 16
 # Lengths of two branches when a partition ends.
 PARTITIONS = ((1, 1), (2, 1), (1, 2), (3, 3), (6, 5), (2, 9), (25, 24))
 # Lengths of the chains of `_stale_blocks` and `_long_chain`. The latter exceeds Bitcoin's retargeting period.
-FORKED, LONG = 200, 2_100
+FORKED_BLOCKS, LONG_CHAIN_BLOCKS = 200, 2_100
 # Blocks with extreme timestamps, and the longest pause before one, in block intervals.
-EXTREME, PAUSE_MAX = 60, 10_000
+EXTREME_BLOCKS, PAUSE_MAX = 60, 10_000
 # The largest factor by which the difficulty may grow while the hash power is constant.
 GROWTH_MAX = 1_024
 # The timestamp of genesis, and the number of this module's independent stream of random numbers.
@@ -70,20 +72,20 @@ class _World:
     """Two nodes and a clock."""
 
     def __init__(self, watch: Watch, parameters: Values, random: Random) -> None:
-        self.nodes = self.first, self.second = [_Node(name, watch, parameters) for name in (b"A", b"B")]
-        self.rule = self.first.engine.rule
+        self.nodes = self.node_a, self.node_b = [_Node(name, watch, parameters) for name in (b"A", b"B")]
+        self.rule = self.node_a.engine.rule
         self.random = random
         self.now = _EPOCH_S * SECOND
 
     def mine(
         self,
         node: _Node,
-        to: Sequence[_Node],
+        receivers: Sequence[_Node],
         parent: Header | None = None,
         references: Sequence[Header] | None = None,
         timestamp: int | None = None,
     ) -> Header:
-        """Create a block of `node` and deliver it to the nodes `to`. By default, the rule chooses the references.
+        """Create a block of `node` and deliver it to `receivers`. By default, the rule chooses the references.
 
         Without a `parent`, the block extends the node's head, and the clock advances by the time that mining it takes
         at constant hash power.
@@ -102,11 +104,11 @@ class _World:
         header = Header(parent.hash, parent.number + 1, timestamp, miner, difficulty=difficulty, extra_data=data)
         # No ledger runs here, so ask for the rewards explicitly. This raises if the rule pays too much.
         engine.payments(header)
-        self.deliver([header], to)
+        self.deliver([header], receivers)
         return header
 
-    def deliver(self, headers: Sequence[Header], to: Sequence[_Node]) -> None:
-        for node in to:
+    def deliver(self, headers: Sequence[Header], receivers: Sequence[_Node]) -> None:
+        for node in receivers:
             for header in headers:
                 for effect in node.engine.handle(
                     BlockReceived(self.now, peer=None, block=Block(header), certificate=b"")
@@ -115,7 +117,7 @@ class _World:
                         node.view.adopt(effect.block_hash)
 
     def below_head(self, depth: int) -> Header:
-        return self.first.view.canonical(self.first.view.head.number - depth) or self.first.view.genesis
+        return self.node_a.view.canonical(self.node_a.view.head.number - depth) or self.node_a.view.genesis
 
 
 def run_cases(watch: Watch, chosen: Values, seed: int) -> None:
@@ -132,53 +134,59 @@ def run_cases(watch: Watch, chosen: Values, seed: int) -> None:
     _long_chain(watch, _World(watch, parameters, random))
 
 
-def _partition(watch: Watch, world: _World, first: int, second: int) -> None:
-    """Check that B joins A's chain after a partition in which they mined `first` and `second` blocks."""
+def _partition(watch: Watch, world: _World, blocks_of_a: int, blocks_of_b: int) -> None:
+    """Check that B joins A's chain after a partition in which they mined `blocks_of_a` and `blocks_of_b` blocks."""
     watch.case = "a chain of 3 blocks without forks"
     for _ in range(3):
-        world.mine(world.first, world.nodes)
+        world.mine(world.node_a, world.nodes)
     watch.case = (
-        f"a partition in which A mines {first} and B {second} blocks on block 3; then it ends, and only A mines"
+        f"a partition in which A mines {blocks_of_a} and B {blocks_of_b} blocks on block 3; "
+        "then it ends, and only A mines"
     )
-    ours = [world.mine(world.first, [world.first]) for _ in range(first)]
-    theirs = [world.mine(world.second, [world.second]) for _ in range(second)]
-    world.deliver(ours, [world.second])
-    world.deliver(theirs, [world.first])
-    for _ in range(LEAD):
-        if world.mine(world.first, world.nodes) == world.second.view.head:
+    ours = [world.mine(world.node_a, [world.node_a]) for _ in range(blocks_of_a)]
+    theirs = [world.mine(world.node_b, [world.node_b]) for _ in range(blocks_of_b)]
+    world.deliver(ours, [world.node_b])
+    world.deliver(theirs, [world.node_a])
+    for _ in range(LEAD_BLOCKS):
+        if world.mine(world.node_a, world.nodes) == world.node_b.view.head:
             return
-    heights = [node.view.head.number for node in world.nodes]
-    raise Failure(CONVERGES, f"B stays on its own branch of height {heights[1]} although A's has reached {heights[0]}")
+    height_a, height_b = [node.view.head.number for node in world.nodes]
+    raise Failure(CONVERGES, f"B stays on its own branch of height {height_b} although A's has reached {height_a}")
 
 
 def _long_partition(watch: Watch, world: _World, winner_index: int) -> None:
-    """Check that the rule always switches to a branch that is LEAD blocks longer.
+    """Check that the rule always switches to a branch that is LEAD_BLOCKS blocks longer.
 
     The rule is asked directly. The nodes would converge anyway, since the engine decides so long a fork by work.
     """
     winner, loser = world.nodes[winner_index], world.nodes[1 - winner_index]
-    watch.case = f"a partition in which {winner.name.decode()} mines {2 * LEAD} and {loser.name.decode()} {LEAD} blocks"
-    longer = [world.mine(winner, [winner]) for _ in range(2 * LEAD)]
-    shorter = [world.mine(loser, [loser]) for _ in range(LEAD)]
+    watch.case = (
+        f"a partition in which {winner.name.decode()} mines {2 * LEAD_BLOCKS} "
+        f"and {loser.name.decode()} {LEAD_BLOCKS} blocks"
+    )
+    longer = [world.mine(winner, [winner]) for _ in range(2 * LEAD_BLOCKS)]
+    shorter = [world.mine(loser, [loser]) for _ in range(LEAD_BLOCKS)]
     world.deliver(longer, [loser])
     # `engine.block` wraps a header in the form that a rule sees.
     ours, theirs = [[loser.engine.block(header) for header in side] for side in (shorter, longer)]
     if (chance := decisions.switch_probability(world.rule, ours, theirs)) < 1:
         raise Failure(
-            CONVERGES, f"a node keeps its branch against one {LEAD} blocks longer, with probability {1 - chance}"
+            CONVERGES, f"a node keeps its branch against one {LEAD_BLOCKS} blocks longer, with probability {1 - chance}"
         )
 
 
 def _late_rivals(watch: Watch, world: _World) -> None:
     """Check that an old block is safe from a single rival; otherwise no block ever settles."""
-    watch.case = f"a chain of {LEAD + 16} blocks without forks"
-    chain = [world.mine(world.first, world.nodes) for _ in range(LEAD + 16)]
-    for index in range(16):
+    watch.case = f"a chain of {LEAD_BLOCKS + LATE_RIVALS} blocks without forks"
+    chain = [world.mine(world.node_a, world.nodes) for _ in range(LEAD_BLOCKS + LATE_RIVALS)]
+    for index in range(LATE_RIVALS):
         node = world.nodes[index % 2]
         watch.case = f"a chain of {len(chain)} blocks; then {node.name.decode()} publishes a rival of block {index + 2}"
         world.now += SECOND
-        rival = world.mine(node, [world.first], parent=chain[index], references=())
-        ours, theirs = [[world.first.engine.block(header) for header in side] for side in (chain[index + 1 :], [rival])]
+        rival = world.mine(node, [world.node_a], parent=chain[index], references=())
+        ours, theirs = [
+            [world.node_a.engine.block(header) for header in side] for side in (chain[index + 1 :], [rival])
+        ]
         if chance := decisions.switch_probability(world.rule, ours, theirs):
             problem = f"a node leaves {len(ours)} blocks for a single late one, with probability {chance}"
             raise Failure(CONVERGES, f"{problem}, so no block ever settles")
@@ -186,9 +194,9 @@ def _late_rivals(watch: Watch, world: _World) -> None:
 
 def _stale_blocks(watch: Watch, world: _World) -> None:
     """Mine blocks beside the chain, at once or late, and blocks with any valid references instead of the rule's."""
-    random, rule, engine = world.random, world.rule, world.first.engine
+    random, rule, engine = world.random, world.rule, world.node_a.engine
     stale: list[Header] = []
-    for _ in range(FORKED):
+    for _ in range(FORKED_BLOCKS):
         depth, count = random.between(1, rule.reference_depth + 1), random.choice((0, 0, 1, 1, 2, 6))
         parent, delay = world.below_head(random.choice((1, depth))), random.choice((0, 100, 2_000))
         watch.case = f"{count} stale blocks on block {parent.number}, {delay} ms after the last block; then a new block"
@@ -196,14 +204,14 @@ def _stale_blocks(watch: Watch, world: _World) -> None:
         for _ in range(count):
             stale_parent = stale[-1] if stale and random.chance(1, 8) else parent
             stale.append(world.mine(random.choice(world.nodes), world.nodes, stale_parent))
-        head = world.first.view.head
+        head = world.node_a.view.head
         # A block is referenced by its sealed form: the header with a hash in place of its own references.
         valid = engine.valid_references(head, [sealed_form(header) for header in stale[-24:]])
         orders: list[list[Header]] = [valid[::-1], valid, random.sample(valid, len(valid))]
         picked = random.choice(orders)[: rule.references_max]
         if random.chance(1, 2):
             watch.case += f" with references to the heights {[header.number for header in picked]}"
-            world.mine(world.first, world.nodes, references=picked)
+            world.mine(world.node_a, world.nodes, references=picked)
         else:
             world.mine(random.choice(world.nodes), world.nodes)
 
@@ -211,16 +219,16 @@ def _stale_blocks(watch: Watch, world: _World) -> None:
 def _long_chain(watch: Watch, world: _World) -> None:
     """Check that the difficulty stays bounded on a long chain at constant hash power."""
     initial = world.rule.parameters.initial_difficulty
-    for number in range(1, LONG + 1):
+    for number in range(1, LONG_CHAIN_BLOCKS + 1):
         watch.case = f"block {number} of a chain without forks, at constant hash power"
-        if (work := world.mine(world.first, [world.first]).difficulty) > GROWTH_MAX * initial:
+        if (work := world.mine(world.node_a, [world.node_a]).difficulty) > GROWTH_MAX * initial:
             raise Failure(CONVERGES, f"the difficulty has grown from {initial:,} to {work:,}, so the chain stalls")
 
 
 def _extreme_headers(watch: Watch, world: _World) -> None:
     """Mine valid blocks as a Byzantine miner can: any timestamp, and invented references to new accounts."""
-    random, rule, node = world.random, world.rule, world.first
-    for _ in range(EXTREME):
+    random, rule, node = world.random, world.rule, world.node_a
+    for _ in range(EXTREME_BLOCKS):
         head = node.view.head
         earliest = median_time_past(head, node.view.header) + 1
         pause = rule.parameters.block_interval_s * random.choice((1, 30, PAUSE_MAX))

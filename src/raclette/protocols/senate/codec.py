@@ -58,7 +58,7 @@ ROUND_MAX = 2**64 - 1
 ENTRY, CANDIDATE, PROPOSAL, PREPARE, COMMIT, TIMEOUT, ROUND_CHANGE, COMMITTED, INQUIRY = range(1, 10)
 
 
-class Finality(NamedTuple):
+class DecodedCertificate(NamedTuple):
     """A decoded certificate: the senate as (node id, seats) pairs, and a quorum of its COMMITs in `round`."""
 
     round: int
@@ -80,15 +80,15 @@ class Codec(Immutable):
         self._certificate_max = certificate_max
         # SENATE-51: kind byte -> (maximum payload in bytes, decoder).
         self._kinds: dict[int, tuple[int, Callable[[list[Item]], Message]]] = {
-            ENTRY: (FIXED_BYTES_MAX, self._entry),
-            CANDIDATE: (HEADER_BYTES_MAX + FIXED_BYTES_MAX, self._candidate),
-            PROPOSAL: (HEADER_BYTES_MAX + FIXED_BYTES_MAX + justification_max, self._proposal),
-            PREPARE: (FIXED_BYTES_MAX, self._prepare),
-            COMMIT: (FIXED_BYTES_MAX, self._commit),
-            TIMEOUT: (FIXED_BYTES_MAX + lock_max, self._timeout),
-            ROUND_CHANGE: (FIXED_BYTES_MAX + justification_max, self._round_change),
-            COMMITTED: (HEADER_BYTES_MAX + FIXED_BYTES_MAX + certificate_max, self._committed),
-            INQUIRY: (FIXED_BYTES_MAX, self._inquiry),
+            ENTRY: (FIXED_BYTES_MAX, self._decode_entry),
+            CANDIDATE: (HEADER_BYTES_MAX + FIXED_BYTES_MAX, self._decode_candidate),
+            PROPOSAL: (HEADER_BYTES_MAX + FIXED_BYTES_MAX + justification_max, self._decode_proposal),
+            PREPARE: (FIXED_BYTES_MAX, self._decode_prepare),
+            COMMIT: (FIXED_BYTES_MAX, self._decode_commit),
+            TIMEOUT: (FIXED_BYTES_MAX + lock_max, self._decode_timeout),
+            ROUND_CHANGE: (FIXED_BYTES_MAX + justification_max, self._decode_round_change),
+            COMMITTED: (HEADER_BYTES_MAX + FIXED_BYTES_MAX + certificate_max, self._decode_committed),
+            INQUIRY: (FIXED_BYTES_MAX, self._decode_inquiry),
         }
 
     # --- to bytes -------------------------------------------------------------------------------------------------
@@ -98,30 +98,30 @@ class Codec(Immutable):
         match message:
             case Vote():
                 kind = PREPARE if isinstance(message, Prepare) else COMMIT
-                fields = [_n(message.height), _n(message.round), message.block_hash, message.sender]
+                fields = [_uint(message.height), _uint(message.round), message.block_hash, message.sender]
                 return frame(kind, [*fields, message.claim.signature])
             case Entry():
-                fields = [_n(message.height), message.seed, message.sender]
+                fields = [_uint(message.height), message.seed, message.sender]
                 return frame(ENTRY, [*fields, message.ticket.signature])
             case Candidate():
                 return frame(CANDIDATE, [message.header.encoded, message.claim.signature])
             case Proposal():
                 return frame(PROPOSAL, self._proposal_items(message))
             case Timeout():
-                fields = [_n(message.height), _n(message.round), message.sender]
+                fields = [_uint(message.height), _uint(message.round), message.sender]
                 return frame(TIMEOUT, [*fields, lock_items(message.lock), message.claim.signature])
             case RoundChange():
-                return frame(ROUND_CHANGE, [_n(message.height), _justification_items(message.justification)])
+                return frame(ROUND_CHANGE, [_uint(message.height), _justification_items(message.justification)])
             case Committed():
                 return frame(COMMITTED, [message.header.encoded, message.certificate])
             case Inquiry():
-                return frame(INQUIRY, [_n(message.height)])
+                return frame(INQUIRY, [_uint(message.height)])
         raise Misuse(f"not a message of senate: {type(message).__name__}")
 
     def _proposal_items(self, message: Proposal) -> list[Encodable]:
         justification = _justification_items(message.justification) if message.justification is not None else []
         return [
-            _n(message.round),
+            _uint(message.round),
             message.header.encoded,
             justification,
             message.director_signature,
@@ -131,8 +131,8 @@ class Codec(Immutable):
 
     def encode_finality(self, round_number: int, owners: tuple[tuple[bytes, int], ...], votes: Votes) -> bytes:
         """Encode a block's stored certificate: the senate and a quorum of its COMMITs (SENATE-40)."""
-        owner_items: list[Encodable] = [[node, _n(count)] for node, count in owners]
-        return rlp.encode([_n(round_number), owner_items, _votes_items(votes)])
+        owner_items: list[Encodable] = [[node, _uint(count)] for node, count in owners]
+        return rlp.encode([_uint(round_number), owner_items, _votes_items(votes)])
 
     # --- from bytes -----------------------------------------------------------------------------------------------
 
@@ -144,14 +144,14 @@ class Codec(Immutable):
         """Return the signatures to verify for `header` to be final. Raises InvalidCertificate."""
         return self.decode_finality(header, certificate).claims
 
-    def decode_finality(self, header: Header, certificate: bytes) -> Finality:
+    def decode_finality(self, header: Header, certificate: bytes) -> DecodedCertificate:
         """Decode a certificate and check it against the header alone (SENATE-41). Raises InvalidCertificate."""
         if len(certificate) > self._certificate_max:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {self._certificate_max}")
         try:
             round_item, owner_items, vote_items = rlp.decode_list(certificate, 3)
-            round_number, votes = u64(round_item), self._votes(vote_items)
-            owners = self._owners(owner_items)
+            round_number, votes = u64(round_item), self._decode_votes(vote_items)
+            owners = self._decode_owners(owner_items)
             # The header has the director's two lots (its lottery ticket and the next seed), and a hash of the senate.
             lots = self.statements.lots(header)
             root = read_extra(header).senate_root
@@ -161,7 +161,7 @@ class Codec(Immutable):
             raise InvalidCertificate("certificate-senate", "not the senate that the header names")
         self._require_quorum(dict(owners), votes)
         digest = self.statements.vote_digest(Commit.kind, header.number, round_number, header.hash)
-        return Finality(round_number, owners, votes, (*lots, *self.statements.claims(digest, votes)))
+        return DecodedCertificate(round_number, owners, votes, (*lots, *self.statements.claims(digest, votes)))
 
     def _require_quorum(self, weights: Mapping[bytes, int], votes: Votes) -> None:
         non_members = [node for node, _ in votes if node not in weights]
@@ -172,7 +172,7 @@ class Codec(Immutable):
         if weight < self.quorum:
             raise InvalidCertificate("certificate-quorum", f"{weight} seats where {self.quorum} are needed")
 
-    def _owners(self, items: Item) -> tuple[tuple[bytes, int], ...]:
+    def _decode_owners(self, items: Item) -> tuple[tuple[bytes, int], ...]:
         """Decode (node id, seats) pairs, which must add up to a whole senate. Raises DecodeError."""
         owners: list[tuple[bytes, int]] = []
         for item in as_list(items):
@@ -183,12 +183,12 @@ class Codec(Immutable):
             raise DecodeError("certificate-seats", f"not a senate of {self.seats} seats")
         return tuple(owners)
 
-    def _votes(self, items: Item) -> Votes:
+    def _decode_votes(self, items: Item) -> Votes:
         votes: list[tuple[bytes, bytes]] = []
         for item in as_list(items):
             node, signature = expect(as_list(item), 2)
             votes.append((as_bytes(node, NODE_ID_BYTES), as_bytes(signature, SIGNATURE_BYTES)))
-        # SENATE-4: each signer once.
+        # SENATE-4: the strict order ensures that each signer appears only once.
         _check_order([node for node, _ in votes], "repeated-signer")
         if not 1 <= len(votes) <= self.seats:
             raise DecodeError("senate-votes", f"{len(votes)} signers in a senate of {self.seats} seats")
@@ -200,7 +200,9 @@ class Codec(Immutable):
         if not items:
             return None
         round_item, block_hash, votes = expect(items, 3)
-        return Lock(_ending_round(round_item), as_bytes(block_hash, HASH_BYTES), self._votes(votes))
+        return Lock(
+            _decode_round_with_successor(round_item), as_bytes(block_hash, HASH_BYTES), self._decode_votes(votes)
+        )
 
     def decode_justification(self, item: Item) -> Justification:
         """Decode a justification and check that it shows its highest lock. Raises DecodeError."""
@@ -211,7 +213,9 @@ class Codec(Immutable):
             rank_number = u64(rank)
             # `as_bytes` enforces the given length, so an excuse without a lock must have an empty hash.
             hash_bytes = as_bytes(lock_hash, HASH_BYTES if rank_number else 0)
-            excuses.append(Excuse(as_bytes(sender, NODE_ID_BYTES), rank_number, hash_bytes, as_bytes(signature, 64)))
+            excuses.append(
+                Excuse(as_bytes(sender, NODE_ID_BYTES), rank_number, hash_bytes, as_bytes(signature, SIGNATURE_BYTES))
+            )
         _check_order([excuse.sender for excuse in excuses], "repeated-signer")
         if not 1 <= len(excuses) <= self.seats or round_number < 1:
             raise DecodeError("senate-justification", f"{len(excuses)} timeouts for round {round_number}")
@@ -276,7 +280,9 @@ class Codec(Immutable):
         """Assemble a round change with all its claims."""
         return RoundChange(height, justification, self.justification_claims(height, justification))
 
-    def _entry(self, items: list[Item]) -> Entry:
+    # --- decoders by kind; `expect(items, n)` returns the items if there are exactly n -------------------------------
+
+    def _decode_entry(self, items: list[Item]) -> Entry:
         height_item, seed_item, sender_item, ticket = expect(items, 4)
         height, seed = u64(height_item), as_bytes(seed_item, HASH_BYTES)
         sender = as_bytes(sender_item, NODE_ID_BYTES)
@@ -284,7 +290,7 @@ class Codec(Immutable):
         lot = Lot(sender, self.statements.ticket_alpha(height, seed), as_bytes(ticket, LOT_BYTES))
         return Entry(height, seed, sender, lot)
 
-    def _candidate(self, items: list[Item]) -> Candidate:
+    def _decode_candidate(self, items: list[Item]) -> Candidate:
         header_item, signature = expect(items, 2)
         header = Header.decode(as_bytes(header_item))
         lots = self.statements.lots(header)
@@ -292,7 +298,7 @@ class Codec(Immutable):
         claim = Claim(lots[0].author, digest, as_bytes(signature, SIGNATURE_BYTES))
         return Candidate(header, claim.author, claim, lots)
 
-    def _proposal(self, items: list[Item]) -> Proposal:
+    def _decode_proposal(self, items: list[Item]) -> Proposal:
         round_item, header_item, justification_item, director_signature, sender, signature = expect(items, 6)
         round_number = u64(round_item)
         justification = self.decode_justification(justification_item) if justification_item else None
@@ -311,7 +317,7 @@ class Codec(Immutable):
             as_bytes(signature, SIGNATURE_BYTES),
         )
 
-    def _vote(self, kind: str, items: list[Item]) -> tuple[int, int, bytes, bytes, Claim]:
+    def _decode_vote_fields(self, kind: str, items: list[Item]) -> tuple[int, int, bytes, bytes, Claim]:
         """Decode the fields of a `Vote`: height, round, block hash, sender and claim."""
         height_item, round_item, hash_item, sender_item, signature = expect(items, 5)
         height, round_number = u64(height_item), u64(round_item)
@@ -319,34 +325,34 @@ class Codec(Immutable):
         digest = self.statements.vote_digest(kind, height, round_number, block_hash)
         return height, round_number, block_hash, sender, Claim(sender, digest, as_bytes(signature, SIGNATURE_BYTES))
 
-    def _prepare(self, items: list[Item]) -> Prepare:
-        return Prepare(*self._vote(Prepare.kind, items))
+    def _decode_prepare(self, items: list[Item]) -> Prepare:
+        return Prepare(*self._decode_vote_fields(Prepare.kind, items))
 
-    def _commit(self, items: list[Item]) -> Commit:
-        return Commit(*self._vote(Commit.kind, items))
+    def _decode_commit(self, items: list[Item]) -> Commit:
+        return Commit(*self._decode_vote_fields(Commit.kind, items))
 
-    def _timeout(self, items: list[Item]) -> Timeout:
+    def _decode_timeout(self, items: list[Item]) -> Timeout:
         height, round_item, sender, lock_item, signature = expect(items, 5)
-        round_number, lock = _ending_round(round_item), self.decode_lock(lock_item)
+        round_number, lock = _decode_round_with_successor(round_item), self.decode_lock(lock_item)
         if lock is not None and lock.round > round_number:
             raise DecodeError("senate-timeout", f"round {round_number} cannot know a lock of round {lock.round}")
         author, signed = as_bytes(sender, NODE_ID_BYTES), as_bytes(signature, SIGNATURE_BYTES)
         return self.make_timeout(u64(height), round_number, lock, author, signed)
 
-    def _round_change(self, items: list[Item]) -> RoundChange:
+    def _decode_round_change(self, items: list[Item]) -> RoundChange:
         height, justification = expect(items, 2)
         return self.make_round_change(u64(height), self.decode_justification(justification))
 
-    def _committed(self, items: list[Item]) -> Committed:
+    def _decode_committed(self, items: list[Item]) -> Committed:
         return Committed(*read_decided(items, self.finality_claims))
 
-    def _inquiry(self, items: list[Item]) -> Inquiry:
+    def _decode_inquiry(self, items: list[Item]) -> Inquiry:
         return Inquiry(u64(expect(items, 1)[0]))
 
 
 def lock_items(lock: Lock | None) -> list[Encodable]:
     """Return [round, hash, votes], or [] for None."""
-    return [_n(lock.round), lock.block_hash, _votes_items(lock.votes)] if lock is not None else []
+    return [_uint(lock.round), lock.block_hash, _votes_items(lock.votes)] if lock is not None else []
 
 
 def reason_of(justification: Justification | None) -> bytes:
@@ -355,15 +361,15 @@ def reason_of(justification: Justification | None) -> bytes:
 
 
 def _justification_items(justification: Justification) -> list[Encodable]:
-    excuses: list[Encodable] = [[e.sender, _n(e.lock_rank), e.lock_hash, e.signature] for e in justification.excuses]
-    return [_n(justification.round), excuses, lock_items(justification.lock)]
+    excuses: list[Encodable] = [[e.sender, _uint(e.lock_rank), e.lock_hash, e.signature] for e in justification.excuses]
+    return [_uint(justification.round), excuses, lock_items(justification.lock)]
 
 
 def _votes_items(votes: Votes) -> list[Encodable]:
     return [list(vote) for vote in votes]
 
 
-def _ending_round(item: Item) -> int:
+def _decode_round_with_successor(item: Item) -> int:
     """Decode a round whose successor also fits in 64 bits (SENATE-51). Raises DecodeError."""
     round_number = u64(item)
     if round_number >= ROUND_MAX:
@@ -371,7 +377,7 @@ def _ending_round(item: Item) -> int:
     return round_number
 
 
-def _n(number: int) -> bytes:
+def _uint(number: int) -> bytes:
     return int_to_bytes(number)
 
 

@@ -35,7 +35,7 @@ from raclette.protocols.senate.seats import Senate
 from raclette.protocols.senate.statements import Statements
 from raclette.protocols.senate.tally import Tally
 
-# Accusations remembered so that each is made once; a forgotten one is only repeated.
+# This many accusations are remembered, so that each is made once. Forgetting one is harmless: it may just be repeated.
 ACCUSED_MAX = 1_024
 
 V = TypeVar("V", bound=Vote)
@@ -183,10 +183,10 @@ class Core(FinalisingCore):
 
     # --- signed by us ---------------------------------------------------------------------------------------------
 
-    def own_vote(self, make: type[V], height: int, round_number: int, block_hash: bytes) -> V:
+    def own_vote(self, vote_class: type[V], height: int, round_number: int, block_hash: bytes) -> V:
         """Sign a PREPARE or COMMIT. Signatures are deterministic, so repeating the call gives the same bytes."""
-        digest = self.statements.vote_digest(make.kind, height, round_number, block_hash)
-        return make(height, round_number, block_hash, self.me, self.sign(digest))
+        digest = self.statements.vote_digest(vote_class.kind, height, round_number, block_hash)
+        return vote_class(height, round_number, block_hash, self.me, self.sign(digest))
 
     def own_timeout(self, height: int, round_number: int, lock: Lock | None) -> Timeout:
         """Sign a TIMEOUT that shows the lock (SENATE-32)."""

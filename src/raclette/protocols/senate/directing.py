@@ -108,7 +108,7 @@ class Directing:
         next_lot = core.signer.draw(core.statements.seed_alpha(work.height, work.seed))
         root = core.statements.senate_root(work.senate.owners)
         draft = Draft(
-            # SENATE-19: not before the parent.
+            # SENATE-19: a block may not be dated before its parent.
             timestamp=max(work.parent.timestamp, core.clock // SECOND),
             beneficiary=core.beneficiary,
             extra_data=Extra(core.me, work.seed, work.lot, next_lot, root).encode(),
@@ -191,4 +191,7 @@ class Directing:
         """Return the candidate with the best ticket, if it qualifies in this round."""
         work = self.core.work
         ranked = sorted((work.rank(work.entries[director]), director) for director in work.candidates)
-        return work.candidates[ranked[0][1]] if ranked and ranked[0][0] <= work.round else None
+        if not ranked:
+            return None
+        better_tickets, best_director = ranked[0]
+        return work.candidates[best_director] if better_tickets <= work.round else None

@@ -46,10 +46,12 @@ def two_candidates(first: Candidate, second: Candidate) -> bytes:
 def shows_amnesia(commit: Commit, timeout: Timeout) -> bool:
     """Return whether a TIMEOUT of the COMMIT's round or later omits the COMMIT's lock (SENATE-26)."""
     # `timeout.excuse` is the TIMEOUT's short form, which names its lock by rank and block hash.
-    return _forgets(commit.round, commit.block_hash, timeout.round, timeout.excuse.lock_rank, timeout.excuse.lock_hash)
+    return _omits_lock(
+        commit.round, commit.block_hash, timeout.round, timeout.excuse.lock_rank, timeout.excuse.lock_hash
+    )
 
 
-def _forgets(commit_round: int, block_hash: bytes, timeout_round: int, lock_rank: int, lock_hash: bytes) -> bool:
+def _omits_lock(commit_round: int, block_hash: bytes, timeout_round: int, lock_rank: int, lock_hash: bytes) -> bool:
     is_older = lock_rank < commit_round + 1
     is_other_block = lock_rank == commit_round + 1 and lock_hash != block_hash
     return timeout_round >= commit_round and (is_older or is_other_block)
@@ -64,16 +66,24 @@ def amnesia(commit: Commit, timeout: Timeout) -> bytes:
 
 
 def _encode(
-    kind: int, height: int, round_number: int, a: Claim, first: Encodable, b: Claim, second: Encodable
+    kind: int,
+    height: int,
+    round_number: int,
+    first_claim: Claim,
+    first: Encodable,
+    second_claim: Claim,
+    second: Encodable,
 ) -> bytes:
-    # `a` and `b` are the author's signatures over the statements `first` and `second`.
-    prefix: list[Encodable] = [int_to_bytes(kind), int_to_bytes(height), int_to_bytes(round_number), a.author]
-    return rlp.encode([*prefix, first, a.signature, second, b.signature])
+    # `first_claim` and `second_claim` are the author's signatures over the statements `first` and `second`.
+    prefix: list[Encodable] = [int_to_bytes(kind), int_to_bytes(height), int_to_bytes(round_number), first_claim.author]
+    return rlp.encode([*prefix, first, first_claim.signature, second, second_claim.signature])
 
 
 def check_evidence(statements: Statements, evidence: bytes) -> tuple[Claim, Claim]:
     """Return the two signatures that prove the equivocation if they verify. Raises DecodeError if none is shown."""
-    kind_item, height_item, round_item, author_item, first, sign_a, second, sign_b = rlp.decode_list(evidence, 8)
+    kind_item, height_item, round_item, author_item, first, first_signature, second, second_signature = rlp.decode_list(
+        evidence, 8
+    )
     kind, height = bytes_to_int(kind_item, size_max=1), bytes_to_int(height_item, size_max=8)
     round_number, author = bytes_to_int(round_item, size_max=8), as_bytes(author_item, NODE_ID_BYTES)
     if kind == AMNESIA:
@@ -81,16 +91,16 @@ def check_evidence(statements: Statements, evidence: bytes) -> tuple[Claim, Clai
     elif kind == PROPOSAL:
         digests = _proposal_digests(statements, height, round_number, as_list(first), as_list(second))
     else:
-        a, b = as_bytes(first, 32), as_bytes(second, 32)
-        if a == b:
+        first_hash, second_hash = as_bytes(first, HASH_BYTES), as_bytes(second, HASH_BYTES)
+        if first_hash == second_hash:
             raise DecodeError("evidence", "does not show a contradiction")
         digests = (
-            _digest(statements, kind, height, round_number, a),
-            _digest(statements, kind, height, round_number, b),
+            _digest(statements, kind, height, round_number, first_hash),
+            _digest(statements, kind, height, round_number, second_hash),
         )
     return (
-        Claim(author, digests[0], as_bytes(sign_a, SIGNATURE_BYTES)),
-        Claim(author, digests[1], as_bytes(sign_b, SIGNATURE_BYTES)),
+        Claim(author, digests[0], as_bytes(first_signature, SIGNATURE_BYTES)),
+        Claim(author, digests[1], as_bytes(second_signature, SIGNATURE_BYTES)),
     )
 
 
@@ -109,13 +119,13 @@ def _proposal_digests(
 ) -> tuple[bytes, bytes]:
     if len(first) != 2 or len(second) != 2:
         raise DecodeError("evidence", "a proposal is a hash and a reason")
-    a, b = as_bytes(first[0], HASH_BYTES), as_bytes(second[0], HASH_BYTES)
-    if a == b:
+    first_hash, second_hash = as_bytes(first[0], HASH_BYTES), as_bytes(second[0], HASH_BYTES)
+    if first_hash == second_hash:
         raise DecodeError("evidence", "does not show a contradiction")
     reason_bytes = HASH_BYTES if round_number else 0
     return (
-        statements.proposal_digest(height, round_number, a, as_bytes(first[1], reason_bytes)),
-        statements.proposal_digest(height, round_number, b, as_bytes(second[1], reason_bytes)),
+        statements.proposal_digest(height, round_number, first_hash, as_bytes(first[1], reason_bytes)),
+        statements.proposal_digest(height, round_number, second_hash, as_bytes(second[1], reason_bytes)),
     )
 
 
@@ -125,8 +135,8 @@ def _amnesia_digests(
     if len(first) != 2 or len(second) != 2:
         raise DecodeError("evidence", "a lock is a round and a hash")
     commit_round, rank = bytes_to_int(first[0], size_max=8), bytes_to_int(second[0], size_max=8)
-    block_hash, lock_hash = as_bytes(first[1], 32), as_bytes(second[1], 32 if rank else 0)
-    if not _forgets(commit_round, block_hash, round_number, rank, lock_hash):
+    block_hash, lock_hash = as_bytes(first[1], HASH_BYTES), as_bytes(second[1], HASH_BYTES if rank else 0)
+    if not _omits_lock(commit_round, block_hash, round_number, rank, lock_hash):
         raise DecodeError("evidence", "the timeout shows the lock")
     return (
         statements.vote_digest(Commit.kind, height, commit_round, block_hash),

@@ -25,7 +25,7 @@ class Finality:
         self.core = core
         self.directing = directing
         # Hash of the block above the current height that was requested last.
-        self._ahead = b""
+        self._requested_ahead = b""
 
     def on_quorum(self, round_number: int, block_hash: bytes, votes: Votes) -> bool:
         """Finalise a block with a locally counted quorum; fetch it and return False if it is missing."""
@@ -39,8 +39,12 @@ class Finality:
         # SENATE-42: the deciding round's leader and the block's director announce it.
         announces = core.me in (work.senate.leader(round_number), self._director(block.header))
         self.finalize(block.header, certificate)
-        own = work.commits.get(core.me)
-        if core.seats and (own is None or own.round < round_number) and not work.word.has_ended(round_number):
+        own_commit = work.commits.get(core.me)
+        if (
+            core.seats
+            and (own_commit is None or own_commit.round < round_number)
+            and not work.word.has_ended(round_number)
+        ):
             # SENATE-29: we own seats, and have neither committed nor timed out in this round. Send our COMMIT anyway,
             # since another node may lack just that one. Writing a record first also flushes the final block to disk,
             # which stands in for the usual record of the vote (SENATE-30).
@@ -60,10 +64,11 @@ class Finality:
         core, work = self.core, self.core.work
         if message.header.number > work.height:
             # SENATE-44: the block is above our height, so fetch it with its ancestors. Its senate cannot be checked
-            # yet, so any peer can forge such a certificate. Keep only one such request, lest they displace the others.
+            # yet, so any peer can forge such a certificate. Keep only one such request, so that forged ones
+            # cannot displace the requests for blocks that this height needs.
             if message.header.hash not in core.wanted:
-                core.wanted.pop(self._ahead, None)
-                self._ahead = message.header.hash
+                core.wanted.pop(self._requested_ahead, None)
+                self._requested_ahead = message.header.hash
             core.want(message.header.hash, peer)
         elif message.header.number == work.height and message.block is not None:
             self._accept_certified(peer, message.block, message.certificate)

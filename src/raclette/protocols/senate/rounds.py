@@ -25,7 +25,7 @@ class Rounds:
         # Called when a round begins, to restart the timers.
         self.on_begin = on_begin
         # Lagging peers that `help` has answered since `_period_start` (ns).
-        self._helped: dict[bytes, None] = {}
+        self._answered_peers: dict[bytes, None] = {}
         self._period_start = 0
 
     def time_out(self, round_number: int) -> bool:
@@ -56,7 +56,7 @@ class Rounds:
         if timeout.sender not in work.senate.weights:
             core.accuse(timeout.sender, "no-seat")
             return
-        if timeout.lock is not None and not self._is_lock(timeout.lock):
+        if timeout.lock is not None and not self._has_quorum(timeout.lock):
             # SENATE-25: ignore a TIMEOUT with an invalid lock. Accuse the delivering peer, not the author: the author's
             # signature does not cover the PREPAREs, so the peer may have removed some.
             core.accuse(peer, "bad-lock")
@@ -80,12 +80,12 @@ class Rounds:
     def help(self, peer: bytes, *messages: SenateMessage) -> None:
         """Send `messages` to a holder, at most once per eighth of the round timeout (SENATE-52)."""
         core = self.core
-        period = core.parameters.round_timeout_ms * MILLISECOND // 8
-        if core.now - self._period_start >= period:
-            self._helped.clear()
+        period_ns = core.parameters.round_timeout_ms * MILLISECOND // 8
+        if core.now - self._period_start >= period_ns:
+            self._answered_peers.clear()
             self._period_start = core.now
-        if messages and peer in core.work.senate.stakes and peer not in self._helped:
-            self._helped[peer] = None
+        if messages and peer in core.work.senate.stakes and peer not in self._answered_peers:
+            self._answered_peers[peer] = None
             core.emit(*(Send(peer, message) for message in messages))
 
     # --- acting ---------------------------------------------------------------------------------------------------
@@ -109,11 +109,12 @@ class Rounds:
     def advance(self) -> bool:
         """Begin the next round on a quorum of TIMEOUTs, and return whether one began (SENATE-34)."""
         work = self.core.work
-        # Round -> the seats that have timed out in it.
-        ended: dict[int, int] = {}
+        seats_by_round: dict[int, int] = {}
         for timeout in work.timeouts.values():
-            ended[timeout.round] = ended.get(timeout.round, 0) + work.senate.weights[timeout.sender]
-        quorums = [number for number, seats in ended.items() if number >= work.round and seats >= work.senate.quorum]
+            seats_by_round[timeout.round] = seats_by_round.get(timeout.round, 0) + work.senate.weights[timeout.sender]
+        quorums = [
+            number for number, seats in seats_by_round.items() if number >= work.round and seats >= work.senate.quorum
+        ]
         if not quorums:
             return False
         last_ended = max(quorums)
@@ -162,9 +163,9 @@ class Rounds:
         senders = [excuse.sender for excuse in justification.excuses]
         if any(sender not in senate.weights for sender in senders) or senate.weight(senders) < senate.quorum:
             return False
-        return justification.lock is None or self._is_lock(justification.lock)
+        return justification.lock is None or self._has_quorum(justification.lock)
 
-    def _is_lock(self, lock: Lock) -> bool:
+    def _has_quorum(self, lock: Lock) -> bool:
         """Return whether the lock's signers are a quorum of this height's seats."""
         senate = self.core.work.senate
         voters = [node for node, _ in lock.votes]

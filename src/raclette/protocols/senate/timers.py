@@ -25,15 +25,15 @@ DOUBLINGS_MAX = 32
 # The timeout's cap doubles after so many rounds of one height, since the network may be too slow for the configured
 # cap.
 ROUNDS_PER_CAP = 32
-# Heights whose voting latency is kept. Their median ignores one outage, or one leader that delays its proposal to some
-# senators.
-VOTES_REMEMBERED = 3
+# The voting latencies of this many heights are kept. Their median ignores one outage, or one leader that delays its
+# proposal to some senators.
+LATENCY_SAMPLES = 3
 # The leader timeout is at least this many voting latencies, of two hops each. That is well above the six hops of a
 # round: transaction, entry, candidate, proposal, PREPARE and COMMIT.
-VOTES_PER_ROUND = 6
+LATENCIES_PER_ROUND = 6
 # REP-9: the shortest retransmission interval. It is longer than in other protocols, since a senator repeats up to four
 # messages at a time.
-REPEAT_LEAST = 50 * MILLISECOND
+SHORTEST_REPEAT_NS = 50 * MILLISECOND
 
 
 class Timers:
@@ -43,7 +43,7 @@ class Timers:
         self.core = core
         self._running: dict[str, None] = {}
         # Nanoseconds from our PREPARE to the decision, at the last heights that we helped to decide.
-        self._votes: deque[int] = deque(maxlen=VOTES_REMEMBERED)
+        self._latencies_ns: deque[int] = deque(maxlen=LATENCY_SAMPLES)
         # Wall-clock time (ns) at which an empty block is due, if a restart has shortened the idle timer to end then. It
         # is 0 if the timer runs for the full interval, and None if the chain has no idle interval.
         self._idle_end: int | None = None
@@ -55,13 +55,13 @@ class Timers:
         """
         prepared_at = self.core.work.prepared_at
         if prepared_at is not None:
-            longest = max(self.core.parameters.round_timeout_cap_ms * MILLISECOND, self.patience) // VOTES_PER_ROUND
-            self._votes.append(min(self.core.now - prepared_at, self.patience, longest))
+            longest = max(self.core.parameters.round_timeout_cap_ms * MILLISECOND, self.patience) // LATENCIES_PER_ROUND
+            self._latencies_ns.append(min(self.core.now - prepared_at, self.patience, longest))
 
     @property
     def vote(self) -> int:
         """The voting latency in ns, from PREPARE to decision: the median of the last heights, or 0 (SENATE-37)."""
-        return sorted(self._votes)[(len(self._votes) - 1) // 2] if self._votes else 0
+        return sorted(self._latencies_ns)[(len(self._latencies_ns) - 1) // 2] if self._latencies_ns else 0
 
     def set(self, name: str, delay: int) -> None:
         """Start or restart a timer; `delay` is in nanoseconds."""
@@ -96,9 +96,9 @@ class Timers:
             # SENATE-36: after a restart, count from the last block's timestamp, or each restart would postpone the
             # empty block. Wait at least a second, so that the node can first connect to its peers.
             end = self.core.final.timestamp * SECOND + interval
-            left = max(SECOND, end - time_of_day(self.core.chain, self.core.now)) if is_restart else interval
-            self._idle_end = end if left < interval else 0
-            self.set(IDLE, min(left, interval))
+            remaining_ns = max(SECOND, end - time_of_day(self.core.chain, self.core.now)) if is_restart else interval
+            self._idle_end = end if remaining_ns < interval else 0
+            self.set(IDLE, min(remaining_ns, interval))
 
     @property
     def idle_due_since(self) -> int | None:
@@ -109,15 +109,15 @@ class Timers:
     def patience(self) -> int:
         """SENATE-35: leader timeout in ns. Doubles per round up to the cap, and covers the measured latency."""
         parameters, round_number = self.core.parameters, self.core.work.round
-        cap = parameters.round_timeout_cap_ms
+        cap_ms = parameters.round_timeout_cap_ms
         # `LONGEST_MS` (four minutes) limits the cap's growth, but never lowers a configured cap.
-        cap = max(cap, min(cap << min(round_number // ROUNDS_PER_CAP, DOUBLINGS_MAX), LONGEST_MS))
-        timeout = min(cap, parameters.round_timeout_ms << min(round_number, DOUBLINGS_MAX))
-        return max(timeout * MILLISECOND, VOTES_PER_ROUND * self.vote)
+        cap_ms = max(cap_ms, min(cap_ms << min(round_number // ROUNDS_PER_CAP, DOUBLINGS_MAX), LONGEST_MS))
+        timeout_ms = min(cap_ms, parameters.round_timeout_ms << min(round_number, DOUBLINGS_MAX))
+        return max(timeout_ms * MILLISECOND, LATENCIES_PER_ROUND * self.vote)
 
     @property
     def window(self) -> int:
-        """SENATE-37: nanoseconds until the leader proposes: the longest entry delay plus two hops, at least."""
+        """The entry window in ns, extended if need be to cover the longest entry delay plus two hops (SENATE-37)."""
         return max(self.entrance, self.entrance // 2 + self.vote)
 
     @property
@@ -128,4 +128,4 @@ class Timers:
     @property
     def repeat(self) -> int:
         """Retransmission interval in nanoseconds."""
-        return max(REPEAT_LEAST, repeat_interval(self.core.parameters.round_timeout_ms, REPEATS_PER_TIMEOUT))
+        return max(SHORTEST_REPEAT_NS, repeat_interval(self.core.parameters.round_timeout_ms, REPEATS_PER_TIMEOUT))

@@ -64,8 +64,8 @@ ODD_VALUES: Mapping[str, Sequence[Any]] = {
 
 def shares(nodes: int) -> tuple[int, ...]:
     """Return the stakes by place."""
-    few = _SHARES.get(nodes)
-    return few if few is not None else tuple(5 if place < 2 else 1 + place % 3 for place in range(nodes))
+    listed = _SHARES.get(nodes)
+    return listed if listed is not None else tuple(5 if place < 2 else 1 + place % 3 for place in range(nodes))
 
 
 class Senate(Adapter):
@@ -111,7 +111,7 @@ class Senate(Adapter):
     def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
         """Draw short timeouts for a run of whole nodes; unless `plain`, vary further parameters too."""
         timeout = random.choice((500, 1_000))
-        # So many seats that a sixth of the stake never draws a third of them.
+        # With this many seats, a sixth of the stake practically never draws a third of them.
         drawn: dict[str, Any] = {"seats": 1_024, "round_timeout_ms": timeout, "round_timeout_cap_ms": timeout * 4}
         drawn["entry_window_ms"] = timeout // 5
         if not plain:
@@ -136,10 +136,14 @@ class Senate(Adapter):
         `plan` may have added two keys, by which one place shares its stake equally with invented node ids.
         """
         parameters = dict(drawn)
-        split_place, extra = parameters.pop(SPLIT_PLACE, -1), parameters.pop(SPLIT_IDS, 0)
+        split_place, extra_ids = parameters.pop(SPLIT_PLACE, -1), parameters.pop(SPLIT_IDS, 0)
         roll: list[Member] = []
         for place, (own_id, share) in enumerate(zip(ids, shares(len(ids)), strict=True)):
-            nodes = [own_id, *((0xC000 + number).to_bytes(2) * 16 for number in range(extra) if place == split_place)]
+            # An invented id repeats two arbitrary bytes. A node's account is the first 20 bytes of its id.
+            nodes = [
+                own_id,
+                *((0xC000 + number).to_bytes(2) * 16 for number in range(extra_ids) if place == split_place),
+            ]
             roll += [Member(node, node[:20], share * 10**18 // len(nodes)) for node in nodes]
         self._roll = tuple(sorted(roll))
         return parameters

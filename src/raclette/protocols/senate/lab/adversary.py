@@ -72,7 +72,8 @@ class SenateAdversary(Adversary[Core]):
     votes = (*_VOTES, "timeout")
 
     def prepare(self) -> None:
-        # By hash, each with its director's signature.
+        """Set up the adversary's state. This hook of the base class is unrelated to PREPARE votes."""
+        # Block hash -> (block, its director's signature).
         self.blocks: dict[bytes, tuple[Block, bytes]] = {}
         # By height and round.
         self.locks: dict[tuple[int, int], Lock] = {}
@@ -97,7 +98,11 @@ class SenateAdversary(Adversary[Core]):
             self.remember(self.locks, (height, lock.round), lock)
 
     def _older_locks(self, timeout: Timeout) -> list[Lock]:
-        return [lock for (height, at), lock in self.locks.items() if height == timeout.height and at <= timeout.round]
+        return [
+            lock
+            for (height, round_number), lock in self.locks.items()
+            if height == timeout.height and round_number <= timeout.round
+        ]
 
     # --- signing ------------------------------------------------------------------------------------------------------
 
@@ -111,32 +116,36 @@ class SenateAdversary(Adversary[Core]):
             case Candidate(header=header):
                 claim = core.sign(statements.candidate_digest(header.number, header.hash))
                 return Candidate(header, core.me, claim, statements.lots(header), message.block)
-            case Proposal(round=at, header=header, justification=justification, director_signature=director):
-                # `director` is the director's signature of the block, which we can renew only for our own.
-                if director and self._directs(header):
-                    director = core.sign(statements.candidate_digest(header.number, header.hash)).signature
+            case Proposal(round=round_number, header=header, justification=justification, director_signature=signature):
+                # We can renew the director's signature only if we built the block ourselves.
+                if signature and self._is_own_block(header):
+                    signature = core.sign(statements.candidate_digest(header.number, header.hash)).signature
                 # The leader's signature also covers the justification, in the form that `reason_of` gives it.
-                claim = core.sign(statements.proposal_digest(header.number, at, header.hash, reason_of(justification)))
-                proposal = core.codec.make_proposal(at, header, justification, director, core.me, claim.signature)
+                claim = core.sign(
+                    statements.proposal_digest(header.number, round_number, header.hash, reason_of(justification))
+                )
+                proposal = core.codec.make_proposal(
+                    round_number, header, justification, signature, core.me, claim.signature
+                )
                 return proposal if message.block is None else proposal.with_block(message.block)
         return message
 
-    def _directs(self, header: Header) -> bool:
+    def _is_own_block(self, header: Header) -> bool:
         return read_extra(header).director == self.core.me
 
-    def _propose(self, like: Proposal, block: Block, director_signature: bytes) -> Message:
-        """Copy the proposal `like` with another block. A proposal with a lock carries no director's signature."""
-        is_locked = like.justification is not None and like.justification.lock is not None
+    def _proposal_with_block(self, original: Proposal, block: Block, director_signature: bytes) -> Message:
+        """Copy the proposal `original` with another block. A proposal with a lock carries no director's signature."""
+        is_locked = original.justification is not None and original.justification.lock is not None
         signature = b"" if is_locked else director_signature
-        return self.changed(like, header=block.header, block=block, director_signature=signature)
+        return self.changed(original, header=block.header, block=block, director_signature=signature)
 
-    def _locked_alone(self, height: int, round_number: int, block_hash: bytes) -> Message:
+    def _timeout_with_own_lock(self, height: int, round_number: int, block_hash: bytes) -> Message:
         """Make a TIMEOUT whose lock has only this node's valid PREPARE."""
         vote = self.core.own_vote(Prepare, height, round_number, block_hash)
         lock = Lock(round_number, block_hash, ((vote.sender, vote.claim.signature),))
         return self.core.own_timeout(height, round_number, lock)
 
-    def _final_by_one(self, header: Header, block: Block | None) -> Message:
+    def _self_certified(self, header: Header, block: Block | None) -> Message:
         """Give this node all seats in the header, and announce the block as final by its own COMMIT."""
         core = self.core
         owners = ((core.me, core.parameters.seats),)
@@ -167,17 +176,21 @@ class SenateAdversary(Adversary[Core]):
                 known = self._older_locks(message) if name == "old-lock" else []
                 return [self.changed(message, lock=random.choice(known) if known else None)]
             case "own-lock", Timeout():
-                return [self._locked_alone(message.height, message.round, random.choice(self.hashes() or [ZERO_HASH]))]
+                return [
+                    self._timeout_with_own_lock(
+                        message.height, message.round, random.choice(self.hashes() or [ZERO_HASH])
+                    )
+                ]
             case "false-ticket", Entry(ticket=ticket):
-                return [replace(message, ticket=ticket._replace(signature=_best_lot(ticket.signature)))]
+                return [replace(message, ticket=ticket._replace(signature=_forge_winning_lot(ticket.signature)))]
             case "thin-certificate", Committed():
-                return [self._final_by_one(message.header, message.block)]
+                return [self._self_certified(message.header, message.block)]
         return super().lies(name, message)
 
     def false_header(self, name: str, header: Header) -> Header:
         match name:
             case "false-ticket":
-                return _with_extra(header, ticket=_best_lot(read_extra(header).ticket))
+                return _with_extra(header, ticket=_forge_winning_lot(read_extra(header).ticket))
             case "false-lot":
                 return _with_extra(header, next_lot=self.random.bytes(LOT_BYTES))
             case "false-senate":
@@ -190,10 +203,10 @@ class SenateAdversary(Adversary[Core]):
         """Propose another known candidate of the height."""
         others = [self.blocks[known] for known in self.other_hashes(proposal) if known in self.blocks]
         if name == "own-block":
-            others = [known for known in others if self._directs(known[0].header)] or others
+            others = [(block, signature) for block, signature in others if self._is_own_block(block.header)] or others
         if not others or not self.is_own(proposal):
             return [proposal]
-        other = self._propose(proposal, *self.random.choice(others))
+        other = self._proposal_with_block(proposal, *self.random.choice(others))
         return [proposal, other] if name == "both-blocks" else [other]
 
     def mutate(self, message: Any) -> Message | None:
@@ -214,7 +227,7 @@ class SenateAdversary(Adversary[Core]):
 
     def rival_block(self, header: Header, rivals: dict[bytes, Any]) -> Block | None:
         """Return a rival with the same lots; only the block's director can create one."""
-        can_create = header.hash in rivals or self._directs(header)
+        can_create = header.hash in rivals or self._is_own_block(header)
         return rival_block(self.core.chain, header, rivals, branch=False) if can_create else None
 
     def with_other_proof(self, message: Message) -> Message | None:
@@ -229,12 +242,12 @@ class SenateAdversary(Adversary[Core]):
         match name, message:
             case "echo-vote", Vote():
                 return [self.signed(message)]
-            case "eager-commit", Proposal(round=at, header=header):
-                return [self.core.own_vote(Commit, header.number, at, header.hash)]
+            case "eager-commit", Proposal(round=round_number, header=header):
+                return [self.core.own_vote(Commit, header.number, round_number, header.hash)]
             case "out-of-turn", Proposal(block=Block() as block) as proposal:
-                return [self._propose(proposal, block, proposal.director_signature)]
-            case "hasty-timeout", Prepare(height=height, round=at):
-                return [self.core.own_timeout(height, at, None)]
+                return [self._proposal_with_block(proposal, block, proposal.director_signature)]
+            case "hasty-timeout", Prepare(height=height, round=round_number):
+                return [self.core.own_timeout(height, round_number, lock=None)]
         return []
 
     def forge(self, name: str) -> Message | None:
@@ -247,10 +260,10 @@ class SenateAdversary(Adversary[Core]):
                 vote = core.own_vote(Prepare, work.height, work.round, random.choice(self.hashes() or [ZERO_HASH]))
                 return replace(vote, sender=random.choice(others))
             case "lock-of-one":
-                return self._locked_alone(work.height, work.round, random.bytes(32))
+                return self._timeout_with_own_lock(work.height, work.round, random.bytes(32))
             case "final-by-itself" if core.stake:
                 lot = core.signer.draw(core.statements.seed_alpha(work.height, work.seed))
-                # Build the block with the false senate already in its header, so that `_final_by_one` keeps its hash:
+                # Build the block with the false senate already in its header, so that `_self_certified` keeps its hash:
                 # peers ask this node's chain for the block's transactions that they lack.
                 root = core.statements.senate_root(((core.me, core.parameters.seats),))
                 extra = Extra(core.me, work.seed, self._entry(work.height).ticket.signature, lot, root).encode()
@@ -259,7 +272,7 @@ class SenateAdversary(Adversary[Core]):
                     block = core.chain.build(work.parent, draft)
                 except Misuse:
                     return None  # the state of the parent is not available
-                return self._final_by_one(block.header, block)
+                return self._self_certified(block.header, block)
         return None
 
     def _entry(self, height: int) -> Entry:
@@ -275,7 +288,7 @@ class SenateAdversary(Adversary[Core]):
         round_number = random.choice((work.round, work.round + 1, random.below(FAR)))
         match random.below(4):
             case 0:
-                return core.own_timeout(height, round_number, None)
+                return core.own_timeout(height, round_number, lock=None)
             case 1:
                 return self._entry(height)
             case kind:
@@ -286,7 +299,7 @@ def _with_extra(header: Header, **fields: bytes) -> Header:
     return replace(header, extra_data=read_extra(header)._replace(**fields).encode())
 
 
-def _best_lot(lot: bytes) -> bytes:
+def _forge_winning_lot(lot: bytes) -> bytes:
     """Replace the lot's output, its last 64 bytes, by one that beats every other. Its proof no longer fits."""
     return lot[:-64] + b"\xff" * 64
 

@@ -51,7 +51,7 @@ TICKETS = 20
 INQUIRIES = 6
 # SENATE-53: the most messages with a block that a node buffers for the next height.
 EARLY_BLOCKS = 16
-# Timeouts and length of the simulation in `_ask_heights`.
+# Timeouts and length of the simulation in `_check_stake_age`.
 TIMING = {"round_timeout_ms": 400, "round_timeout_cap_ms": 800, "entry_window_ms": 60, "idle_interval_ms": 0}
 BLOCKS = 4
 
@@ -61,20 +61,20 @@ def ask(case: Case) -> None:
     random, parameters = Random(case.seed, _STREAM), case.read
     engine, chain = case.engine(random.below(case.nodes + 1))  # the highest number gives an observer
     seats = true_seats(case.roll(), true_seed(chain, GENESIS), parameters.seats, parameters.seat_draw)
-    _ask_numbers(case, engine, chain, seats)
-    _ask_tickets(random)
-    _ask_headers(case, engine, chain, random)
+    _check_initial_status(case, engine, chain, seats)
+    _check_ticket_order(random)
+    _check_timestamps(case, engine, chain, random)
     if random.chance(1, 4):
-        _ask_buffer(case, random)
+        _check_early_buffer(case, random)
     if seats:
-        _ask_inquiries(case, seats, random)
-        _ask_certificates(case, engine, chain, seats, random)
-        _ask_rounds(case, engine, chain, seats, random)
+        _check_inquiries(case, seats, random)
+        _check_certificates(case, engine, chain, seats, random)
+        _check_round_changes(case, engine, chain, seats, random)
         if random.chance(1, 3) and sum(stake > 0 for stake in case.stakes) <= OWNERS_MAX:
-            _ask_heights(case)
+            _check_stake_age(case)
 
 
-def _leader(case: Case, chain: Any, seats: Sequence[bytes], round_number: int) -> str:
+def _expected_leader(case: Case, chain: Any, seats: Sequence[bytes], round_number: int) -> str:
     """Return the leader of a round of the first height, as a status shows it."""
     parsed = case.read
     return (
@@ -82,7 +82,7 @@ def _leader(case: Case, chain: Any, seats: Sequence[bytes], round_number: int) -
     )
 
 
-def _ask_numbers(case: Case, engine: Any, chain: Any, seats: Sequence[bytes]) -> None:
+def _check_initial_status(case: Case, engine: Any, chain: Any, seats: Sequence[bytes]) -> None:
     """Check the validators, seats, thresholds and first leader that a new engine reports."""
     parsed, status = case.read, engine.status()
     faults = (parsed.seats - 1) // 3
@@ -91,11 +91,11 @@ def _ask_numbers(case: Case, engine: Any, chain: Any, seats: Sequence[bytes]) ->
     expect("seats", status["seats"], owners)
     expect("seats of a quorum", status["quorum"], parsed.seats - faults)
     expect("seats that may be malicious", status["faults"], faults if parsed.malicious < 0 else parsed.malicious)
-    expect("who leads round 0", status["leader"], _leader(case, chain, seats, 0) if seats else None)
+    expect("who leads round 0", status["leader"], _expected_leader(case, chain, seats, 0) if seats else None)
     expect("rewards and weight", (engine.reward(0), engine.reward(1), engine.weight(GENESIS)), (0, 0, 1))
 
 
-def _ask_tickets(random: Random) -> None:
+def _check_ticket_order(random: Random) -> None:
     """Check that the ticket with the lower -log(u) / stake wins (SENATE-15)."""
     for _ in range(TICKETS):
         # Two tickets as (random output, stake).
@@ -108,7 +108,7 @@ def _ask_tickets(random: Random) -> None:
             expect(f"does a ticket of {first} beat one of {second}", tickets[0].beats(tickets[1]), first < second)
 
 
-def _header(chain: Any, parent: Header, time: int, seats: Sequence[bytes], director: bytes) -> Header:
+def _make_header(chain: Any, parent: Header, time: int, seats: Sequence[bytes], director: bytes) -> Header:
     """Make a child of `parent` with the true seed, the hash of these seats, and dummy lots."""
     weights = sorted((node, seats.count(node)) for node in set(seats))
     root = digest_of("raclette/senate/root", CHAIN_ID, *(part for owner in weights for part in owner))
@@ -116,21 +116,21 @@ def _header(chain: Any, parent: Header, time: int, seats: Sequence[bytes], direc
     return Header(parent.hash, parent.number + 1, time, extra_data=extra.encode())
 
 
-def _ask_headers(case: Case, engine: Any, chain: Any, random: Random) -> None:
+def _check_timestamps(case: Case, engine: Any, chain: Any, random: Random) -> None:
     """Check the timestamps of headers (SENATE-19)."""
     drift, parent_time = case.read.clock_drift_s, GENESIS.timestamp
     now = parent_time + random.choice((0, 3)) - random.choice((0, drift, drift + 2))
     for time in {parent_time - 1, parent_time, parent_time + 1, now + drift, now + drift + 1}:
         expected = REFUSED if time < parent_time else TAKEN if time == parent_time or time <= now + drift else EARLY
-        header = _header(chain, GENESIS, time, (), case.ids[0])
+        header = _make_header(chain, GENESIS, time, seats=(), director=case.ids[0])
         description = f"a block {time - parent_time} s after its parent, {time - now} s from now"
         expect(description, verdict(engine, header, GENESIS, chain.header, now * SECOND), expected)
 
 
-def _ask_certificates(case: Case, engine: Any, chain: Any, seats: Sequence[bytes], random: Random) -> None:
+def _check_certificates(case: Case, engine: Any, chain: Any, seats: Sequence[bytes], random: Random) -> None:
     """Check that certificates need a quorum of seats, whatever the number of signers (SENATE-41)."""
     owners = sorted(set(seats))
-    header = _header(chain, GENESIS, EPOCH_S, seats, owners[0])
+    header = _make_header(chain, GENESIS, EPOCH_S, seats, owners[0])
     weights = tuple((node, seats.count(node)) for node in owners)
     quorum = len(seats) - (len(seats) - 1) // 3
     subsets = [chosen for count in range(1, len(owners) + 1) for chosen in combinations(owners, count)]
@@ -139,15 +139,15 @@ def _ask_certificates(case: Case, engine: Any, chain: Any, seats: Sequence[bytes
         certificate = engine.core.codec.encode_finality(random.below(3), weights, votes)  # of any round
         try:
             # The engine returns what the node must verify: the director's two lots, then the COMMITs.
-            proved = [claim.author for claim in engine.check_certificate(header, certificate)][2:]
+            accepted_signers = [claim.author for claim in engine.check_certificate(header, certificate)][2:]
         except InvalidCertificate:
-            proved = []
+            accepted_signers = []
         weight = sum(seats.count(node) for node in signers)
         expected = list(signers) if weight >= quorum else []
-        expect(f"a certificate by {weight} of {len(seats)} seats", proved, expected)
+        expect(f"a certificate by {weight} of {len(seats)} seats", accepted_signers, expected)
 
 
-def _ask_rounds(case: Case, engine: Any, chain: Any, seats: Sequence[bytes], random: Random) -> None:
+def _check_round_changes(case: Case, engine: Any, chain: Any, seats: Sequence[bytes], random: Random) -> None:
     """Check that a node joins more than T seats of TIMEOUTs and a quorum ends a round (SENATE-33 to SENATE-35)."""
     parameters, core = case.read, engine.core
     faults = (parameters.seats - 1) // 3 if parameters.malicious < 0 else parameters.malicious
@@ -178,11 +178,11 @@ def _ask_rounds(case: Case, engine: Any, chain: Any, seats: Sequence[bytes], ran
         else:
             return  # the others are no quorum, and too few to make this node join
         round_number += 1
-        leader = _leader(case, chain, seats, round_number)
+        leader = _expected_leader(case, chain, seats, round_number)
         expect(f"who leads round {round_number}", engine.status()["leader"], leader)
 
 
-def _ask_inquiries(case: Case, seats: Sequence[bytes], random: Random) -> None:
+def _check_inquiries(case: Case, seats: Sequence[bytes], random: Random) -> None:
     """Check that a holder without news asks the other owners in the order of their turns (SENATE-54, SENATE-56)."""
     me, now = random.choice(seats), EPOCH_S * SECOND
     engine, chain = case.engine(case.ids.index(me))
@@ -191,11 +191,13 @@ def _ask_inquiries(case: Case, seats: Sequence[bytes], random: Random) -> None:
     effects = [effect for _ in range(INQUIRIES) for effect in engine.handle(TimerFired(now, "doubt"))]
     asked = [effect.peer for effect in effects if isinstance(effect, Send) and isinstance(effect.message, Inquiry)]
     turns = [node for node in true_turns(seats, true_seed(chain, GENESIS)) if node != me]
-    stretches = (list(islice(cycle(turns), first, first + INQUIRIES)) for first in range(len(turns) + 1))
-    expect(f"are the asked holders {list(map(case.ids.index, asked))} consecutive turns", asked in stretches, True)
+    consecutive_turns = (list(islice(cycle(turns), first, first + INQUIRIES)) for first in range(len(turns) + 1))
+    expect(
+        f"are the asked holders {list(map(case.ids.index, asked))} consecutive turns", asked in consecutive_turns, True
+    )
 
 
-def _ask_buffer(case: Case, random: Random) -> None:
+def _check_early_buffer(case: Case, random: Random) -> None:
     """Check that of too many candidates for the next height, those of the largest holders are kept (SENATE-53)."""
     stakes = tuple(random.between(1, 9) for _ in range(EARLY_BLOCKS + random.between(1, 4)))
     case, now = replace(case, nodes=len(stakes), parameters={}, stakes=stakes, moved=()), EPOCH_S * SECOND
@@ -224,7 +226,7 @@ def _winner(members: Sequence[Member], seed: bytes, height: int) -> bytes:
     return min((member for member in members if member.stake), key=score).node_id
 
 
-def _ask_heights(case: Case) -> None:
+def _check_stake_age(case: Case) -> None:
     """Check that stakes are read `stake_age` blocks before the parent (SENATE-8).
 
     Without faults, the lowest ticket by those stakes must write the block (SENATE-15, SENATE-17).
@@ -244,5 +246,5 @@ def _ask_heights(case: Case) -> None:
             expect(f"who writes block {number}", read_extra(final).director.hex(), winner.hex())
         members = case.roll(max(0, final.number - age))
         weights = true_weights(members, true_seed(replica.chain, final), case.read.seats, case.read.seat_draw)
-        wanted = {"0x" + node.hex(): count for node, count in sorted(weights.items())}
-        expect(f"seats of height {final.number + 1}", replica.engine.status()["seats"], wanted)
+        expected_seats = {"0x" + node.hex(): count for node, count in sorted(weights.items())}
+        expect(f"seats of height {final.number + 1}", replica.engine.status()["seats"], expected_seats)

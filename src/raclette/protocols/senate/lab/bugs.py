@@ -31,12 +31,13 @@ from raclette.protocols.senate.tally import Tally
 from raclette.protocols.senate.timers import Timers
 from raclette.protocols.senate.voting import Voting
 
+# The checkers "seed" and "lots" (in `invariants.Certificates`) verify each final block's seed and lots.
 FAIRNESS = ("seed", "lots", *SAFETY)
 # The original functions, saved before any patch so that their replacements can call them.
-_candidate, _proposal, _decided = Candidate.claims, Proposal.claims, Decided.claims
-_quorum, _say_timeout, _is_right = Voting.quorum, Rounds.say_timeout, Voting._is_right
-_advance, _is_valid = Rounds.advance, Rounds.is_valid
-_make_proposal = Voting._make_proposal
+_real_candidate_claims, _real_proposal_claims, _real_decided_claims = Candidate.claims, Proposal.claims, Decided.claims
+_real_quorum, _real_broadcast_timeout, _real_may_prepare = Voting.quorum, Rounds.say_timeout, Voting._is_right
+_real_advance, _real_is_valid = Rounds.advance, Rounds.is_valid
+_real_make_proposal = Voting._make_proposal
 
 
 def _seed_of_the_block(self: Statements, header: Header) -> bytes:
@@ -49,7 +50,7 @@ def _without_lots(claims: tuple[Claim, ...]) -> tuple[Claim, ...]:
     return tuple(claim for claim in claims if not isinstance(claim, Lot))
 
 
-def _heads(weights: Mapping[bytes, int], nodes: list[bytes]) -> bool:
+def _is_quorum_by_head_count(weights: Mapping[bytes, int], nodes: list[bytes]) -> bool:
     """Return whether the nodes are more than two thirds of the senators, by head count."""
     return 3 * len(nodes) > 2 * len(weights)
 
@@ -58,12 +59,12 @@ def _quorum_of_heads(self: Voting, votes: Mapping[bytes, Vote], round_number: in
     in_round = [vote for vote in votes.values() if vote.round == round_number]
     for block_hash in dict.fromkeys(vote.block_hash for vote in in_round):
         senders = sorted(vote.sender for vote in in_round if vote.block_hash == block_hash)
-        if _heads(self.core.work.senate.weights, senders):
+        if _is_quorum_by_head_count(self.core.work.senate.weights, senders):
             return block_hash, tuple((sender, votes[sender].claim.signature) for sender in senders)
     return None
 
 
-def _require_heads(self: Codec, weights: Mapping[bytes, int], votes: Votes) -> None:
+def _accept_any_signers(self: Codec, weights: Mapping[bytes, int], votes: Votes) -> None:
     """Accept signers regardless of their seats."""
 
 
@@ -72,14 +73,14 @@ def _quorum_of_owners(self: Voting, votes: Mapping[bytes, Vote], round_number: i
     heads = Tally[Vote](dict.fromkeys(votes, 1))
     for sender, vote in votes.items():
         heads[sender] = vote
-    return _quorum(self, heads, round_number)
+    return _real_quorum(self, heads, round_number)
 
 
 def _timeout_without_lock(self: Rounds) -> None:
     word = self.core.work.word
     real_lock, word.lock = word.lock, None
     try:
-        _say_timeout(self)
+        _real_broadcast_timeout(self)
     finally:
         word.lock = real_lock
 
@@ -94,20 +95,20 @@ def _with_small_quorum(self: Rounds, action: Any) -> Any:
         senate.quorum = real_quorum
 
 
-def _advance_at_t_and_1(self: Rounds) -> bool:
-    moved: bool = _with_small_quorum(self, lambda: _advance(self))
+def _advance_on_small_quorum(self: Rounds) -> bool:
+    moved: bool = _with_small_quorum(self, lambda: _real_advance(self))
     return moved
 
 
-def _valid_at_t_and_1(self: Rounds, justification: Any) -> bool:
-    valid: bool = _with_small_quorum(self, lambda: _is_valid(self, justification))
+def _valid_on_small_quorum(self: Rounds, justification: Any) -> bool:
+    valid: bool = _with_small_quorum(self, lambda: _real_is_valid(self, justification))
     return valid
 
 
-def _propose_freely(self: Voting) -> Proposal | None:
+def _propose_ignoring_lock(self: Voting) -> Proposal | None:
     """Propose the best candidate, ignoring the justification's lock."""
     work = self.core.work
-    proposal = _make_proposal(self)
+    proposal = _real_make_proposal(self)
     candidate = self.directing.best()
     if proposal is None or candidate is None or candidate.block is None or work.justification is None:
         return proposal
@@ -121,15 +122,15 @@ def _propose_freely(self: Voting) -> Proposal | None:
     return free.with_block(block)
 
 
-def _right_without_lock(self: Voting, proposal: Proposal) -> bool:
+def _may_prepare_ignoring_lock(self: Voting, proposal: Proposal) -> bool:
     """Validate the proposal as if its justification's lock were on the proposed block."""
     justification = proposal.justification
     if justification is None or justification.lock is None:
-        return _is_right(self, proposal)
+        return _real_may_prepare(self, proposal)
     lock = justification.lock._replace(block_hash=proposal.header.hash)
     object.__setattr__(proposal, "justification", justification._replace(lock=lock))
     try:
-        return _is_right(self, proposal)
+        return _real_may_prepare(self, proposal)
     finally:
         object.__setattr__(proposal, "justification", justification)
 
@@ -143,13 +144,13 @@ def _each_owner_once(self: Senate, round_number: int) -> bytes:
     return owners[round_number % len(owners)] if owners else b""
 
 
-def _room_if_free(self: SenateEngine, kind: str, author: bytes) -> bool:
+def _make_room_without_evicting(self: SenateEngine, kind: str, author: bytes) -> bool:
     """Admit a message to the buffer for the next height (`_early`) only while it has room; evict none."""
     blocks = sum(other in WITH_BLOCK for other, _ in self._early) if kind in WITH_BLOCK else 0
     return len(self._early) < EARLY_MAX and blocks < EARLY_BLOCKS_MAX
 
 
-def _by_node_id(self: Senate, node: bytes) -> list[bytes]:
+def _turns_by_node_id(self: Senate, node: bytes) -> list[bytes]:
     return [owner for owner, _ in self.owners if owner != node]
 
 
@@ -162,7 +163,7 @@ def _seat_by_seat(members: Sequence[Member], seed: bytes, count: int) -> tuple[b
 HOSTS = (ON_STAKE,)
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "S3",  # breaks SENATE-13
+        "S3",  # breaks SENATE-13: the seed comes from the director's lot, which it cannot vary
         "senate",
         "the next seed is the hash of the last block, which its director can grind",
         source="TrueChain (seed of snail hashes)",
@@ -170,20 +171,20 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Statements, "seed_after", _seed_of_the_block),),
     ),
     mutant(
-        "S4",  # breaks SENATE-14 and SENATE-41
+        "S4",  # breaks SENATE-14 and SENATE-41: a ticket is a lot whose proof the node verifies
         "senate",
         "the proof of a ticket is not verified",
         source="Gilad et al., SOSP 2017 (Algorand): what VerifySort is for",
         invariants=FAIRNESS,
         swaps=(
             Swap(Entry, "claims", lambda self: ()),
-            Swap(Candidate, "claims", lambda self: _without_lots(_candidate(self))),
-            Swap(Proposal, "claims", lambda self: _without_lots(_proposal(self))),
-            Swap(Decided, "claims", lambda self: _without_lots(_decided(self))),
+            Swap(Candidate, "claims", lambda self: _without_lots(_real_candidate_claims(self))),
+            Swap(Proposal, "claims", lambda self: _without_lots(_real_proposal_claims(self))),
+            Swap(Decided, "claims", lambda self: _without_lots(_real_decided_claims(self))),
         ),
     ),
     mutant(
-        "S4b",  # breaks SENATE-2
+        "S4b",  # breaks SENATE-2: a vote weighs as much as its author's seats
         "senate",
         "a senator's vote is not multiplied by its seats",
         source="Gilad et al., SOSP 2017 (Algorand): sub-users",
@@ -191,15 +192,15 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "quorum", _quorum_of_owners),),
     ),
     mutant(
-        "P4",  # breaks SENATE-1 and SENATE-2
+        "P4",  # breaks SENATE-1 and SENATE-2: a quorum is N - f of the N seats
         "senate",
         "senators are counted instead of seats",
         source="weighted BFT implementations",
         invariants=SAFETY,
-        swaps=(Swap(Voting, "quorum", _quorum_of_heads), Swap(Codec, "_require_quorum", _require_heads)),
+        swaps=(Swap(Voting, "quorum", _quorum_of_heads), Swap(Codec, "_require_quorum", _accept_any_signers)),
     ),
     mutant(
-        "I1",  # breaks SENATE-32
+        "I1",  # breaks SENATE-32: a TIMEOUT shows its author's lock
         "senate",
         "a TIMEOUT carries no lock",
         source="Saltini & Hyland-Wood, arXiv:1901.07160 (IBFT, EIP-650: no lock carried over)",
@@ -207,29 +208,29 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Rounds, "say_timeout", _timeout_without_lock),),
     ),
     mutant(
-        "P5",  # breaks SENATE-27
+        "P5",  # breaks SENATE-27: if the justification has a lock, only that block may be proposed and prepared
         "senate",
         "a later leader ignores the lock, and senators accept its proposal",
         source="johnhenry/raijin #8 (view change drops prepared certificates)",
         invariants=SAFETY,
         swaps=(
-            Swap(Voting, "_make_proposal", _propose_freely),
-            Swap(Voting, "_is_right", _right_without_lock),
+            Swap(Voting, "_make_proposal", _propose_ignoring_lock),
+            Swap(Voting, "_is_right", _may_prepare_ignoring_lock),
         ),
     ),
     mutant(
-        "P6",  # breaks SENATE-34
+        "P6",  # breaks SENATE-34: only TIMEOUTs of a quorum start a round
         "senate",
         "TIMEOUTs of T+1 seats justify a round",
         source="Castro & Liskov 1999, 4.4: a new view needs a quorum of VIEW-CHANGEs",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(
-            Swap(Rounds, "advance", _advance_at_t_and_1),
-            Swap(Rounds, "is_valid", _valid_at_t_and_1),
+            Swap(Rounds, "advance", _advance_on_small_quorum),
+            Swap(Rounds, "is_valid", _valid_on_small_quorum),
         ),
     ),
     mutant(
-        "T4",  # breaks SENATE-31
+        "T4",  # breaks SENATE-31: votes and the lock survive a restart
         "senate",
         "amnesia: a restarted senator forgets its votes and its lock",
         source="CometBFT evidence specification (amnesia)",
@@ -237,7 +238,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(SenateEngine, "_restore_word", lambda self: None),),
     ),
     mutant(
-        "R3",  # breaks SENATE-37
+        "R3",  # breaks SENATE-37: the window grows with the measured voting latency
         "senate",
         "the entry window does not adapt to network delay",
         source="Dwork, Lynch & Stockmeyer, JACM 1988: delays are bounded, but by nothing that is known in advance",
@@ -245,7 +246,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Timers, "learn", lambda self: None),),
     ),
     mutant(
-        "R4",  # breaks SENATE-63 and SENATE-64
+        "R4",  # breaks SENATE-63 and SENATE-64: owners lead once each, or at evenly spaced turns
         "senate",
         "an owner of several seats leads several rounds in a row",
         source="Castro & Liskov 1999, 4.4: f faulty replicas lead at most f views in a row",
@@ -253,7 +254,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Senate, "leader", _leader_by_seat),),
     ),
     mutant(
-        "R5",  # breaks SENATE-62
+        "R5",  # breaks SENATE-62: each holder gets the whole part of its share of the seats for certain
         "senate",
         "seats are drawn independently, so a holder of a quarter of the stake may own more than a third of them",
         source="Liu & Chen, JASA 1998: residual resampling has the smaller variance",
@@ -261,7 +262,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(seats, "share_seats", _seat_by_seat),),
     ),
     mutant(
-        "R29",
+        "R29",  # breaks SENATE-64: an owner leads as often as it has seats
         "senate",
         "each owner leads once, so a holder that splits its stake over many node ids leads many rounds in a row",
         source="raclette docs senate (SENATE-64)",
@@ -269,23 +270,23 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Senate, "leader", _each_owner_once),),
     ),
     mutant(
-        "R52",
+        "R52",  # breaks SENATE-53: a full buffer evicts a message of the holder with the least stake
         "senate",
         "the first messages of the next height are kept, so node ids with little stake displace all others",
         source="raclette docs senate (SENATE-53)",
         invariants=("rules", *PROGRESS),
-        swaps=(Swap(SenateEngine, "_make_room", _room_if_free),),
+        swaps=(Swap(SenateEngine, "_make_room", _make_room_without_evicting),),
     ),
     mutant(
-        "R53",
+        "R53",  # breaks SENATE-56: requests go to the owners in the order of their turns
         "senate",
         "holders are asked for blocks in the order of their node ids, so a split holding delays the answer",
         source="raclette docs senate (SENATE-56)",
         invariants=("rules", *PROGRESS),
-        swaps=(Swap(Senate, "turns_without", _by_node_id),),
+        swaps=(Swap(Senate, "turns_without", _turns_by_node_id),),
     ),
     mutant(
-        "R54",
+        "R54",  # breaks SENATE-38: a senator prepares a new block only after its window for entries
         "senate",
         "senators prepare before entries are heard, so a leader chooses among the seeds of all its node ids",
         source="raclette docs senate (SENATE-38)",

@@ -4,10 +4,10 @@
 2. A COMMIT in round r, and a TIMEOUT of the same senator for round r or later that names no lock of round r for that
    block, and none of a later round (SENATE-26).
 
-If two honest nodes finalise different blocks at a height, these convict the owners of more than f of its seats
-(spec/senate.md, "Safety"): in one round the two quorums of COMMITs share that many; across rounds the TIMEOUTs that
-justified the first conflicting lock share them with the COMMITs. Seats are those of the certificates, whose senate the
-header commits to; offences at other heights do not count.
+If two honest nodes finalise different blocks at a height, these two offences convict the owners of more than f of its
+seats (spec/senate.md, "Safety"): if both were decided in one round, their two quorums of COMMITs overlap in that many
+seats. Otherwise the earlier COMMITs overlap as much with the TIMEOUTs that justified the first conflicting lock. The
+seats are read from the certificates. Offences at other heights do not count.
 
 Limit: a PREPARE against its justification (SENATE-27) is no evidence, since the two are not signed together. Forking
 the chain by that alone takes a quorum of seats.
@@ -66,7 +66,7 @@ class SenateForensics:
         # Height -> ordered set of the senates that its certificates name, each as (owner, seats) pairs.
         self._senates: dict[int, dict[tuple[tuple[bytes, int], ...], None]] = {}
         # (block hash, certificate) of those already recorded, since every node shows them to every other.
-        self._read: set[tuple[bytes, bytes]] = set()
+        self._seen_certificates: set[tuple[bytes, bytes]] = set()
 
     def hear(self, content: Any) -> None:
         """Record the signed statements in a message."""
@@ -75,32 +75,32 @@ class SenateForensics:
         message = content.message
         if isinstance(message, Prepare | Commit):
             kind = PREPARE if isinstance(message, Prepare) else COMMIT
-            self._note(message.height, kind, message.round, message.sender, message.block_hash)
+            self._record_signature(message.height, kind, message.round, message.sender, message.block_hash)
         elif isinstance(message, Candidate):
-            self._note(message.header.number, CANDIDATE, 0, message.sender, message.header.hash)
+            self._record_signature(message.header.number, CANDIDATE, 0, message.sender, message.header.hash)
         elif isinstance(message, Proposal):
-            self._proposal(message)
+            self._record_proposal(message)
         elif isinstance(message, Timeout):
             excuse = message.excuse
-            self._timeout(message.height, message.sender, message.round, excuse.lock_rank, excuse.lock_hash)
-            self._lock(message.height, message.lock)
+            self._record_timeout(message.height, message.sender, message.round, excuse.lock_rank, excuse.lock_hash)
+            self._record_lock(message.height, message.lock)
         elif isinstance(message, RoundChange):
-            self._justification(message.height, message.justification)
+            self._record_justification(message.height, message.justification)
         elif isinstance(message, Committed):
             self.certified(message.header, message.certificate)
 
     def certified(self, header: Header, certificate: bytes) -> None:
         """Record the COMMITs in a certificate."""
-        if not certificate or (header.hash, certificate) in self._read:
+        if not certificate or (header.hash, certificate) in self._seen_certificates:
             return
-        self._read.add((header.hash, certificate))
+        self._seen_certificates.add((header.hash, certificate))
         try:
             proof = self._codec.decode_finality(header, certificate)
         except InvalidCertificate:
             return  # another checker reports invalid certificates
         self._senates.setdefault(header.number, {})[proof.owners] = None
         for sender, _ in proof.votes:
-            self._note(header.number, COMMIT, proof.round, sender, header.hash)
+            self._record_signature(header.number, COMMIT, proof.round, sender, header.hash)
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
         """Return the evidence's one `Reading`: the signatures that convict their author if all are valid."""
@@ -108,18 +108,18 @@ class SenateForensics:
 
     def culprits(self) -> dict[bytes, str]:
         """Return a description of each convicted author's offence, by node id."""
-        guilty = {author: crime for (_, author), crime in self._crimes().items()}
+        guilty = {author: offence for (_, author), offence in self._offences().items()}
         return {author: guilty[author] for author in sorted(guilty)}
 
     def lacking(self, fork: Fork) -> str:
-        """Describe the shortfall unless culprits own more than f seats at the fork's height."""
-        guilty = [author for height, author in self._crimes() if height == fork.height]
+        """Return "" if the culprits own more than f seats at the fork's height; otherwise say what proof is missing."""
+        guilty = [author for height, author in self._offences() if height == fork.height]
         senates = self._senates.get(fork.height, {})
         # If certificates name different senates, the culprits must own enough seats in each.
-        proved = min((sum(dict(owners).get(author, 0) for author in guilty) for owners in senates), default=0)
-        return "" if proved > self.faults else f"against the owners of {self.faults + 1} seats"
+        guilty_seats = min((sum(dict(owners).get(author, 0) for author in guilty) for owners in senates), default=0)
+        return "" if guilty_seats > self.faults else f"against the owners of {self.faults + 1} seats"
 
-    def _crimes(self) -> dict[tuple[int, bytes], str]:
+    def _offences(self) -> dict[tuple[int, bytes], str]:
         """Return the offences by height and author."""
         offences: dict[tuple[int, bytes], str] = {}
         commits: dict[tuple[int, bytes], list[tuple[int, bytes]]] = {}
@@ -129,42 +129,42 @@ class SenateForensics:
             if kind == COMMIT:
                 commits.setdefault((height, author), []).extend((round_number, each) for each in sorted(hashes))
         for key, timeouts in self._timeouts.items():
-            for committed, block_hash in commits.get(key, ()):
-                if any(_hides(committed, block_hash, *timeout) for timeout in sorted(timeouts)):
-                    offences.setdefault(key, f"committed at height {key[0]}, round {committed}, and hid it")
+            for commit_round, block_hash in commits.get(key, ()):
+                if any(_hides_commit(commit_round, block_hash, *timeout) for timeout in sorted(timeouts)):
+                    offences.setdefault(key, f"committed at height {key[0]}, round {commit_round}, and hid it")
         return offences
 
-    def _note(self, height: int, kind: str, round_number: int, author: bytes, block_hash: bytes) -> None:
+    def _record_signature(self, height: int, kind: str, round_number: int, author: bytes, block_hash: bytes) -> None:
         self._said.setdefault((height, kind, round_number, author), set()).add(block_hash)
 
-    def _timeout(self, height: int, author: bytes, round_number: int, rank: int, block_hash: bytes) -> None:
+    def _record_timeout(self, height: int, author: bytes, round_number: int, rank: int, block_hash: bytes) -> None:
         self._timeouts.setdefault((height, author), set()).add((round_number, rank, block_hash))
 
-    def _proposal(self, message: Proposal) -> None:
+    def _record_proposal(self, message: Proposal) -> None:
         header = message.header
-        self._note(header.number, PROPOSAL, message.round, message.sender, header.hash)
+        self._record_signature(header.number, PROPOSAL, message.round, message.sender, header.hash)
         if message.director_signature:
             # The author of the header's first lot, its lottery ticket, is the director.
-            self._note(header.number, CANDIDATE, 0, self._statements.lots(header)[0].author, header.hash)
-        self._justification(header.number, message.justification)
+            self._record_signature(header.number, CANDIDATE, 0, self._statements.lots(header)[0].author, header.hash)
+        self._record_justification(header.number, message.justification)
 
-    def _justification(self, height: int, justification: Justification | None) -> None:
+    def _record_justification(self, height: int, justification: Justification | None) -> None:
         if justification is not None:
             for excuse in justification.excuses:
-                self._timeout(height, excuse.sender, justification.round - 1, excuse.lock_rank, excuse.lock_hash)
-            self._lock(height, justification.lock)
+                self._record_timeout(height, excuse.sender, justification.round - 1, excuse.lock_rank, excuse.lock_hash)
+            self._record_lock(height, justification.lock)
 
-    def _lock(self, height: int, lock: Lock | None) -> None:
+    def _record_lock(self, height: int, lock: Lock | None) -> None:
         if lock is not None:
             for sender, _ in lock.votes:
-                self._note(height, PREPARE, lock.round, sender, lock.block_hash)
+                self._record_signature(height, PREPARE, lock.round, sender, lock.block_hash)
 
 
-def _hides(committed: int, block_hash: bytes, round_number: int, lock_rank: int, lock_hash: bytes) -> bool:
-    """Return whether a TIMEOUT of `round_number` hides a COMMIT of round `committed` (rule 2)."""
-    if round_number < committed:
+def _hides_commit(commit_round: int, block_hash: bytes, round_number: int, lock_rank: int, lock_hash: bytes) -> bool:
+    """Return whether a TIMEOUT of `round_number` hides a COMMIT of round `commit_round` (rule 2)."""
+    if round_number < commit_round:
         return False
-    return lock_rank < committed + 1 or (lock_rank == committed + 1 and lock_hash != block_hash)
+    return lock_rank < commit_round + 1 or (lock_rank == commit_round + 1 and lock_hash != block_hash)
 
 
 # The simulator looks up this name to create the protocol's forensics.

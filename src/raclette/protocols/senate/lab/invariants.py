@@ -73,12 +73,12 @@ def _residual(stakes: dict[bytes, int], seed: bytes, seats: int) -> tuple[bytes,
     stream = shake_256(b"rest" + seed).digest(64 * open_seats)
     for index in range(open_seats):
         point = int.from_bytes(stream[64 * index : 64 * index + 64], "big") % sum(remainders.values())
-        owners.append(_standing(remainders, point))
+        owners.append(_owner_of_point(remainders, point))
     keys = shake_256(b"order" + seed).digest(32 * seats)
     return tuple(owners[index] for _, index in sorted((keys[32 * i : 32 * i + 32], i) for i in range(seats)))
 
 
-def _standing(lengths: dict[bytes, int], point: int) -> bytes:
+def _owner_of_point(lengths: dict[bytes, int], point: int) -> bytes:
     """Return the node whose interval contains `point`; intervals of `lengths[node]` follow in id order."""
     for node in sorted(lengths):
         point -= lengths[node]
@@ -95,7 +95,7 @@ def _multinomial(stakes: dict[bytes, int], seed: bytes, seats: int) -> tuple[byt
         number = int.from_bytes(q, "big")
         if number >= (1 << 256) // total * total:  # avoid modulo bias
             continue
-        owners.append(_standing(stakes, number % total))
+        owners.append(_owner_of_point(stakes, number % total))
     return tuple(owners)
 
 
@@ -123,7 +123,7 @@ def true_turns(seats: Sequence[bytes], seed: bytes) -> Iterator[bytes]:
     return (node for _, node in merge(*(turns(node, count) for node, count in Counter(seats).items())))
 
 
-def _given(replica: Replica) -> Mapping[str, Any]:
+def _parameters_of(replica: Replica) -> Mapping[str, Any]:
     """Return the protocol's parameters, completed by the defaults."""
     return {**_DEFAULTS, **replica.world.parameters}
 
@@ -133,10 +133,12 @@ def _seats_above(replica: Replica, parent: Header) -> tuple[bytes, ...] | None:
 
     Return None if that state is pruned.
     """
-    given, chain = _given(replica), replica.chain
-    members = invariants.members_after(chain, below(chain, parent, given["stake_age"]).hash)
+    parameters, chain = _parameters_of(replica), replica.chain
+    members = invariants.members_after(chain, below(chain, parent, parameters["stake_age"]).hash)
     return (
-        None if members is None else true_seats(members, true_seed(chain, parent), given["seats"], given["seat_draw"])
+        None
+        if members is None
+        else true_seats(members, true_seed(chain, parent), parameters["seats"], parameters["seat_draw"])
     )
 
 
@@ -162,12 +164,12 @@ class Certificates(invariants.Certificates):
             if extra.seed != seed:
                 raise Violation("seed", f"block {header.number} is on a seed that its parent's director did not draw")
             self._check_lots(replica, header, extra)
-            drawn = _seats_above(replica, parent)
-            self._block, self._weights = header.hash, None if drawn is None else Counter(drawn)
+            seat_owners = _seats_above(replica, parent)
+            self._block, self._weights = header.hash, None if seat_owners is None else Counter(seat_owners)
         if self._weights is None:
             return False
-        seats, held = _given(replica)["seats"], weigh(self._weights, signers)
-        require_weight(replica, f"final block {header.number}", held, seats, seats - faults_of(seats))
+        seats, signed_seats = _parameters_of(replica)["seats"], weigh(self._weights, signers)
+        require_weight(replica, f"final block {header.number}", signed_seats, seats, seats - faults_of(seats))
         return True
 
     def _check_lots(self, replica: Replica, header: Header, extra: Extra) -> None:
@@ -190,38 +192,40 @@ class Honesty(Checker):
 
     def __init__(self) -> None:
         # (kind, height, round, node number) -> the first hash that it signed. Candidates use round 0.
-        self.said_hash: dict[tuple[str, int, int, int], bytes] = {}
+        self.signed_hashes: dict[tuple[str, int, int, int], bytes] = {}
         # (node number, height) -> (highest round that it timed out or -1, highest lock rank of a TIMEOUT or COMMIT).
-        self.over: dict[tuple[int, int], tuple[int, int]] = {}
+        self.timeout_and_lock: dict[tuple[int, int], tuple[int, int]] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
         if isinstance(message, Vote):
-            self._vote(replica, message)
+            self._check_vote(replica, message)
         elif isinstance(message, Proposal) and message.sender == replica.node_id:
-            self._say(replica, message.kind, message.header.number, message.round, message.header.hash)
+            self._record_signature(replica, message.kind, message.header.number, message.round, message.header.hash)
         elif isinstance(message, Candidate):
-            self._say(replica, message.kind, message.header.number, 0, message.header.hash)
+            self._record_signature(replica, message.kind, message.header.number, 0, message.header.hash)
         elif isinstance(message, Timeout):
             key = (replica.number, message.height)
-            round_number, rank = self.over.get(key, (-1, 0))
+            round_number, rank = self.timeout_and_lock.get(key, (-1, 0))
             if message.excuse.lock_rank < rank:
                 raise Violation("equivocation", f"{replica.name} forgot its lock of round {rank - 1}")
-            self.over[key] = (max(round_number, message.round), message.excuse.lock_rank)
+            self.timeout_and_lock[key] = (max(round_number, message.round), message.excuse.lock_rank)
 
-    def _vote(self, replica: Replica, vote: Vote) -> None:
+    def _check_vote(self, replica: Replica, vote: Vote) -> None:
         key = (replica.number, vote.height)
-        timed_out, rank = self.over.get(key, (-1, 0))
+        timed_out, rank = self.timeout_and_lock.get(key, (-1, 0))
         # A node repeats its COMMIT while that lock is its highest, even after a TIMEOUT; that is no new vote.
-        is_new = vote.kind == "prepare" or (vote.kind, vote.height, vote.round, replica.number) not in self.said_hash
+        is_new = (
+            vote.kind == "prepare" or (vote.kind, vote.height, vote.round, replica.number) not in self.signed_hashes
+        )
         if is_new and vote.round <= timed_out:
             raise Violation("equivocation", f"{replica.name} voted in round {vote.round} after its end")
-        self._say(replica, vote.kind, vote.height, vote.round, vote.block_hash)
+        self._record_signature(replica, vote.kind, vote.height, vote.round, vote.block_hash)
         if vote.kind == "commit":
-            self.over[key] = (timed_out, max(rank, vote.round + 1))
+            self.timeout_and_lock[key] = (timed_out, max(rank, vote.round + 1))
 
-    def _say(self, replica: Replica, kind: str, height: int, round_number: int, block_hash: bytes) -> None:
+    def _record_signature(self, replica: Replica, kind: str, height: int, round_number: int, block_hash: bytes) -> None:
         """Record a signed block hash, and raise Violation if it is an equivocation."""
-        first = self.said_hash.setdefault((kind, height, round_number, replica.number), block_hash)
+        first = self.signed_hashes.setdefault((kind, height, round_number, replica.number), block_hash)
         if first != block_hash:
             detail = f"{replica.name} signed two {kind}s for height {height}, round {round_number}"
             raise Violation("equivocation", detail, replica.number)
@@ -236,89 +240,95 @@ class Rounds(Checker):
 
     def __init__(self) -> None:
         # The last justification checked for each place, and the last proposal sent.
-        self.seen: dict[int, Justification] = {}
-        self._said: Proposal | None = None
+        self.checked_justifications: dict[int, Justification] = {}
+        self._last_sent: Proposal | None = None
         # By (place, height, round, block): the proposals that a replica has made or received, and its PREPAREs.
-        self._known: dict[tuple[int, int, int, bytes], list[Proposal]] = {}
+        self._proposals: dict[tuple[int, int, int, bytes], list[Proposal]] = {}
         self._prepared: set[tuple[int, int, int, bytes]] = set()
         # Places whose window for entries is running.
-        self._gathering: set[int] = set()
+        self._in_entry_window: set[int] = set()
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
         if isinstance(event, TimerFired) and event.name == WINDOW:
-            self._gathering.discard(replica.place)
+            self._in_entry_window.discard(replica.place)
         if isinstance(event, Received) and isinstance(event.message, Proposal):
-            self._note(replica, event.message)
+            self._record_proposal(replica, event.message)
         if not effects:
             return
         work = replica.engine.core.work
-        if work.justification is not None and self.seen.get(replica.place) is not work.justification:
-            self.seen[replica.place] = work.justification
-            if fault := self._lacks_quorum(replica, work.parent, work.justification):
-                raise fault
+        if work.justification is not None and self.checked_justifications.get(replica.place) is not work.justification:
+            self.checked_justifications[replica.place] = work.justification
+            if violation := self._quorum_violation(replica, work.parent, work.justification):
+                raise violation
         for effect in effects:
             if isinstance(effect, SetTimer) and effect.name == WINDOW:
-                self._gathering.add(replica.place)
+                self._in_entry_window.add(replica.place)
             elif isinstance(effect, Send) and isinstance(vote := effect.message, Prepare):
                 key = replica.place, vote.height, vote.round, vote.block_hash
                 # Skip votes that a restart repeats: the crash may have hidden their proposal from this checker.
                 if key not in self._prepared and not isinstance(event, Started):
-                    proposals = self._known.pop(key, [])
-                    self._check(replica, proposals)
+                    proposals = self._proposals.pop(key, [])
+                    self._require_one_valid(replica, proposals)
                     self._check_window(replica, proposals)
                 self._prepared.add(key)
 
     def said(self, replica: Replica, message: Message) -> None:
-        if isinstance(message, Proposal) and message is not self._said:
-            self._said = message
-            self._note(replica, message)
-            self._check(replica, [message])
+        if isinstance(message, Proposal) and message is not self._last_sent:
+            self._last_sent = message
+            self._record_proposal(replica, message)
+            self._require_one_valid(replica, [message])
 
-    def _note(self, replica: Replica, proposal: Proposal) -> None:
+    def _record_proposal(self, replica: Replica, proposal: Proposal) -> None:
         key = replica.place, proposal.header.number, proposal.round, proposal.header.hash
         if key not in self._prepared:
-            self._known.setdefault(key, []).append(proposal)
+            self._proposals.setdefault(key, []).append(proposal)
 
-    def _check(self, replica: Replica, proposals: Sequence[Proposal]) -> None:
-        """Raise Violation if the replica made or prepared one of these proposals, and none of them is right."""
-        faults = [self._fault_of(replica, proposal) for proposal in proposals]
-        if all(faults) and (fault := next(iter(faults), None)):
-            raise fault
+    def _require_one_valid(self, replica: Replica, proposals: Sequence[Proposal]) -> None:
+        """Raise Violation if the replica made or prepared one of these proposals, and none of them is valid."""
+        violations = [self._violation_of(replica, proposal) for proposal in proposals]
+        if all(violations) and (violation := next(iter(violations), None)):
+            raise violation
 
     def _check_window(self, replica: Replica, proposals: Sequence[Proposal]) -> None:
         is_locked = any(proposal.justification and proposal.justification.lock for proposal in proposals)
-        if proposals and not is_locked and replica.place in self._gathering:
+        if proposals and not is_locked and replica.place in self._in_entry_window:
             raise Violation("rules", f"{replica.name} prepared a new block during its entry window", replica.number)
 
-    def _fault_of(self, replica: Replica, proposal: Proposal) -> Violation | None:
+    def _violation_of(self, replica: Replica, proposal: Proposal) -> Violation | None:
         """Return the violation in supporting this proposal; None if it is valid or its seats are unknown."""
-        header, proof, given = proposal.header, proposal.justification, _given(replica)
+        header, justification, parameters = proposal.header, proposal.justification, _parameters_of(replica)
         parent = replica.chain.header(header.parent_hash)
         seats = _seats_above(replica, parent) if parent is not None else None
         if parent is None or not seats:
             return None
         what = f"{replica.name} supports a proposal of height {header.number}, round {proposal.round}"
         seed = true_seed(replica.chain, parent)
-        if proposal.sender != true_leader(seats, seed, proposal.round, given["seat_draw"], given["leader_order"]):
+        if proposal.sender != true_leader(
+            seats, seed, proposal.round, parameters["seat_draw"], parameters["leader_order"]
+        ):
             return Violation("leaders", f"{what} that is not the leader's", replica.number)
         if not proposal.round:
             return None
-        if proof is None or proof.round != proposal.round:
+        if justification is None or justification.round != proposal.round:
             return Violation("view-quorum", f"{what} without a justification", replica.number)
-        highest = max(proof.excuses, key=lambda excuse: excuse.lock_rank)
+        highest = max(justification.excuses, key=lambda excuse: excuse.lock_rank)
         if highest.lock_rank and highest.lock_hash != header.hash:
             return Violation("view-base", f"{what} against a lock of round {highest.lock_rank - 1}", replica.number)
-        return self._lacks_quorum(replica, parent, proof)
+        return self._quorum_violation(replica, parent, justification)
 
-    def _lacks_quorum(self, replica: Replica, parent: Header, proof: Justification) -> Violation | None:
+    def _quorum_violation(self, replica: Replica, parent: Header, justification: Justification) -> Violation | None:
         """Return a violation if the justification has too few seats. It passes if the stakes are pruned."""
-        drawn, seats = _seats_above(replica, parent), _given(replica)["seats"]
-        weight = seats if drawn is None else weigh(Counter(drawn), (excuse.sender for excuse in proof.excuses))
+        seat_owners, seats = _seats_above(replica, parent), _parameters_of(replica)["seats"]
+        weight = (
+            seats
+            if seat_owners is None
+            else weigh(Counter(seat_owners), (excuse.sender for excuse in justification.excuses))
+        )
         if weight >= seats - faults_of(seats):
             return None
-        detail = f"{replica.name} entered round {proof.round} by {weight} of {seats} seats"
+        detail = f"{replica.name} entered round {justification.round} by {weight} of {seats} seats"
         return Violation("view-quorum", detail, replica.number)
 
 

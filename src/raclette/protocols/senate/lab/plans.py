@@ -21,21 +21,26 @@ from raclette.primitives.signing import Lot
 from raclette.protocols.senate.messages import Candidate, Commit, Entry, Proposal
 from raclette.sim.harness.replica import Replica
 
-_PLANS_PART = 6
+_SPLIT_ONE_IN = 6
 # Keys that only the adapter reads: the place whose stake is split, and the number of its further node ids.
 SPLIT_PLACE, SPLIT_IDS = "split_place", "split_ids"
-IDS = (3, 40, 150, 150)  # choices for that number
-# Proposals are lost for a number of maximal round timeouts in this range.
+SPLIT_ID_COUNTS = (3, 40, 150, 150)
+# Proposals are lost for n times `round_timeout_cap_ms`, where n is drawn from this range.
 LOST_ROUNDS = (0, 10)
 TICKETS_MAX = 8  # tickets that `SilentWinner` announces for each seed
 
 
 def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
-    """Split the stake of the first liar once in `_PLANS_PART` draws; otherwise return `schedule`."""
-    if not schedule.liars or not random.chance(1, _PLANS_PART):
+    """Split the stake of the first liar once in `_SPLIT_ONE_IN` draws; otherwise return `schedule`."""
+    if not schedule.liars or not random.chance(1, _SPLIT_ONE_IN):
         return schedule
     liar, places, end = schedule.liars[0], tuple(range(schedule.places)), schedule.duration
-    parameters = {**schedule.parameters, "seat_draw": "residual", SPLIT_PLACE: liar, SPLIT_IDS: random.choice(IDS)}
+    parameters = {
+        **schedule.parameters,
+        "seat_draw": "residual",
+        SPLIT_PLACE: liar,
+        SPLIT_IDS: random.choice(SPLIT_ID_COUNTS),
+    }
     loss_ms = 1 + random.between(*LOST_ROUNDS) * parameters["round_timeout_cap_ms"]
     number = 1 + max((step.number for step in schedule.steps if isinstance(step, Submit)), default=0)
     # At the schedule's former end, all replicas stop receiving proposals and get one more transaction.

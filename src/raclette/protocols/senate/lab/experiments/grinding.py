@@ -31,49 +31,49 @@ from raclette.protocols.senate.statements import Extra, Statements
 
 DESIGN = Paper("Leader selection in proof of stake (design D)", "seed and lottery")
 HASHED = Paper("TrueChain, election seeded by block hashes", "mutant S3 of the catalogue")
-HONEST_NAMES = 12
+HONEST_NODES = 12
 # Total stake, divisible by every number of names up to 12.
-TOTAL = 12 * 27_720 * 1_000
+TOTAL_STAKE = 12 * 27_720 * 1_000
 _REPORTS = 40  # progress reports for each way to grind
 
 
 class Race:
-    """A chain under one way to grind. The methods in `WAYS` return whether the attacker wrote that height's block.
+    """A chain under one grinding strategy. Each method in `STRATEGIES` returns whether the attacker built the block.
 
-    A node id repeats its member's index, and the attacker owns the first `names` members. So `node[0] < self.names`
-    tests whether a node is the attacker's.
+    A node id repeats its member's index, and the attacker owns the first `attacker_nodes` members. So `node[0] <
+    self.attacker_nodes` tests whether a node is the attacker's.
     """
 
     def __init__(self, settings: Settings, salt: bytes) -> None:
-        share, self.names = settings.number("share"), settings.whole("names")
+        share, self.attacker_nodes = settings.number("share"), settings.whole("names")
         self.seats, self.tries = settings.whole("seats"), settings.whole("tries")
-        self.world = IdealSignatures(b"grinding %d" % settings.seed + salt)  # simulated keys of all members
+        self.keys = IdealSignatures(b"grinding %d" % settings.seed + salt)  # simulated keys of all members
         self.statements = Statements(chain_id=1, genesis_hash=bytes(32))
-        attacker_stake = int(TOTAL * share) // self.names
-        honest_stake = (TOTAL - attacker_stake * self.names) // HONEST_NAMES
-        stakes = [attacker_stake] * self.names + [honest_stake] * HONEST_NAMES
+        attacker_stake = int(TOTAL_STAKE * share) // self.attacker_nodes
+        honest_stake = (TOTAL_STAKE - attacker_stake * self.attacker_nodes) // HONEST_NODES
+        stakes = [attacker_stake] * self.attacker_nodes + [honest_stake] * HONEST_NODES
         self.members = tuple(Member(bytes((i,)) * 32, bytes((i,)) * 20, stake) for i, stake in enumerate(stakes))
-        self.share = attacker_stake * self.names / sum(stakes)
+        self.share = attacker_stake * self.attacker_nodes / sum(stakes)
         self.seed = sha256(b"first seed" + salt)
         self.parent = sha256(b"genesis" + salt)
         self.height = 1
 
-    def seats_of(self, seed: bytes) -> int:
+    def attacker_seats(self, seed: bytes) -> int:
         """Return the attacker's seats under that seed."""
-        return sum(node[0] < self.names for node in Senate(self.members, seed, self.seats).seats)
+        return sum(node[0] < self.attacker_nodes for node in Senate(self.members, seed, self.seats).seats)
 
-    def tickets(self, alpha: bytes, members: tuple[Member, ...]) -> list[Ticket]:
+    def ranked_tickets(self, alpha: bytes, members: tuple[Member, ...]) -> list[Ticket]:
         """Return the members' tickets, best first."""
         ordered: list[Ticket] = []
         for node, _, stake in members:
-            ticket = make_ticket(node, stake, Lot(node, alpha, self.world.lot(node, alpha)).output)
+            ticket = make_ticket(node, stake, Lot(node, alpha, self.keys.lot(node, alpha)).output)
             rank = next((i for i, other in enumerate(ordered) if ticket.beats(other)), len(ordered))
             ordered.insert(rank, ticket)
         return ordered
 
-    def seed_by(self, director: bytes, version: bytes | None = None) -> bytes:
+    def next_seed(self, director: bytes, version: bytes | None = None) -> bytes:
         """Return the protocol's next seed if `director` writes the block, with these contents."""
-        lot = self.world.lot(director, self.statements.seed_alpha(self.height, self.seed))
+        lot = self.keys.lot(director, self.statements.seed_alpha(self.height, self.seed))
         extra = Extra(director, self.seed, ticket=lot, next_lot=lot, senate_root=bytes(32)).encode()
         contents = version or bytes(32)
         header = Header(
@@ -81,53 +81,57 @@ class Race:
         )
         return self.statements.seed_after(header)
 
-    def versions(self) -> list[bytes]:
+    def block_versions(self) -> list[bytes]:
         """Return the hashes of the blocks that a director may try."""
         return [sha256(self.parent + number.to_bytes(4, "big")) for number in range(self.tries)]
 
     def contents(self) -> bool:
         """Advance one height, varying the block, and keeping the version whose seed gives most seats."""
-        best = self.tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)[0]
-        is_ours = best.director[0] < self.names
-        seeds = [self.seed_by(best.director, version) for version in (self.versions() if is_ours else [None])]
-        self.seed = max(dict.fromkeys(seeds), key=self.seats_of)
-        return is_ours
+        best = self.ranked_tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)[0]
+        attacker_wins = best.director[0] < self.attacker_nodes
+        seeds = [
+            self.next_seed(best.director, version) for version in (self.block_versions() if attacker_wins else [None])
+        ]
+        self.seed = max(dict.fromkeys(seeds), key=self.attacker_seats)
+        return attacker_wins
 
     def abstain(self) -> bool:
-        """Advance one height; of the attacker's leading tickets the one with the best seed writes, or none."""
-        ranking = self.tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)
+        """Advance one height. The attacker uses the winning ticket that gives the best seed, or stays silent."""
+        ranking = self.ranked_tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)
         first_honest = 0
-        while ranking[first_honest].director[0] < self.names:
+        while ranking[first_honest].director[0] < self.attacker_nodes:
             first_honest += 1
-        seeds = [self.seed_by(ticket.director) for ticket in ranking[:first_honest]]
-        chosen = max(seeds, key=self.seats_of, default=b"")
+        seeds = [self.next_seed(ticket.director) for ticket in ranking[:first_honest]]
+        chosen = max(seeds, key=self.attacker_seats, default=b"")
         # The honest director's seed is unknown to the attacker, so it keeps any own seed that is at least average.
-        if chosen and self.seats_of(chosen) >= self.share * self.seats:
+        if chosen and self.attacker_seats(chosen) >= self.share * self.seats:
             self.seed = chosen
             return True
-        self.seed = self.seed_by(ranking[first_honest].director)
+        self.seed = self.next_seed(ranking[first_honest].director)
         return False
 
     def lead(self) -> bool:
         """Advance one height like `abstain`; the leader of rounds 0 to r chooses among the r + 1 best blocks."""
-        ranking = self.tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)
-        first_honest = next(index for index, ticket in enumerate(ranking) if ticket.director[0] >= self.names)
+        ranking = self.ranked_tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)
+        first_honest = next(index for index, ticket in enumerate(ranking) if ticket.director[0] >= self.attacker_nodes)
         seats = Senate(self.members, self.seed, self.seats).seats
-        rounds_led = next((index for index, owner in enumerate(seats) if owner[0] >= self.names), len(seats))
+        rounds_led = next((index for index, owner in enumerate(seats) if owner[0] >= self.attacker_nodes), len(seats))
         if not rounds_led:
             return self.abstain()
-        choices = [(ticket.director, self.seed_by(ticket.director)) for ticket in ranking[: first_honest + rounds_led]]
-        director, self.seed = max(choices, key=lambda choice: self.seats_of(choice[1]))
-        return director[0] < self.names
+        choices = [
+            (ticket.director, self.next_seed(ticket.director)) for ticket in ranking[: first_honest + rounds_led]
+        ]
+        director, self.seed = max(choices, key=lambda choice: self.attacker_seats(choice[1]))
+        return director[0] < self.attacker_nodes
 
     def block_hash(self) -> bool:
         """Advance one height with the block's hash as the seed."""
-        best = self.tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)[0]
-        is_ours = best.director[0] < self.names
-        hashes = self.versions() if is_ours else self.versions()[:1]
-        self.parent = max(hashes, key=lambda version: self.seats_of(sha256(version)))
+        best = self.ranked_tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)[0]
+        attacker_wins = best.director[0] < self.attacker_nodes
+        hashes = self.block_versions() if attacker_wins else self.block_versions()[:1]
+        self.parent = max(hashes, key=lambda version: self.attacker_seats(sha256(version)))
         self.seed = sha256(self.parent)
-        return is_ours
+        return attacker_wins
 
     def parent_ticket(self) -> bool:
         """Advance one height with tickets from the parent's hash; the attacker foresees only its own."""
@@ -135,19 +139,19 @@ class Race:
         def alpha(parent: bytes, height: int) -> bytes:
             return digest_of("ticket by parent", height, parent)
 
-        best = self.tickets(alpha(self.parent, self.height), self.members)[0]
-        is_ours = best.director[0] < self.names
+        best = self.ranked_tickets(alpha(self.parent, self.height), self.members)[0]
+        attacker_wins = best.director[0] < self.attacker_nodes
         chosen: tuple[Ticket, bytes] | None = None  # the best own next ticket, and the version that gives it
-        for version in self.versions() if is_ours else self.versions()[:1]:
-            own = self.tickets(alpha(version, self.height + 1), self.members[: self.names])[0]
+        for version in self.block_versions() if attacker_wins else self.block_versions()[:1]:
+            own = self.ranked_tickets(alpha(version, self.height + 1), self.members[: self.attacker_nodes])[0]
             if chosen is None or own.beats(chosen[0]):
                 chosen = (own, version)
         self.parent = chosen[1] if chosen is not None else self.parent
-        self.seed = self.seed_by(best.director)
-        return is_ours
+        self.seed = self.next_seed(best.director)
+        return attacker_wins
 
 
-WAYS: dict[str, Callable[[Race], bool]] = {
+STRATEGIES: dict[str, Callable[[Race], bool]] = {
     "contents": Race.contents,
     "abstain": Race.abstain,
     "lead": Race.lead,
@@ -159,21 +163,21 @@ WAYS: dict[str, Callable[[Race], bool]] = {
 def run(settings: Settings, progress: Progress) -> Result:
     """Return the attacker's seats and blocks for each way to grind."""
     rows: list[Row] = []
-    for number, (way, step) in enumerate(WAYS.items()):
-        race = Race(settings, way.encode())
+    for number, (strategy, step) in enumerate(STRATEGIES.items()):
+        race = Race(settings, strategy.encode())
         seats, blocks, heights = [], [], settings.whole("heights")
         for height in range(heights):
             if height % max(1, heights // _REPORTS) == 0:
-                progress((number + height / heights) / len(WAYS), way)
-            seats.append(race.seats_of(race.seed) / race.seats)
+                progress((number + height / heights) / len(STRATEGIES), strategy)
+            seats.append(race.attacker_seats(race.seed) / race.seats)
             blocks.append(float(step(race)))
             race.height += 1
-        rows += _rows(settings, way, race.share, seats, blocks)
+        rows += _rows(settings, strategy, race.share, seats, blocks)
     note = f"An attacker that varies its block chooses the best of {settings.whole('tries'):,} versions."
     return Result(tuple(rows), (_figure(rows),), notes=(note,))
 
 
-def _rows(settings: Settings, way: str, share: float, seats: list[float], blocks: list[float]) -> list[Row]:
+def _rows(settings: Settings, strategy: str, share: float, seats: list[float], blocks: list[float]) -> list[Row]:
     """Judge the attacker's shares of seats and blocks, given by height: no gain, a bounded one, or a clear one."""
     heights, senate_size = len(seats), settings.whole("seats")
     rows = {}
@@ -181,9 +185,9 @@ def _rows(settings: Settings, way: str, share: float, seats: list[float], blocks
         # The choice of a seed at one height affects the next height, so the interval comes from batch means.
         estimate = batched_share([[round(value * trials) for value in values]], trials)
         mean, interval, sigma = estimate.value, ends(estimate), sqrt(share * (1 - share) / (heights * trials))
-        name, point = f"share of {quantity}, {way}", {"share": share, "names": settings.whole("names")}
+        name, point = f"share of {quantity}, {strategy}", {"share": share, "names": settings.whole("names")}
         noise = SIGMAS * sigma
-        if way == "contents" or (way, quantity) in (("block hash", "blocks"), ("parent ticket", "seats")):
+        if strategy == "contents" or (strategy, quantity) in (("block hash", "blocks"), ("parent ticket", "seats")):
             rows[quantity] = compare(
                 name,
                 point,
@@ -196,8 +200,8 @@ def _rows(settings: Settings, way: str, share: float, seats: list[float], blocks
                 trials=heights,
                 seed=settings.seed,
             )
-        elif way in ("abstain", "lead"):
-            gain, grounds = (abstaining if way == "abstain" else leading)(share, senate_size)[quantity]
+        elif strategy in ("abstain", "lead"):
+            gain, grounds = (abstaining if strategy == "abstain" else leading)(share, senate_size)[quantity]
             rows[quantity] = bound(
                 name,
                 point,
@@ -258,9 +262,9 @@ def leading(share: float, seats: int) -> dict[str, tuple[float, str]]:
 def _figure(rows: list[Row]) -> Figure:
     names = [row.quantity.removeprefix("share of ") for row in rows]
     share = [float(row.parameters["share"]) for row in rows]
-    gains = [row.simulated - own for row, own in zip(rows, share, strict=True)]
-    low = [row.low - own for row, own in zip(rows, share, strict=True)]
-    high = [row.high - own for row, own in zip(rows, share, strict=True)]
+    gains = [row.simulated - stake_share for row, stake_share in zip(rows, share, strict=True)]
+    low = [row.low - stake_share for row, stake_share in zip(rows, share, strict=True)]
+    high = [row.high - stake_share for row, stake_share in zip(rows, share, strict=True)]
     return Figure(
         "grinding",
         "What grinding adds to a share of the stake",

@@ -34,10 +34,10 @@ def chi_square_point(degrees: int) -> float:
 def run(settings: Settings, progress: Progress) -> Result:
     """Return a row for each holder's seats and blocks, and two for chi-square."""
     stakes, seats, heights = settings.wholes("stakes"), settings.whole("seats"), settings.whole("heights")
-    held, written = count(stakes, seats, heights, settings.seed, progress)
+    seat_counts, block_counts = count(stakes, seats, heights, settings.seed, progress)
     rows = [
         row
-        for quantity, counts, trials in (("seats", held, seats * heights), ("blocks", written, heights))
+        for quantity, counts, trials in (("seats", seat_counts, seats * heights), ("blocks", block_counts, heights))
         for row in _rows(settings, quantity, stakes, counts, trials)
     ]
     return Result(tuple(rows), (_figure(rows),))
@@ -50,22 +50,22 @@ def count(
     keys, statements = IdealSignatures(b"senate %d" % seed), Statements(chain_id=1, genesis_hash=bytes(32))
     # A node id repeats its holder's index, so `node[0]` is that index.
     members = tuple(Member(bytes((i,)) * 32, bytes((i,)) * 20, stake) for i, stake in enumerate(stakes))
-    height_seed, held, written = sha256(b"first seed"), [0] * len(stakes), [0] * len(stakes)
+    height_seed, seat_counts, block_counts = sha256(b"first seed"), [0] * len(stakes), [0] * len(stakes)
     for height in range(1, heights + 1):
         if height % max(1, heights // _REPORTS) == 0:
             progress(height / heights, f"height {height}")
         for node in Senate(members, height_seed, seats).seats:
-            held[node[0]] += 1
+            seat_counts[node[0]] += 1
         alpha = statements.ticket_alpha(height, height_seed)
         best = None
         for node, _, stake in members:
             ticket = make_ticket(node, stake, Lot(node, alpha, keys.lot(node, alpha)).output)
             best = ticket if best is None or ticket.beats(best) else best
         if best is not None:
-            written[best.director[0]] += 1
+            block_counts[best.director[0]] += 1
             alpha = statements.seed_alpha(height, height_seed)
             height_seed = sha256(Lot(best.director, alpha, keys.lot(best.director, alpha)).output)
-    return held, written
+    return seat_counts, block_counts
 
 
 def _rows(settings: Settings, quantity: str, stakes: tuple[int, ...], counts: list[int], trials: int) -> list[Row]:
@@ -88,13 +88,13 @@ def _rows(settings: Settings, quantity: str, stakes: tuple[int, ...], counts: li
             )
         )
     expected = [trials * stake / total for stake in stakes]
-    value = sum((hits - mean) ** 2 / mean for hits, mean in zip(counts, expected, strict=True))
+    chi_square = sum((hits - mean) ** 2 / mean for hits, mean in zip(counts, expected, strict=True))
     rows.append(
         bound(
             f"chi-square of {quantity}",
             {"degrees": len(stakes) - 1},
-            value,
-            (value, value),
+            chi_square,
+            (chi_square, chi_square),
             at_most=chi_square_point(len(stakes) - 1),
             tolerance=0.0,
             grounds="exceeded by luck once in a thousand runs",
