@@ -85,7 +85,7 @@ def is_expiry(engine: object, event: object) -> bool:
 def timeout_restarts_round(handle: Any, self: SenateEngine, event: Any) -> tuple[Any, ...]:
     effects = handle(self, event)
     is_timeout = isinstance(event, Received) and event.message.kind == "timeout"
-    return (*effects, SetTimer(senate_timers.ROUND, self.timers.patience)) if is_timeout else effects
+    return (*effects, SetTimer(senate_timers.ROUND, self.timers.round_timeout_ns)) if is_timeout else effects
 
 
 @around(simplex.SimplexEngine, "handle")

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from raclette.exams.engine.duplicates import check_doubles
+from raclette.exams.engine.duplicates import check_duplicates
 from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.errors import InvariantBroken
 from raclette.protocols.pbft import make_engine
@@ -19,11 +19,11 @@ def test_a_leader_cannot_prove_its_view_with_one_replica_named_twice(monkeypatch
 
     world = ExamWorld(make_engine, parameters, silent=0)
     world.run(1_500)
-    check_doubles(world)
+    check_duplicates(world)
 
     def proves(self: ViewChanging, message: NewView) -> bool:
         return len(message.view_changes) >= self.core.committee.quorum
 
     monkeypatch.setattr(ViewChanging, "proves", proves)
     with pytest.raises(InvariantBroken, match="new-view: a duplicate in a list counts once"):
-        check_doubles(world)
+        check_duplicates(world)

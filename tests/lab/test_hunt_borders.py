@@ -58,7 +58,7 @@ _committee = Committee.__init__
         ("nakamoto", medians, "MEDIAN_SPAN", 10),
         ("ballot", Fraction, "is_exceeded", lambda self, part, all: part * self.whole >= self.part * all),
         ("ballot", ballot_rules, "MS_PER_S", 1_001),
-        ("senate", SenateCore, "_weighed", lambda self, parent: parent),
+        ("senate", SenateCore, "_stake_block", lambda self, parent: parent),
         ("hybrid", Rules, "closing_height", lambda self, day: self.cut_height(day) + self.patience + 1),
     ],
 )

@@ -295,7 +295,7 @@ def test_hotstuff_replica_votes_on_no_lower_certificate() -> None:
 def test_senate_timeout_must_show_the_lock() -> None:
     node, _, _ = after("senate", "commit")
     core = node.engine.core
-    word = core.work.word
+    word = core.work.record
     word.lock, word.is_over = Lock(0, OTHER, ()), True
     core.persist_votes()
     give(node, *core.take_effects())

@@ -48,14 +48,14 @@ def exam_runs(
     for overrides in [chosen] if chosen else protocol.declared.exam:
         parameters = _low_difficulties(protocol) | dict(overrides)
         parameters_for_ids, roll = partial(_with_validators, protocol, parameters), partial(_registry, protocol)
-        bears_one = not chosen and _tolerates_one_failure(protocol)
+        tolerates_one_failure = not chosen and _tolerates_one_failure(protocol)
         generic_checks = questions(
             protocol.make,
             parameters_for_ids,
             seed=seed,
             roll=roll,
             model=protocol.parameters,
-            bears_one=bears_one,
+            tolerates_one_failure=tolerates_one_failure,
             engines=protocol.fewest_nodes,
         )
         make = partial(ExamWorld, protocol.make, parameters_for_ids, seed, roll=roll, engines=protocol.fewest_nodes)
@@ -67,7 +67,7 @@ def exam_runs(
             seed=seed,
             roll=roll,
             chosen=chosen or (),
-            bears_one=bears_one,
+            tolerates_one_failure=tolerates_one_failure,
             without=without,
         )
         yield ExamRun(

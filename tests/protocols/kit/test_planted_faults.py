@@ -46,7 +46,7 @@ def test_exam_finds_engine_that_never_times_out_a_silent_leader() -> None:
             return bool(self.heard(Proposal, self.round)) and super().over(name, since, ms)
 
     with pytest.raises(InvariantBroken, match="31 stay pending"):
-        check_absence(worlds(Polite)[2], bears_one=True)
+        check_absence(worlds(Polite)[2], tolerates_one_failure=True)
 
 
 def test_a_misspelled_handler_is_named() -> None:

@@ -4,7 +4,7 @@ from typing import Any
 
 from worlds import StoryWorld
 
-from raclette.protocols.senate.core import Work
+from raclette.protocols.senate.core import HeightState
 from raclette.sim.harness.world import Replica
 
 
@@ -14,9 +14,9 @@ class World(StoryWorld):
     def __init__(self, holders: int = 4, **options: Any) -> None:
         super().__init__("senate", holders, **options)
 
-    def work(self, place: int = 0) -> Work:
+    def work(self, place: int = 0) -> HeightState:
         """What this holder knows of the height it works on."""
-        work: Work = self[place].engine.core.work
+        work: HeightState = self[place].engine.core.work
         return work
 
     def leader(self, round_number: int = 0) -> Replica:

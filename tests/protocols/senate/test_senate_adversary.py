@@ -9,7 +9,7 @@ from senate_world import World
 from raclette.engine.events import Received
 from raclette.engine.message import Message
 from raclette.primitives.signing import Claim
-from raclette.protocols.senate.codec import reason_of
+from raclette.protocols.senate.codec import hash_justification
 from raclette.protocols.senate.engine import EARLY_BLOCKS_MAX
 from raclette.protocols.senate.evidence import check_evidence, two_proposals
 from raclette.protocols.senate.messages import Candidate, Commit, Proposal, Timeout
@@ -89,7 +89,7 @@ def test_senate_evidence_of_two_justified_proposals_verifies() -> None:
     world, proposal = late_proposal()
     core = world[0].engine.core
     header = replace(proposal.header, timestamp=proposal.header.timestamp + 1)
-    reason = reason_of(proposal.justification)
+    reason = hash_justification(proposal.justification)
     digest = core.statements.proposal_digest(header.number, proposal.round, header.hash, reason)
     signature = world.signatures.signer(proposal.sender).sign(digest)
     other = core.codec.make_proposal(
@@ -108,7 +108,7 @@ def test_senate_retransmits_timeouts_of_holders_that_joined_a_timeout() -> None:
     for place in (4, 5, 6):
         world.crash(place)
     world.submit(b"pay", to=others)
-    assert world.run_until(lambda: all(world.work(place).word.is_over for place in quiet), 5_000)
+    assert world.run_until(lambda: all(world.work(place).record.is_over for place in quiet), 5_000)
     world.run_for(60)
     assert [world.work(place).round for place in range(4)] == [0] * 4
     world.withhold(*blocks)

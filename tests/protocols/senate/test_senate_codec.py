@@ -10,7 +10,7 @@ from raclette.primitives.rlp import int_to_bytes
 from raclette.primitives.signing import Claim, Lot
 from raclette.protocols.senate.codec import TIMEOUT, Codec, lock_items
 from raclette.protocols.senate.messages import Commit, Entry, Excuse, Inquiry, Justification, Lock, Prepare
-from raclette.protocols.senate.records import Word, encode_word, restore
+from raclette.protocols.senate.records import VotingRecord, encode_voting_record, restore
 from raclette.protocols.senate.statements import Statements
 from raclette.protocols.wire import frame
 
@@ -128,8 +128,8 @@ def test_a_justification_shows_the_highest_lock_that_it_names() -> None:
 
 def test_records_are_read_back_and_damage_is_named() -> None:
     lock = Lock(3, b"h" * 32, ((IDS[0], bytes(64)),))
-    word = Word(9, 4, True, b"p" * 32, b"q" * 32, b"w" * 32, lock)
-    assert restore(CODEC, {b"word": encode_word(word)}).word == word
+    word = VotingRecord(9, 4, True, b"p" * 32, b"q" * 32, b"w" * 32, lock)
+    assert restore(CODEC, {b"word": encode_voting_record(word)}).word == word
     began = CODEC.make_round_change(9, Justification(4, (Excuse(IDS[1], 0, b"", bytes(64)),), None))
     assert restore(CODEC, {b"round": CODEC.encode(began)}).round == began
     other = CODEC.encode(Inquiry(9))

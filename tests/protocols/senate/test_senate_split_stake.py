@@ -14,7 +14,7 @@ from raclette.engine.events import Received, TimerFired
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim, Lot
 from raclette.protocols.senate import engine, timers
-from raclette.protocols.senate.codec import reason_of
+from raclette.protocols.senate.codec import hash_justification
 from raclette.protocols.senate.lab.invariants import true_leader
 from raclette.protocols.senate.messages import Candidate, Commit, Inquiry, Prepare
 from raclette.protocols.senate.parameters import Parameters, own_blocks, seeds_tried
@@ -126,7 +126,7 @@ def test_senate_refuses_a_bad_ticket_that_is_proposed_before_the_entries(round_n
     extra = Extra(worst, work.seed, *lots, statements.senate_root(work.senate.owners))
     block = core.chain.build(work.parent, Draft(work.parent.timestamp, bytes(20), extra_data=extra.encode()))
     written = director.sign(statements.candidate_digest(1, block.hash))
-    digest = statements.proposal_digest(1, round_number, block.hash, reason_of(work.justification))
+    digest = statements.proposal_digest(1, round_number, block.hash, hash_justification(work.justification))
     signature = world.signatures.signer(leader).sign(digest)
     proposal = core.codec.make_proposal(round_number, block.header, work.justification, written, leader, signature)
     for replica in world.replicas:

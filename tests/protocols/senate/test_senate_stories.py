@@ -64,7 +64,7 @@ def test_the_director_of_a_block_held_the_lowest_ticket_that_entered() -> None:
     work = world.work()
     proposal = work.proposal
     assert proposal is not None
-    best = next(ticket for ticket in work.entries.values() if work.rank(ticket) == 0)
+    best = next(ticket for ticket in work.entries.values() if work.count_better_tickets(ticket) == 0)
     assert read_extra(proposal.header).director == best.director
 
 
@@ -141,9 +141,9 @@ def test_senate_timeouts_stay_below_their_cap_after_repeated_outages() -> None:
         is_down = False
         assert world.run_until(lambda number=number: world[0].height > number, 4_000)
         timers = world[0].engine.timers
-        assert timers.patience <= 1_600 * MILLISECOND
+        assert timers.round_timeout_ns <= 1_600 * MILLISECOND
         assert timers.window <= 300 * MILLISECOND
-    assert timers.vote > 200 * MILLISECOND
+    assert timers.voting_latency_ns > 200 * MILLISECOND
 
 
 def test_senate_director_without_candidate_costs_a_round() -> None:
@@ -161,8 +161,8 @@ def test_senate_locked_block_outlives_its_round() -> None:
     world = World(4)
     world.withhold("commit", "committed")
     world.submit(TX[0])
-    world.run_until(lambda: all(world.work(place).word.lock is not None for place in range(4)), 5_000)
-    lock = world.work(0).word.lock
+    world.run_until(lambda: all(world.work(place).record.lock is not None for place in range(4)), 5_000)
+    lock = world.work(0).record.lock
     assert lock is not None
     world.run_until(lambda: world.work(0).round >= 2, 5_000)
     world.heal()
@@ -174,8 +174,8 @@ def test_senate_lock_survives_crash_of_all_holders() -> None:
     world = World(4)
     world.withhold("commit", "committed")
     world.submit(TX[0])
-    world.run_until(lambda: all(world.work(place).word.lock is not None for place in range(4)), 5_000)
-    lock = world.work(0).word.lock
+    world.run_until(lambda: all(world.work(place).record.lock is not None for place in range(4)), 5_000)
+    lock = world.work(0).record.lock
     assert lock is not None
     for place in range(4):
         world[place].crash(kept=1_000)
@@ -209,7 +209,7 @@ def test_a_liar_cannot_stop_a_height_with_a_lock_on_a_block_that_only_it_still_h
         message.kind == "commit" or (message.kind == "prepare" and receiver.place != liar)
     )
     world.submit(TX[0])
-    assert world.run_until(lambda: world.work(liar).word.lock is not None, 5_000)
+    assert world.run_until(lambda: world.work(liar).record.lock is not None, 5_000)
     assert liar in [world.ids.index(director) for director in world.work(liar).candidates]
     for place in others:
         world[place].crash(kept=1_000)
@@ -272,11 +272,11 @@ def alone_in_round_1() -> World:
 def test_a_round_that_one_holder_knows_of_survives_its_crash() -> None:
     """SENATE-34. It says TIMEOUT for round 1 only; the quorum that could do without its TIMEOUT for round 0 is gone."""
     world = alone_in_round_1()
-    assert world.run_until(lambda: world.work(0).word.is_over, 5_000)
+    assert world.run_until(lambda: world.work(0).record.is_over, 5_000)
     world[0].crash(kept=1_000)
     world.crash(3)
     world.restart(0)
-    assert (world.work(0).round, world.work(0).word.is_over) == (1, True)
+    assert (world.work(0).round, world.work(0).record.is_over) == (1, True)
     assert [world.work(place).round for place in (1, 2)] == [0, 0]
     world.heal()
     assert world.run_until(lambda: all(world[place].height for place in range(3)), 20_000)
@@ -287,7 +287,7 @@ def test_a_crash_before_the_first_word_in_a_round_leaves_the_holder_in_it() -> N
     world[0].crash(kept=1_000)
     world.restart(0)
     work = world.work(0)
-    assert (work.round, work.word.is_over, work.word.prepared) == (1, False, b"")
+    assert (work.round, work.record.is_over, work.record.prepared) == (1, False, b"")
     assert work.justification is not None
     assert work.is_open
 

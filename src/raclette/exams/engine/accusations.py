@@ -45,7 +45,7 @@ class _ForgeryReplay:
     def check(self) -> None:
         """Test each forgery with messages of its kind and with its donor message. Raises InvariantBroken."""
         # (time, message) of everything that the author sent during the run.
-        sent = snapshot_before(self.world[1], self.world.now + 1).said
+        sent = snapshot_before(self.world[1], self.world.now + 1).sent
         first_by_kind = {message.kind: message for _, message in reversed(sent) if self._is_by_author(message)}
         genuine = self._samples(sent)
         for template in genuine:

@@ -26,7 +26,7 @@ from raclette.engine.contract import Draft
 from raclette.engine.effects import Adopt, Effect, Seal
 from raclette.engine.lightchain import LightChain
 from raclette.exams.engine.outages import RECOVERY_EVENTS
-from raclette.exams.engine.rules import answer_to
+from raclette.exams.engine.rules import header_verdict
 from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail
 from raclette.primitives.units import SECOND
 
@@ -43,7 +43,7 @@ RUN_BLOCKS, RUN_EVENTS = 8, 700
 PAUSE_MS, LATE_BLOCKS = 2_000, 4
 
 
-def limit_of(parameters: Mapping[str, Any]) -> int | None:
+def future_limit_s(parameters: Mapping[str, Any]) -> int | None:
     """Return the seconds by which a block may be ahead of the clock; None if no parameter says so."""
     if "future_limit_ms" in parameters:
         return int(-(-parameters["future_limit_ms"] // 1_000))
@@ -87,11 +87,11 @@ class _MisdatingChain(LightChain):
 
 
 def check_false_clocks(
-    make_world: Callable[[], ExamWorld], finished: ExamWorld, limit_s: int | None, *, bears_one: bool
+    make_world: Callable[[], ExamWorld], finished: ExamWorld, limit_s: int | None, *, tolerates_one_failure: bool
 ) -> None:
     """Run worlds in which the first proposer of the world `finished` has a false clock. Raises InvariantBroken.
 
-    With `bears_one` (the protocol tolerates one faulty replica), the chain must also grow.
+    With `tolerates_one_failure` (the protocol tolerates one faulty replica), the chain must also grow.
     """
     first_block = finished[0].chain.canonical(1)
     index = next(
@@ -126,7 +126,7 @@ def check_false_clocks(
         world.run_actions(
             RUN_EVENTS, partial(_keep_busy_until, honest, RUN_BLOCKS // 2 if offset_s < 0 else RUN_BLOCKS)
         )
-        if bears_one and not world.run_actions(RECOVERY_EVENTS, partial(_keep_busy_until, honest, 1)):
+        if tolerates_one_failure and not world.run_actions(RECOVERY_EVENTS, partial(_keep_busy_until, honest, 1)):
             fail(f"the chain has no block where one replica {name}")
         if offset_s < 0:
             _check_pause(honest, liar, limit_s)
@@ -200,7 +200,7 @@ def check_old_headers(world: ExamWorld, limit_s: int | None) -> None:
         replace(head, timestamp=first.timestamp, extra_data=first.extra_data),
     ):
         # Redo the proof of work, so that the header is not refused for that. The answer "taken" means accepted.
-        answer = answer_to(replica.engine, world.sealed_again(old), parent, replica.chain.header, world.now)
+        answer = header_verdict(replica.engine, world.sealed_again(old), parent, replica.chain.header, world.now)
         if answer == "taken" and old.timestamp < earliest:
             fail(f"a header that is dated {parent.timestamp - old.timestamp} s before its parent is taken")
 

@@ -78,7 +78,7 @@ class Snapshot:
         self.replica = replica
         self.disk = Disk(head=replica.chain.genesis.hash)
         self.final = replica.chain.genesis
-        self.said: list[tuple[int, Message]] = []  # (time in ns, sent message)
+        self.sent: list[tuple[int, Message]] = []  # (time in ns, sent message)
 
     def add(self, event: Event | bytes, effects: Iterable[Effect]) -> None:
         """Include these effects of an event. An event of type bytes is a submitted transaction, which has none."""
@@ -86,7 +86,7 @@ class Snapshot:
             return
         for effect in effects:
             if isinstance(effect, _SENDING_EFFECTS):
-                self.said.append((event.now, effect.message))
+                self.sent.append((event.now, effect.message))
             elif isinstance(effect, Persist):
                 self.disk.store(effect)
             elif isinstance(effect, Adopt):
@@ -232,7 +232,7 @@ class _Trial:
             self._crash_again()
         world.begin([TRANSACTION_AFTER_CRASH])
         for replica, snapshot in zip(world.instances, self.snapshots, strict=True):
-            for _, message in snapshot.said[-MESSAGES_IN_FLIGHT:]:
+            for _, message in snapshot.sent[-MESSAGES_IN_FLIGHT:]:
                 for other in world.instances:
                     if other is not replica and replica.node_id != world.silent:
                         world.deliver(replica, other, message)
@@ -268,7 +268,7 @@ class _Trial:
         """Check that these engines do not equivocate across the crash."""
         ids = {replica.node_id for replica in replicas}
         statements: dict[tuple[bytes, Hashable], bytes] = {}
-        before = [(snapshot.replica.node_id, message) for snapshot in self.snapshots for _, message in snapshot.said]
+        before = [(snapshot.replica.node_id, message) for snapshot in self.snapshots for _, message in snapshot.sent]
         for sender, message in [*before, *self.world.sent]:
             signed = self.reader.read(message) if sender in ids else None
             if signed is None or signed.author != sender:
@@ -312,7 +312,7 @@ def _revert_others(trial: _Trial, proposals: Mapping[bytes, FirstProposal], *, a
     """Run the third scenario: the others revert to before a proposal, whose author may stay down."""
     if not trial.ended_with_binding_message:
         return
-    payload = trial.snapshot.replica.engine.encode(trial.snapshot.said[-1][1])
+    payload = trial.snapshot.replica.engine.encode(trial.snapshot.sent[-1][1])
     earlier = [proposed for proposed in proposals.values() if proposed.now <= trial.cut.now]
     named = [proposed for block_hash, proposed in proposals.items() if block_hash in payload]
     # Take the latest proposal whose hash occurs in the victim's last message, or else the latest before the crash.
@@ -339,7 +339,7 @@ def proposals_of(world: ExamWorld) -> dict[bytes, FirstProposal]:
     """Return each block's first proposal, by hash."""
     proposals: dict[bytes, FirstProposal] = {}
     for replica in world.instances:
-        for now, message in snapshot_before(replica, world.now + 1).said:
+        for now, message in snapshot_before(replica, world.now + 1).sent:
             if carries_block(message):
                 proposed = FirstProposal(now, replica.node_id)
                 proposals[message.header.hash] = min(proposed, proposals.get(message.header.hash, proposed))

@@ -67,13 +67,13 @@ def questions(
     seed: int,
     roll: ExamRoll,
     chosen: Collection[str] = (),
-    bears_one: bool = False,
+    tolerates_one_failure: bool = False,
     without: Collection[str] = (),
 ) -> Iterator[Question]:
     """Yield and run the checks, and yield a `Skipped` for each that is left out. Raises InvariantBroken.
 
-    `add_validators` adds the validators to `parameters`, of which the user has set those in `chosen`. With `bears_one`,
-    the protocol must tolerate the loss of one engine. `without` names invariants to skip.
+    `add_validators` adds the validators to `parameters`, of which the user has set those in `chosen`. With
+    `tolerates_one_failure`, the protocol must tolerate the loss of one engine. `without` names invariants to skip.
     """
 
     def world_factory(
@@ -122,13 +122,13 @@ def questions(
         timers.check_timers(make_world, world, strict=is_built_in)
         if protocol.seals and "time_refresh_ms" in values:
             block_times.check_candidates(make_world(), values["time_refresh_ms"])
-    limit_s = block_times.limit_of(values)
+    limit_s = block_times.future_limit_s(values)
     if no_liar_reason or "timestamps" in without:
         yield Skipped(TIMES.asks, no_liar_reason or _LEFT_OUT)
     else:
         yield TIMES
         block_times.check_old_headers(world, limit_s)
-        block_times.check_false_clocks(make_world, world, limit_s, bears_one=bears_one)
+        block_times.check_false_clocks(make_world, world, limit_s, tolerates_one_failure=tolerates_one_failure)
     if protocol.seals or not world[0].engine.needs_certificate:
         yield REORGANISATIONS
         # The exam's parameters may make every block final at once, which leaves nothing to reorganise. The defaults

@@ -22,12 +22,12 @@ from raclette.primitives import rlp
 _ACTING_EFFECTS = (Adopt, Broadcast, Certify, Finalize, Persist, Publish, Send)
 
 
-def check_doubles(*worlds: ExamWorld) -> None:
+def check_duplicates(*worlds: ExamWorld) -> None:
     """Check the message of each kind that has the most signatures. Raises InvariantBroken."""
     for world in worlds:
-        # By message kind: (time of sending, message). `said` lists such pairs, here for the whole run.
+        # By message kind: (time of sending, message). `sent` lists such pairs, here for the whole run.
         most_signed: dict[str, tuple[int, Message]] = {}
-        for now, message in snapshot_before(world[1], world.now + 1).said:
+        for now, message in snapshot_before(world[1], world.now + 1).sent:
             known = most_signed.get(message.kind)
             # A closed message is an undecoded envelope for a nested engine that is not running.
             if not is_closed(message) and (known is None or len(message.claims()) > len(known[1].claims())):
@@ -83,4 +83,4 @@ def _acts_on(world: ExamWorld, now: int, message: Message, payload: bytes) -> bo
     return any(isinstance(effect, _ACTING_EFFECTS) for effect in engine.handle(Received(now, sender.node_id, changed)))
 
 
-__all__ = ["check_doubles"]
+__all__ = ["check_duplicates"]

@@ -73,21 +73,21 @@ def _submit_and_wait(world: ExamWorld, transaction: bytes) -> bool:
 class NewSignatures:
     """Filter of one node's effects for the messages with a signature of its own that it has not sent before.
 
-    `shown` holds its signatures that were already sent, and `message_of` adds to it.
+    `already_sent` holds its signatures that were already sent, and `newly_signed` adds to it.
     """
 
-    def __init__(self, node_id: bytes, shown: Collection[bytes] = ()) -> None:
+    def __init__(self, node_id: bytes, already_sent: Collection[bytes] = ()) -> None:
         self._node_id = node_id
-        self.shown = set(shown)
+        self.already_sent = set(already_sent)
 
-    def message_of(self, effect: Effect) -> Message | None:
+    def newly_signed(self, effect: Effect) -> Message | None:
         """Return the message that this effect sends, if it holds a new signature."""
         if not isinstance(effect, Broadcast | Publish | Send):
             return None
         own = {claim.signature for claim in effect.message.claims() if claim.author == self._node_id}
-        if own <= self.shown:
+        if own <= self.already_sent:
             return None
-        self.shown |= own
+        self.already_sent |= own
         return effect.message
 
 
@@ -95,4 +95,4 @@ def signed_steps(replica: RecordedReplica) -> Iterator[list[Message]]:
     """Yield, for each step of a replica's history, the messages with new signatures of its own."""
     signatures = NewSignatures(replica.node_id)
     for step in replica.history:
-        yield [message for effect in step.effects if (message := signatures.message_of(effect)) is not None]
+        yield [message for effect in step.effects if (message := signatures.newly_signed(effect)) is not None]

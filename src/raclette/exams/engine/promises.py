@@ -40,8 +40,7 @@ def check_promises(world: ExamWorld, remembers: Remembers | None) -> None:
         for event, effects in replica.history:
             for index, effect in enumerate(effects):
                 snapshot.add(event, [effect])
-                # This is None unless the effect sends a signature of this replica for the first time.
-                message = signatures.message_of(effect)
+                message = signatures.newly_signed(effect)
                 if message is None or isinstance(event, bytes):
                     continue
                 situation = message.kind, _cause(event), *dict.fromkeys(map(label_of, effects))
@@ -68,8 +67,8 @@ def _restarted(snapshot: Snapshot, records: Mapping[bytes, bytes], now: int) -> 
     replica, chain = snapshot.replica, snapshot.chain()
     engine, signatures = replica.world.new_engine(replica.node_id, chain, records), NewSignatures(replica.node_id)
     for effect in feed(engine, chain, Started(now)):
-        signatures.message_of(effect)  # collects the engine's signatures in `shown`
-    return engine, signatures.shown
+        signatures.newly_signed(effect)  # collects the engine's signatures in `already_sent`
+    return engine, signatures.already_sent
 
 
 def _needs_later_record(snapshot: Snapshot, following: Sequence[Effect], message: Message, now: int) -> bool:

@@ -22,7 +22,7 @@ from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, author_of, carries_block
 from raclette.exams.engine.block_times import TOLERANCE_S
 from raclette.exams.engine.orders import NON_MEMBER
-from raclette.exams.engine.rules import answer_to
+from raclette.exams.engine.rules import header_verdict
 from raclette.exams.engine.world import ExamWorld, fail
 from raclette.primitives.units import HOUR, MILLISECOND, SECOND
 from raclette.protocols.mining.engine import RuleEngine
@@ -251,7 +251,7 @@ class _Follower:
         # A `RuleEngine` mines a header without its references to stale blocks; `completed` puts them back.
         if miner is not None and isinstance(miner.node.engine, RuleEngine):
             sealed = miner.node.engine.completed(sealed)
-        return answer_to(self.node.engine, sealed, chain.head, chain.header, self.world.now)
+        return header_verdict(self.node.engine, sealed, chain.head, chain.header, self.world.now)
 
 
 def _compare(reorganised: _Follower, straight: _Follower) -> None:

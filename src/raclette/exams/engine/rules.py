@@ -54,10 +54,13 @@ def check_headers(exam: ExamWorld) -> None:
             mutated = exam.sealed_again(changed) if changed.difficulty <= TRIES_MAX else changed
             # For every second block, set the clock to the header's own time, so that it is not refused for being ahead.
             now = exam.now if number % 2 else mutated.timestamp * SECOND
-            verdicts = [answer_to(engine, mutated, parent, chain.header, now) for engine in engines]
+            verdicts = [header_verdict(engine, mutated, parent, chain.header, now) for engine in engines]
             if len(set(verdicts)) > 1:
                 fail(f"all engines judge a header alike: with another {field_name} they say {', '.join(verdicts)}")
-            if verdicts[0] == "taken" and answer_to(new_node, mutated, parent, chain.header, now + HOUR) != "taken":
+            if (
+                verdicts[0] == "taken"
+                and header_verdict(new_node, mutated, parent, chain.header, now + HOUR) != "taken"
+            ):
                 fail(f"a header that is taken now is taken an hour later: not so with another {field_name}")
             _check_refusal(new_node, header, mutated, field_name, is_accepted=verdicts[0] == "taken")
 
@@ -80,7 +83,7 @@ def _with_field(header: Header, name: str, value: Any) -> Header:
     return replace(header, **{name: value})
 
 
-def answer_to(
+def header_verdict(
     engine: Engine, header: Header, parent: Header, lookup: Callable[[bytes], Header | None], now: int
 ) -> str:
     """Return "taken", or the reason for which the engine refuses the header."""
@@ -252,7 +255,7 @@ def _check_world(world: ExamWorld, changes: Mapping[str, Any]) -> None:
             if header is None or parent is None:
                 fail(f"the adopted branch is unbroken, also with {changes}")
             for other in world.instances:
-                answer = answer_to(other.engine, header, parent, replica.chain.header, world.now)
+                answer = header_verdict(other.engine, header, parent, replica.chain.header, world.now)
                 if answer != "taken":
                     fail(f"what one engine adopts, another takes: {answer} with {changes}")
     first_blocks = [world[0].chain.canonical(1), world[1].chain.canonical(1)]

@@ -44,7 +44,7 @@ from raclette.engine.vote_counting import CountsVotes
 from raclette.exams.engine.accusations import check_accusations
 from raclette.exams.engine.catching_up import check_catching_up
 from raclette.exams.engine.crashes import check_crashes
-from raclette.exams.engine.duplicates import check_doubles
+from raclette.exams.engine.duplicates import check_duplicates
 from raclette.exams.engine.orders import check_orders
 from raclette.exams.engine.rules import check_boundary_values, check_certificates, check_headers
 from raclette.exams.engine.signatures import check_signatures
@@ -99,12 +99,12 @@ def questions(
     sealer: Sealer | None = None,
     roll: ExamRoll | None = None,
     model: type[BaseModel] | None = None,
-    bears_one: bool = False,
+    tolerates_one_failure: bool = False,
     engines: int = EXAM_ENGINES,
 ) -> Iterator[Question]:
     """Run the exam step by step, yielding each `Question` (title, hint for a failure) before its check.
 
-    With `bears_one`, the protocol must tolerate the loss of one of the `engines`.
+    With `tolerates_one_failure`, the protocol must tolerate the loss of one of the `engines`.
     """
     make_world = partial(
         ExamWorld, factory, parameters, seed, sealer or search_nonce, roll or (lambda ids: ()), engines=engines
@@ -158,7 +158,7 @@ def questions(
     _check_records(exam)
     title = "transactions are executed when one replica has failed"
     yield Question(title, "after a timeout, another replica must take over each task of the failed one")
-    if not check_absence(degraded, bears_one=bears_one):
+    if not check_absence(degraded, tolerates_one_failure=tolerates_one_failure):
         yield Skipped(title, "the chain halts, which this protocol or these parameters may allow")
     yield Question(
         "decisions do not depend on message order",
@@ -181,7 +181,7 @@ def questions(
     )
     check_headers(exam)
     check_certificates(exam)
-    check_doubles(degraded, stalled)
+    check_duplicates(degraded, stalled)
     yield Question(
         "a syncing node rejects invalid blocks and still accepts the valid ones",
         "a bad body must not invalidate its header; a certificate must name its block, and every byte must be checked",
@@ -297,17 +297,17 @@ def _replay_matches(engine: Engine, chain: LightChain, history: Sequence[Step]) 
         return False
 
 
-def check_absence(degraded: ExamWorld, *, bears_one: bool) -> bool:
+def check_absence(degraded: ExamWorld, *, tolerates_one_failure: bool) -> bool:
     """Check that all transactions are executed after the first engine falls silent. Raises InvariantBroken.
 
-    Without `bears_one` the protocol may halt, and the result is then False; but if it executes most of the transactions
-    it must execute all.
+    Without `tolerates_one_failure` the protocol may halt, and the result is then False; but if it executes most of the
+    transactions it must execute all.
     """
     chains = [replica.chain for replica in degraded.connected]
     if degraded.run_actions(EXAM_EVENTS, until=lambda: not any(chain.pool for chain in chains)):
         return True
     slowest = max(chains, key=lambda chain: len(chain.pool))
-    if bears_one or len(slowest.included) > len(slowest.pool):
+    if tolerates_one_failure or len(slowest.included) > len(slowest.pool):
         fail(f"transactions are executed when one replica has failed: {len(slowest.pool)} stay pending")
     return False
 

@@ -282,7 +282,6 @@ class _Attack:
         already_sent = {
             claim.signature for messages in signed[: expiry.step] for message in messages for claim in message.claims()
         }
-        # Its `message_of(effect)` returns a message only if that has a signature that the replica has not sent before.
         self._signatures = NewSignatures(replica.node_id, already_sent)
 
     def run(self, liar: bytes, compared_timers: Collection[str]) -> None:
@@ -312,7 +311,9 @@ class _Attack:
         """
         for name, timer in sorted(self._untouched.items(), key=lambda item: item[1].deadline):
             effects = feed(self._engine, self._chain, TimerFired(max(now, timer.deadline), name))
-            if self._expiry.kind in [message.kind for message in map(self._signatures.message_of, effects) if message]:
+            if self._expiry.kind in [
+                message.kind for message in map(self._signatures.newly_signed, effects) if message
+            ]:
                 return True
         return False
 
@@ -323,7 +324,7 @@ class _Attack:
         for effect in effects:
             if isinstance(effect, SetTimer | CancelTimer):
                 self._untouched.pop(effect.name, None)
-        return any(isinstance(effect, Adopt) or self._signatures.message_of(effect) for effect in effects)
+        return any(isinstance(effect, Adopt) or self._signatures.newly_signed(effect) for effect in effects)
 
     def _received(self, steps: slice) -> list[Received]:
         return [step.event for step in self._replica.history[steps] if isinstance(step.event, Received)]

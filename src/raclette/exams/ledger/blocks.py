@@ -1,8 +1,9 @@
 """Ledger exam (conformance test): blocks match their headers and respect the chain's limits exactly.
 
-The checks run the *ledger*, the application that executes transactions, inside a real `Chain`. `ground_of` sets up a
+The checks run the *ledger*, the application that executes transactions, inside a real `Chain`. `make_setup` sets up a
 genesis whose child can hold the valid sample transactions. `claim` raises unless its condition holds. `suite` runs the
-checks in BLOCKS; it prints a check's name as its title, and its docstring as advice to the ledger's author if it fails.
+checks in BLOCK_CHECKS; it prints a check's name as its title, and its docstring as advice to the ledger's author if it
+fails.
 """
 
 from collections.abc import Callable, Iterator
@@ -18,14 +19,14 @@ from raclette.chain.next_block_fees import terms_after
 from raclette.chain.roots import ordered_root
 from raclette.exams.ledger.equivalence import Plan
 from raclette.exams.ledger.samples import LedgerSamples, MakeLedger, claim
-from raclette.exams.ledger.undo import ChainSetup, ground_of
+from raclette.exams.ledger.undo import ChainSetup, make_setup
 from raclette.primitives.errors import InvalidBlock
 from raclette.store.memory import MemoryStore
 
 
 def _a_block_must_match_its_header(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Compare every root, price and total in the header with the result of execution."""
-    setup = ground_of(make_ledger, samples.alloc, samples.context)
+    setup = make_setup(make_ledger, samples.alloc, samples.context)
     if not _fits_first_block(setup, samples):
         return
     block = _build_block(setup, samples, ChainLimits())
@@ -61,7 +62,7 @@ def _wrong_fields(header: Header) -> Iterator[tuple[str, Any]]:
 
 def _blocks_are_filled_to_the_size_limits(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Count transactions and bytes in the same way when building and when validating a block."""
-    setup = ground_of(make_ledger, samples.alloc, samples.context)
+    setup = make_setup(make_ledger, samples.alloc, samples.context)
     if not _fits_first_block(setup, samples):
         return
     full_block = _build_block(setup, samples, ChainLimits())
@@ -105,7 +106,7 @@ def _is_valid(chain: Chain, block: Block) -> bool:
     return True
 
 
-BLOCKS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (
+BLOCK_CHECKS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (
     _a_block_must_match_its_header,
     _blocks_are_filled_to_the_size_limits,
 )

@@ -6,7 +6,8 @@ maximum cost, and in `futile` the reason if it would fail.
 
 `begin` returns a new ledger, its genesis state (`entries`) and the valid samples. `run` executes a block on a copy of a
 state; with `strict=False` it skips invalid transactions, as a proposer does. `claim` raises unless its condition holds.
-`suite` runs the checks in BORDERS; it prints a check's name as its title, and its docstring as advice if it fails.
+`suite` runs the checks in BOUNDARY_CHECKS; it prints a check's name as its title, and its docstring as advice if it
+fails.
 """
 
 from collections.abc import Callable, Iterator
@@ -164,7 +165,7 @@ def _replace_at(item: Item, path: tuple[int, ...], new: Item) -> Item:
     return [_replace_at(part, path[1:], new) if index == path[0] else part for index, part in enumerate(item)]
 
 
-BORDERS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (
+BOUNDARY_CHECKS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (
     _admission_and_execution_agree,
     _a_balance_equal_to_the_cost_suffices,
     _blocks_are_filled_to_the_last_unit_of_gas,

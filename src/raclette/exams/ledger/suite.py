@@ -19,8 +19,8 @@ from dataclasses import replace
 from raclette.chain.address_index import SENT, WAS_HAD_BY, mention_finder
 from raclette.chain.header import ADDRESS_BYTES, Header
 from raclette.chain.ledger import Adaptive, Ledger, Transaction
-from raclette.exams.ledger.blocks import BLOCKS
-from raclette.exams.ledger.boundary_values import BORDERS
+from raclette.exams.ledger.blocks import BLOCK_CHECKS
+from raclette.exams.ledger.boundary_values import BOUNDARY_CHECKS
 from raclette.exams.ledger.samples import ExamState, LedgerSamples, MakeLedger, begin, claim, run
 from raclette.exams.ledger.undo import check_undo
 from raclette.primitives.errors import InvalidBlock, InvariantBroken, Misuse, Refused
@@ -291,8 +291,8 @@ _CHECKS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (
     _base_fee_and_gas_limit_follow_from_the_parent,
     _mentions_follow_from_transaction_and_receipt,
     _unknown_queries_raise_misuse,
-    *BORDERS,  # the checks of boundary values
-    *BLOCKS,
+    *BOUNDARY_CHECKS,
+    *BLOCK_CHECKS,
 )
 
 __all__ = ["ExamState", "LedgerSamples", "MakeLedger", "check_ledger", "questions"]

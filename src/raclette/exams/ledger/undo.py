@@ -93,7 +93,7 @@ class MinimalSubject:
         self.chain.keep_certificate(block_hash, certificate)
 
 
-def ground_of(make_ledger: Callable[[], Ledger], alloc: Mapping[str, Any], context: BlockContext) -> ChainSetup:
+def make_setup(make_ledger: Callable[[], Ledger], alloc: Mapping[str, Any], context: BlockContext) -> ChainSetup:
     """Return a setup with the initial accounts `alloc`, whose genesis is the parent of the block `context`."""
     ledger = make_ledger()
     state = ledger.genesis(alloc)
@@ -115,7 +115,7 @@ def check_undo(
 
     `raws` are encoded transactions, some of which are valid in `context`.
     """
-    common = ground_of(make_ledger, alloc, context)
+    common = make_setup(make_ledger, alloc, context)
     transactions = [common.decode(raw) for raw in raws]
     for number in range(SCENARIOS):
         random = Random(number)

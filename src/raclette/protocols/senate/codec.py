@@ -271,7 +271,7 @@ class Codec(Immutable):
         digest = self.statements.candidate_digest(height, header.hash)
         # The author of a header's lots is its director.
         director_claims = (Claim(lots[0].author, digest, director_signature),) if director_signature else ()
-        reason = reason_of(justification)
+        reason = hash_justification(justification)
         claim = Claim(sender, self.statements.proposal_digest(height, round_number, header.hash, reason), signature)
         proof = (claim, *director_claims, *lots, *self.justification_claims(height, justification))
         return Proposal(round_number, header, justification, director_signature, sender, claim, proof)
@@ -355,7 +355,7 @@ def lock_items(lock: Lock | None) -> list[Encodable]:
     return [_uint(lock.round), lock.block_hash, _votes_items(lock.votes)] if lock is not None else []
 
 
-def reason_of(justification: Justification | None) -> bytes:
+def hash_justification(justification: Justification | None) -> bytes:
     """Return the justification's hash, which the proposal signs; empty in round 0."""
     return sha256(rlp.encode(_justification_items(justification))) if justification is not None else b""
 

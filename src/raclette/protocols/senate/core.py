@@ -1,7 +1,7 @@
 """State of a senate node, shared by directing, voting, rounds and finality.
 
-Only the height above the last final block is in progress; its `Work` is discarded once it is decided. Each part only
-changes state; at the end of an event the engine takes all steps that the new state allows.
+Only the height above the last final block is in progress; its `HeightState` is discarded once it is decided. Each part
+only changes state; at the end of an event the engine takes all steps that the new state allows.
 
 A *senate* is the committee of one height; *senators* own its seats, which are drawn by stake. Stakeholders announce
 lottery *tickets* in *entries*, and those with the best (*directors*) build *candidate* blocks. A *lock* is a quorum of
@@ -30,7 +30,7 @@ from raclette.protocols.senate.messages import (
     Votes,
 )
 from raclette.protocols.senate.parameters import Parameters
-from raclette.protocols.senate.records import Word
+from raclette.protocols.senate.records import VotingRecord
 from raclette.protocols.senate.seats import Senate
 from raclette.protocols.senate.statements import Statements
 from raclette.protocols.senate.tally import Tally
@@ -41,7 +41,7 @@ ACCUSED_MAX = 1_024
 V = TypeVar("V", bound=Vote)
 
 
-class Work:
+class HeightState:
     """State of the height above `parent`, with each senator's vote and timeout of its highest round.
 
     An honest senator's round only grows; a Byzantine one that names an absurd round displaces only its own vote.
@@ -53,8 +53,7 @@ class Work:
         # The random value, fixed by the parent's director, from which this height's seats and tickets are drawn.
         self.seed = seed
         self.senate = senate
-        # This node's persistent voting record.
-        self.word = Word(self.height)
+        self.record = VotingRecord(self.height)
         # Whether a block is needed; timers run only then.
         self.is_open = False
         # Whether the round's window for entries has passed.
@@ -62,7 +61,7 @@ class Work:
         # This node's ticket, the VRF proof behind it, and whether the ticket has been announced.
         self.ticket: Ticket | None = None
         self.lot = b""
-        self.is_entered = False
+        self.is_ticket_announced = False
         # Node id -> its announced ticket.
         self.entries: dict[bytes, Ticket] = {}
         # director -> its first block.
@@ -72,7 +71,7 @@ class Work:
         # The current round's justification and proposal, and whether this node has refused that proposal.
         self.justification: Justification | None = None
         self.proposal: Proposal | None = None
-        self.is_refused = False
+        self.is_proposal_refused = False
         # When this node last sent a new PREPARE, in ns.
         self.prepared_at: int | None = None
         # A `Tally` holds one vote per senator, and sums their seats by round and block.
@@ -83,9 +82,9 @@ class Work:
     @property
     def round(self) -> int:
         """The current round."""
-        return self.word.round
+        return self.record.round
 
-    def rank(self, ticket: Ticket) -> int:
+    def count_better_tickets(self, ticket: Ticket) -> int:
         """Return how many known tickets beat this one."""
         return sum(other.beats(ticket) for other in self.entries.values())
 
@@ -106,15 +105,15 @@ class Core(FinalisingCore):
         self.work = self.begin(self.final)
         self._accused: dict[tuple[object, ...], None] = {}
 
-    def begin(self, parent: Header) -> Work:
+    def begin(self, parent: Header) -> HeightState:
         """Return the initial state of the height above the final block `parent`."""
         seed = self.statements.seed_after(parent)
         # The registered nodes with their stakes.
-        members = self.chain.members(self._weighed(parent).hash)
+        members = self.chain.members(self._stake_block(parent).hash)
         config = self.parameters
-        return Work(parent, seed, Senate(members, seed, config.seats, config.seat_draw, config.leader_order))
+        return HeightState(parent, seed, Senate(members, seed, config.seats, config.seat_draw, config.leader_order))
 
-    def _weighed(self, parent: Header) -> Header:
+    def _stake_block(self, parent: Header) -> Header:
         """Return the block whose state gives the stakes: `stake_age` below `parent`, or genesis (SENATE-8).
 
         A director learns the next seed first. With current stakes, it could move its own to where the seats will fall.
@@ -135,7 +134,7 @@ class Core(FinalisingCore):
             if node != self.me:
                 self.emit(Send(node, message))
 
-    def want_from(self, votes: Votes, block_hash: bytes) -> None:
+    def fetch_from_voter(self, votes: Votes, block_hash: bytes) -> None:
         """Request a block from another voter (SENATE-56). If there is none, the round times out."""
         voters = dict(votes)
         # `turns_without` lists the other senators, each as often as it has seats.
@@ -145,13 +144,13 @@ class Core(FinalisingCore):
 
     def persist_votes(self) -> None:
         """Persist own votes. Call before sending the message that depends on them (SENATE-30)."""
-        self.persist(records.WORD, records.encode_word(self.work.word))
+        self.persist(records.VOTES_KEY, records.encode_voting_record(self.work.record))
 
-    def keep_round(self) -> None:
+    def persist_justification(self) -> None:
         """Persist the round's justification before sending anything in that round (SENATE-34)."""
         if self.work.justification is not None:
             message = self.codec.make_round_change(self.work.height, self.work.justification)
-            self.persist(records.ROUND, self.codec.encode(message))
+            self.persist(records.ROUND_KEY, self.codec.encode(message))
 
     def accuse(self, node: bytes, reason: str, evidence: bytes = b"") -> None:
         """Report misbehaviour once per node, reason, height and round.

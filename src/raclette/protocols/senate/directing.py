@@ -6,8 +6,8 @@ qualify, so a silent winner costs a round, not the height.
 
 A *holder* is a node with stake. Its *ticket* comes from a *lot*: the output and proof of its verifiable random function
 for the input `alpha`. An `Entry` announces a ticket, and a `Candidate` carries a director's block to the *senate*, the
-committee that votes on it. `core.work` is the state of the current height, `work.rank` counts the known better tickets,
-and `work.word` is this node's persistent voting record. SENATE-n are rules of spec/senate.md.
+committee that votes on it. `core.work` is the state of the current height, and `work.record`
+is this node's persistent voting record. SENATE-n are rules of spec/senate.md.
 """
 
 from collections.abc import Callable
@@ -42,7 +42,7 @@ class Directing:
 
     # --- our own ticket -------------------------------------------------------------------------------------------
 
-    def draw(self) -> None:
+    def draw_ticket(self) -> None:
         """Draw this node's ticket for the height, once."""
         core, work = self.core, self.core.work
         if work.ticket is None and core.stake:
@@ -64,12 +64,12 @@ class Directing:
             window * ENTRY_PARTS_MAX // ENTRY_PARTS,
         )
 
-    def enter(self) -> None:
+    def announce_ticket(self) -> None:
         """Announce the ticket unless enough better ones are known."""
         core, work = self.core, self.core.work
-        if work.ticket is None or work.is_entered or work.rank(work.ticket) > work.round:
+        if work.ticket is None or work.is_ticket_announced or work.count_better_tickets(work.ticket) > work.round:
             return
-        work.is_entered = True
+        work.is_ticket_announced = True
         work.entries[core.me] = work.ticket
         core.broadcast(self.own_entry())
 
@@ -79,22 +79,22 @@ class Directing:
         alpha = core.statements.ticket_alpha(work.height, work.seed)
         return Entry(work.height, work.seed, core.me, Lot(core.me, alpha, work.lot))
 
-    def write(self) -> None:
+    def build_candidate(self) -> None:
         """Build and broadcast a block if the window is over and the ticket qualifies (SENATE-17)."""
         core, work = self.core, self.core.work
         # The height is open once a block is needed.
         if not (work.is_open and work.window_over) or work.ticket is None or core.me in work.candidates:
             return
         # `is_over` says that this node has timed out in the current round.
-        if work.rank(work.ticket) > work.round or work.word.is_over:
+        if work.count_better_tickets(work.ticket) > work.round or work.record.is_over:
             return
-        work.is_entered = True
+        work.is_ticket_announced = True
         work.entries[core.me] = work.ticket
         # `wrote` is the hash of a block built before a restart. Reuse it, since a second block would be equivocation.
-        block = core.chain.block(work.word.wrote) if work.word.wrote else self._build()
+        block = core.chain.block(work.record.wrote) if work.record.wrote else self._build()
         if block is None:
             return
-        work.word.wrote = block.hash
+        work.record.wrote = block.hash
         core.persist_body(block, block.number)
         core.persist_votes()
         claim = core.sign(core.statements.candidate_digest(work.height, block.hash))
@@ -146,7 +146,7 @@ class Directing:
         if known is not None:
             return
         try:
-            ticket = self.judge(candidate.header, candidate.sender)
+            ticket = self.validate_header(candidate.header, candidate.sender)
         except NotYet:
             # SENATE-19: the block is dated ahead of our clock. Drop it, since its director will retransmit it.
             return
@@ -159,9 +159,9 @@ class Directing:
         work.candidates[candidate.sender] = candidate
         if len(work.candidates) > CANDIDATES_MAX:
             others = [director for director in work.candidates if director != core.me]
-            del work.candidates[max(others, key=lambda director: work.rank(work.entries[director]))]
+            del work.candidates[max(others, key=lambda director: work.count_better_tickets(work.entries[director]))]
 
-    def judge(self, header: Header, blamed: bytes, *, decided: bool = False) -> Ticket | None:
+    def validate_header(self, header: Header, blamed: bytes, *, decided: bool = False) -> Ticket | None:
         """Check a header of this height and return its ticket; on failure accuse `blamed` and return None.
 
         Raises NotYet for a block dated ahead of our clock, unless `decided` says that a quorum has prepared or
@@ -187,10 +187,10 @@ class Directing:
             return None
         return ticket
 
-    def best(self) -> Candidate | None:
+    def best_candidate(self) -> Candidate | None:
         """Return the candidate with the best ticket, if it qualifies in this round."""
         work = self.core.work
-        ranked = sorted((work.rank(work.entries[director]), director) for director in work.candidates)
+        ranked = sorted((work.count_better_tickets(work.entries[director]), director) for director in work.candidates)
         if not ranked:
             return None
         better_tickets, best_director = ranked[0]

@@ -18,7 +18,7 @@ from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.rlp import Encodable, as_bytes, as_list, bytes_to_int, int_to_bytes
 from raclette.primitives.signing import NODE_ID_BYTES, SIGNATURE_BYTES, Claim
-from raclette.protocols.senate.codec import HASH_BYTES, reason_of
+from raclette.protocols.senate.codec import HASH_BYTES, hash_justification
 from raclette.protocols.senate.messages import Candidate, Commit, Prepare, Proposal, Timeout, Vote
 from raclette.protocols.senate.statements import Statements
 
@@ -33,7 +33,9 @@ def two_votes(first: Vote, second: Vote) -> bytes:
 
 def two_proposals(first: Proposal, second: Proposal) -> bytes:
     """Encode evidence of two proposals of one leader in one round."""
-    signed: list[Encodable] = [[message.header.hash, reason_of(message.justification)] for message in (first, second)]
+    signed: list[Encodable] = [
+        [message.header.hash, hash_justification(message.justification)] for message in (first, second)
+    ]
     return _encode(PROPOSAL, first.header.number, first.round, first.claim, signed[0], second.claim, signed[1])
 
 

@@ -4,7 +4,7 @@ A *senate* is the committee of one height, whose seats are drawn by stake. A cer
 commits to it, so the node checks signatures and weights on arrival, without the parent. Once the parent is final, this
 module checks that it is the true senate, derived from state and seed.
 
-A block's *director* is the lottery winner that built it. `core.work` is the state of the current height, `work.word`
+A block's *director* is the lottery winner that built it. `core.work` is the state of the current height, `work.record`
 this node's voting record, and `core.wanted` the open block requests. SENATE-n are rules of spec/senate.md.
 """
 
@@ -32,8 +32,7 @@ class Finality:
         core, work = self.core, self.core.work
         block = core.chain.block(block_hash)
         if block is None:
-            # Request the block from one of its voters.
-            core.want_from(votes, block_hash)
+            core.fetch_from_voter(votes, block_hash)
             return False
         certificate = core.codec.encode_finality(round_number, work.senate.owners, votes)
         # SENATE-42: the deciding round's leader and the block's director announce it.
@@ -43,7 +42,7 @@ class Finality:
         if (
             core.seats
             and (own_commit is None or own_commit.round < round_number)
-            and not work.word.has_ended(round_number)
+            and not work.record.has_ended(round_number)
         ):
             # SENATE-29: we own seats, and have neither committed nor timed out in this round. Send our COMMIT anyway,
             # since another node may lack just that one. Writing a record first also flushes the final block to disk,
@@ -96,9 +95,11 @@ class Finality:
         if block.parent_hash != work.parent.hash or proof.owners != work.senate.owners:
             core.accuse(blamed, "false-senate")
             return
-        # `judge` checks the header and the director's stake, and returns None on failure. With `decided`, it accepts a
-        # timestamp that is ahead of our clock.
-        if self.directing.judge(block.header, blamed, decided=True) is not None and import_block(core.chain, block):
+        # `validate_header` checks the header and the director's stake, and returns None on failure. With `decided`, it
+        # accepts a timestamp that is ahead of our clock.
+        if self.directing.validate_header(block.header, blamed, decided=True) is not None and import_block(
+            core.chain, block
+        ):
             self.finalize(block.header, certificate)
 
     def finalize(self, header: Header, certificate: bytes) -> None:

@@ -15,9 +15,10 @@ from raclette.protocols.senate.messages import Candidate, Commit, Prepare, Propo
 
 
 def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
-    if key != records.WORD:
+    if key != records.VOTES_KEY:
         return ()
-    # The voting record (`records.encode_word`), flattened: six fields, then the lock's round and block hash, if any.
+    # The voting record (`records.encode_voting_record`), flattened: six fields, then the lock's round and block hash,
+    # if any.
     fields = first_strings(value, 8)
     height, round_number, is_over = map(int.from_bytes, fields[:3])
     # The hashes of the blocks that this node has voted for, proposed as leader, and built; empty for none.

@@ -21,12 +21,12 @@ from raclette.protocols.senate.codec import Codec, lock_items
 from raclette.protocols.senate.messages import Lock, RoundChange
 
 # Keys of the voting record and of the justification. A block's key is `BODY` plus its hash.
-WORD = b"word"
-ROUND = b"round"
+VOTES_KEY = b"word"
+ROUND_KEY = b"round"
 
 
 @dataclass
-class Word:
+class VotingRecord:
     """This node's voting record at `height`, which keeps it from contradicting itself after a restart (SENATE-31).
 
     `prepared` and `proposed` are block hashes in `round`, and `is_over` is set once that round's TIMEOUT was sent.
@@ -50,16 +50,16 @@ class Word:
 class Restored:
     """The persisted part of a node's state."""
 
-    word: Word | None = None
+    word: VotingRecord | None = None
     # The justification, stored in the form of the message that carries it.
     round: RoundChange | None = None
     blocks: list[Block] = field(default_factory=list)
 
 
-def encode_word(word: Word) -> bytes:
+def encode_voting_record(record: VotingRecord) -> bytes:
     """Return the record's RLP."""
-    numbers = [int_to_bytes(number) for number in (word.height, word.round, int(word.is_over))]
-    return rlp.encode([*numbers, word.prepared, word.proposed, word.wrote, lock_items(word.lock)])
+    numbers = [int_to_bytes(number) for number in (record.height, record.round, int(record.is_over))]
+    return rlp.encode([*numbers, record.prepared, record.proposed, record.wrote, lock_items(record.lock)])
 
 
 def restore(codec: Codec, records: Mapping[bytes, bytes]) -> Restored:
@@ -70,9 +70,9 @@ def restore(codec: Codec, records: Mapping[bytes, bytes]) -> Restored:
 
 
 def _read(codec: Codec, state: Restored, key: bytes, value: bytes) -> None:
-    if key == WORD:
+    if key == VOTES_KEY:
         height, round_number, is_over, prepared, proposed, wrote, lock = rlp.decode_list(value, 7)
-        state.word = Word(
+        state.word = VotingRecord(
             bytes_to_int(height, size_max=8),
             bytes_to_int(round_number, size_max=8),
             bool(bytes_to_int(is_over, size_max=1)),
@@ -81,7 +81,7 @@ def _read(codec: Codec, state: Restored, key: bytes, value: bytes) -> None:
             as_bytes(wrote),
             codec.decode_lock(lock),
         )
-    elif key == ROUND:
+    elif key == ROUND_KEY:
         message = codec.decode(value)
         if not isinstance(message, RoundChange):
             raise DecodeError("record-round", f"{message.kind} is no justification of a round")

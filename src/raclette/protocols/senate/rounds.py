@@ -5,8 +5,8 @@ the next round, and their highest lock binds its leader. A local timer alone nev
 
 A *senator* owns seats in the height's committee, and quorums count seats. A *lock* is a quorum of PREPAREs for a block.
 A *justification* holds the TIMEOUTs (as `excuses`) and their highest lock. A *holder* is any node with stake.
-`core.work` is the state of the current height, and `work.word` this node's voting record, whose `is_over` says that it
-has timed out in its round. SENATE-n are rules of spec/senate.md.
+`core.work` is the state of the current height, and `work.record` this node's voting record, whose `is_over` says that
+it has timed out in its round. SENATE-n are rules of spec/senate.md.
 """
 
 from collections.abc import Callable
@@ -24,13 +24,13 @@ class Rounds:
         self.core = core
         # Called when a round begins, to restart the timers.
         self.on_begin = on_begin
-        # Lagging peers that `help` has answered since `_period_start` (ns).
+        # Lagging peers that `answer_lagging_peer` has answered since `_period_start` (ns).
         self._answered_peers: dict[bytes, None] = {}
         self._period_start = 0
 
     def time_out(self, round_number: int) -> bool:
         """Time out in the current or a later round, and return whether that is new (SENATE-32)."""
-        core, record = self.core, self.core.work.word
+        core, record = self.core, self.core.work.record
         # `core.seats` is the number of this node's seats; a node without any sends no TIMEOUT.
         if not core.seats or round_number < record.round or (round_number == record.round and record.is_over):
             return False
@@ -38,13 +38,13 @@ class Rounds:
             self._enter(round_number)
         record.is_over = True
         core.persist_votes()
-        self.say_timeout()
+        self.broadcast_timeout()
         return True
 
-    def say_timeout(self) -> None:
+    def broadcast_timeout(self) -> None:
         """Broadcast this round's TIMEOUT to all holders, since the round also determines who may build a block."""
         core, work = self.core, self.core.work
-        timeout = core.own_timeout(work.height, work.round, work.word.lock)
+        timeout = core.own_timeout(work.height, work.round, work.record.lock)
         work.timeouts[core.me] = timeout
         core.broadcast(timeout)
 
@@ -63,7 +63,7 @@ class Rounds:
             return
         if timeout.round < work.round and work.justification is not None:
             # The sender lags, so show it the justification of our round.
-            self.help(peer, core.codec.make_round_change(work.height, work.justification))
+            self.answer_lagging_peer(peer, core.codec.make_round_change(work.height, work.justification))
         known = work.timeouts.get(timeout.sender)
         if known is None or known.round < timeout.round:
             work.timeouts[timeout.sender] = timeout
@@ -77,7 +77,7 @@ class Rounds:
             return
         self.begin(message.justification.round, message.justification)
 
-    def help(self, peer: bytes, *messages: SenateMessage) -> None:
+    def answer_lagging_peer(self, peer: bytes, *messages: SenateMessage) -> None:
         """Send `messages` to a holder, at most once per eighth of the round timeout (SENATE-52)."""
         core = self.core
         period_ns = core.parameters.round_timeout_ms * MILLISECOND // 8
@@ -90,7 +90,7 @@ class Rounds:
 
     # --- acting ---------------------------------------------------------------------------------------------------
 
-    def follow(self) -> bool:
+    def join_timeouts(self) -> bool:
         """Join the TIMEOUTs of others once they must include an honest senator (SENATE-33).
 
         Time out in the highest round that more seats have given up than may be malicious. Return whether a TIMEOUT was
@@ -130,7 +130,7 @@ class Rounds:
         work.justification = justification
         # Mark the height as needing a block, and store the justification before anything is sent in the round.
         work.is_open = True
-        self.core.keep_round()
+        self.core.persist_justification()
         self.on_begin()
 
     def resume(self, justification: Justification) -> None:
@@ -144,12 +144,12 @@ class Rounds:
     def _enter(self, round_number: int) -> None:
         """Move to a round and clear the state of the previous one. The lock is kept."""
         work = self.core.work
-        record = work.word
+        record = work.record
         record.round, record.is_over, record.prepared, record.proposed = round_number, False, b"", b""
         work.proposal = None
         work.justification = None
-        # No proposal has been refused in the new round, and its window for lottery entries starts anew.
-        work.is_refused = False
+        work.is_proposal_refused = False
+        # Each round has its own window for lottery entries.
         work.window_over = False
 
     # --- checking justifications ----------------------------------------------------------------------------------

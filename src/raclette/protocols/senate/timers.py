@@ -48,18 +48,21 @@ class Timers:
         # is 0 if the timer runs for the full interval, and None if the chain has no idle interval.
         self._idle_end: int | None = None
 
-    def learn(self) -> None:
+    def record_latency(self) -> None:
         """Measure the voting latency of the finalised height (SENATE-37).
 
         The sample is capped, so that an outage during one height cannot lengthen later timeouts without bound.
         """
         prepared_at = self.core.work.prepared_at
         if prepared_at is not None:
-            longest = max(self.core.parameters.round_timeout_cap_ms * MILLISECOND, self.patience) // LATENCIES_PER_ROUND
-            self._latencies_ns.append(min(self.core.now - prepared_at, self.patience, longest))
+            longest = (
+                max(self.core.parameters.round_timeout_cap_ms * MILLISECOND, self.round_timeout_ns)
+                // LATENCIES_PER_ROUND
+            )
+            self._latencies_ns.append(min(self.core.now - prepared_at, self.round_timeout_ns, longest))
 
     @property
-    def vote(self) -> int:
+    def voting_latency_ns(self) -> int:
         """The voting latency in ns, from PREPARE to decision: the median of the last heights, or 0 (SENATE-37)."""
         return sorted(self._latencies_ns)[(len(self._latencies_ns) - 1) // 2] if self._latencies_ns else 0
 
@@ -74,7 +77,7 @@ class Timers:
             self.core.emit(CancelTimer(name))
         self._running.clear()
 
-    def fired(self, name: str) -> bool:
+    def note_expiry(self, name: str) -> bool:
         """Note that a timer has run out. False if it was not running."""
         if name not in self._running:
             return False
@@ -85,8 +88,8 @@ class Timers:
         """Start the timers of the round that we are in."""
         self.set(ENTRY, entry_delay)
         self.set(WINDOW, self.window)
-        self.set(ROUND, self.patience)
-        self.set(REPEAT, self.repeat)
+        self.set(ROUND, self.round_timeout_ns)
+        self.set(REPEAT, self.repeat_interval_ns)
 
     def begin_height(self, *, is_restart: bool = False) -> None:
         """Start the timers that run at every height, whether or not a block is needed."""
@@ -106,26 +109,26 @@ class Timers:
         return None if IDLE in self._running else self._idle_end
 
     @property
-    def patience(self) -> int:
+    def round_timeout_ns(self) -> int:
         """SENATE-35: leader timeout in ns. Doubles per round up to the cap, and covers the measured latency."""
         parameters, round_number = self.core.parameters, self.core.work.round
         cap_ms = parameters.round_timeout_cap_ms
         # `LONGEST_MS` (four minutes) limits the cap's growth, but never lowers a configured cap.
         cap_ms = max(cap_ms, min(cap_ms << min(round_number // ROUNDS_PER_CAP, DOUBLINGS_MAX), LONGEST_MS))
         timeout_ms = min(cap_ms, parameters.round_timeout_ms << min(round_number, DOUBLINGS_MAX))
-        return max(timeout_ms * MILLISECOND, LATENCIES_PER_ROUND * self.vote)
+        return max(timeout_ms * MILLISECOND, LATENCIES_PER_ROUND * self.voting_latency_ns)
 
     @property
     def window(self) -> int:
         """The entry window in ns, extended if need be to cover the longest entry delay plus two hops (SENATE-37)."""
-        return max(self.entrance, self.entrance // 2 + self.vote)
+        return max(self.configured_window_ns, self.configured_window_ns // 2 + self.voting_latency_ns)
 
     @property
-    def entrance(self) -> int:
+    def configured_window_ns(self) -> int:
         """The configured entry window in ns. Entries are sent during its first half."""
         return self.core.parameters.entry_window_ms * MILLISECOND
 
     @property
-    def repeat(self) -> int:
+    def repeat_interval_ns(self) -> int:
         """Retransmission interval in nanoseconds."""
         return max(SHORTEST_REPEAT_NS, repeat_interval(self.core.parameters.round_timeout_ms, REPEATS_PER_TIMEOUT))

@@ -24,7 +24,7 @@ from raclette.engine.message import Message
 from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.signing import LOT_BYTES, Lot
-from raclette.protocols.senate.codec import reason_of
+from raclette.protocols.senate.codec import hash_justification
 from raclette.protocols.senate.core import Core
 from raclette.protocols.senate.messages import (
     Candidate,
@@ -120,9 +120,10 @@ class SenateAdversary(Adversary[Core]):
                 # We can renew the director's signature only if we built the block ourselves.
                 if signature and self._is_own_block(header):
                     signature = core.sign(statements.candidate_digest(header.number, header.hash)).signature
-                # The leader's signature also covers the justification, in the form that `reason_of` gives it.
                 claim = core.sign(
-                    statements.proposal_digest(header.number, round_number, header.hash, reason_of(justification))
+                    statements.proposal_digest(
+                        header.number, round_number, header.hash, hash_justification(justification)
+                    )
                 )
                 proposal = core.codec.make_proposal(
                     round_number, header, justification, signature, core.me, claim.signature

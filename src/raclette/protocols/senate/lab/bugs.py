@@ -6,8 +6,8 @@ published. SENATE-n are rules of spec/senate.md.
 
 A *senator* owns voting *seats*, of which T may be malicious. A *lot*, such as a *ticket*, is a verifiable random
 output; the best ticket's holder, the *director*, writes the block. A *lock* is a quorum's PREPAREs, and a
-*justification* the TIMEOUTs that began a round. `work` is the state of the current height, and `word` the node's voting
-record.
+*justification* the TIMEOUTs that began a round. `work` is the state of the current height, and `record` the node's
+voting record.
 """
 
 from collections.abc import Mapping, Sequence
@@ -21,7 +21,7 @@ from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Claim, Lot
 from raclette.protocols.certified import Decided
 from raclette.protocols.senate import seats
-from raclette.protocols.senate.codec import Codec, reason_of
+from raclette.protocols.senate.codec import Codec, hash_justification
 from raclette.protocols.senate.engine import EARLY_BLOCKS_MAX, EARLY_MAX, WITH_BLOCK, SenateEngine
 from raclette.protocols.senate.messages import Candidate, Entry, Proposal, Vote, Votes
 from raclette.protocols.senate.rounds import Rounds
@@ -35,7 +35,7 @@ from raclette.protocols.senate.voting import Voting
 FAIRNESS = ("seed", "lots", *SAFETY)
 # The original functions, saved before any patch so that their replacements can call them.
 _real_candidate_claims, _real_proposal_claims, _real_decided_claims = Candidate.claims, Proposal.claims, Decided.claims
-_real_quorum, _real_broadcast_timeout, _real_may_prepare = Voting.quorum, Rounds.say_timeout, Voting._is_right
+_real_quorum, _real_broadcast_timeout, _real_may_prepare = Voting.quorum, Rounds.broadcast_timeout, Voting._may_prepare
 _real_advance, _real_is_valid = Rounds.advance, Rounds.is_valid
 _real_make_proposal = Voting._make_proposal
 
@@ -77,12 +77,12 @@ def _quorum_of_owners(self: Voting, votes: Mapping[bytes, Vote], round_number: i
 
 
 def _timeout_without_lock(self: Rounds) -> None:
-    word = self.core.work.word
-    real_lock, word.lock = word.lock, None
+    record = self.core.work.record
+    real_lock, record.lock = record.lock, None
     try:
         _real_broadcast_timeout(self)
     finally:
-        word.lock = real_lock
+        record.lock = real_lock
 
 
 def _with_small_quorum(self: Rounds, action: Any) -> Any:
@@ -109,12 +109,12 @@ def _propose_ignoring_lock(self: Voting) -> Proposal | None:
     """Propose the best candidate, ignoring the justification's lock."""
     work = self.core.work
     proposal = _real_make_proposal(self)
-    candidate = self.directing.best()
+    candidate = self.directing.best_candidate()
     if proposal is None or candidate is None or candidate.block is None or work.justification is None:
         return proposal
     core, block = self.core, candidate.block
     claim = core.sign(
-        core.statements.proposal_digest(work.height, work.round, block.hash, reason_of(work.justification))
+        core.statements.proposal_digest(work.height, work.round, block.hash, hash_justification(work.justification))
     )
     # A proposal whose justification has a lock carries no director's signature.
     signature = b"" if work.justification.lock is not None else candidate.claim.signature
@@ -205,7 +205,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a TIMEOUT carries no lock",
         source="Saltini & Hyland-Wood, arXiv:1901.07160 (IBFT, EIP-650: no lock carried over)",
         invariants=SAFETY,
-        swaps=(Swap(Rounds, "say_timeout", _timeout_without_lock),),
+        swaps=(Swap(Rounds, "broadcast_timeout", _timeout_without_lock),),
     ),
     mutant(
         "P5",  # breaks SENATE-27: if the justification has a lock, only that block may be proposed and prepared
@@ -215,7 +215,7 @@ MUTANTS: tuple[Mutant, ...] = (
         invariants=SAFETY,
         swaps=(
             Swap(Voting, "_make_proposal", _propose_ignoring_lock),
-            Swap(Voting, "_is_right", _may_prepare_ignoring_lock),
+            Swap(Voting, "_may_prepare", _may_prepare_ignoring_lock),
         ),
     ),
     mutant(
@@ -235,7 +235,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "amnesia: a restarted senator forgets its votes and its lock",
         source="CometBFT evidence specification (amnesia)",
         invariants=SAFETY,
-        swaps=(Swap(SenateEngine, "_restore_word", lambda self: None),),
+        swaps=(Swap(SenateEngine, "_restore_record", lambda self: None),),
     ),
     mutant(
         "R3",  # breaks SENATE-37: the window grows with the measured voting latency
@@ -243,7 +243,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "the entry window does not adapt to network delay",
         source="Dwork, Lynch & Stockmeyer, JACM 1988: delays are bounded, but by nothing that is known in advance",
         invariants=PROGRESS,
-        swaps=(Swap(Timers, "learn", lambda self: None),),
+        swaps=(Swap(Timers, "record_latency", lambda self: None),),
     ),
     mutant(
         "R4",  # breaks SENATE-63 and SENATE-64: owners lead once each, or at evenly spaced turns
