@@ -202,7 +202,7 @@ class Server:
     def _exchange(self, request: bytes) -> bytes:
         self._socket.sendall(request)
         response = HTTPResponse(self._socket)
-        response.reset()
+        response.begin()
         answer = response.read()
         if b'"error"' in answer:
             raise ServerFailed(f"{self.name} answers {answer[:200]!r}")

@@ -32,7 +32,7 @@ class Entry(Linked):
     descendants (maintained only under `ghost`). `checksum_term` is its summand in the tree's checksum.
     """
 
-    __slots__ = ("children", "hash", "mark", "number", "parent", "subtree", "total", "weight")
+    __slots__ = ("checksum_term", "children", "hash", "number", "parent", "subtree", "total", "weight")
 
     def __init__(self, header: Header, weight: int, total: int, parent: "Entry | None") -> None:
         self.hash = header.hash
