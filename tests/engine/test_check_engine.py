@@ -116,7 +116,7 @@ def test_an_engine_that_takes_a_certificate_of_one_replica_fails(monkeypatch: py
         return decode_votes(easy, signers, signatures)
 
     monkeypatch.setattr("raclette.protocols.pbft.codec.decode_votes", lenient)
-    with pytest.raises(InvariantBroken, match="a single signature is no certificate"):
+    with pytest.raises(InvariantBroken, match="a single signature is not a certificate"):
         check_engine(make_engine, parameters)
 
 

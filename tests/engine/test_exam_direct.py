@@ -230,7 +230,7 @@ BUGS: dict[Question, list[tuple[str, Swap, str]]] = {
         (
             "ballot",
             around(ballot_rules.CandidateRules, "check")(lambda check, self, header, parent, now: None),
-            "before its parent is taken",
+            "before its parent is accepted",
         ),
     ],
     direct.REORGANISATIONS: [

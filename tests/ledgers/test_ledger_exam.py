@@ -211,7 +211,7 @@ class ReadsOneWay(Wrong):
         (Malleable, "a tampered transaction does not keep its sender"),
         (OrderedGenesis, "genesis does not depend on the order"),
         (AnswersAnything, "an unknown query raises Misuse"),
-        (KeepsAPenny, "what a block carries out is admitted"),
+        (KeepsAPenny, "a transaction that succeeds is also admitted"),
         (NeverFills, "what fits a block exactly is in it"),
         (ReadsOneWay, "a signature covers everything"),
     ],

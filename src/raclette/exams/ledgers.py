@@ -90,8 +90,8 @@ def _samples_from_workload(name: str) -> LedgerSamples:
     workload = kit_of(name)
     if workload is None:
         raise ConfigError(
-            f"the ledger {name!r} has nothing to be examined with; accepted in its module: "
-            "sample_transactions(genesis, demand), which simulations send too, or exam_samples(chain_id)"
+            f"the ledger {name!r} has no sample transactions for the exam; in its module, define either "
+            "sample_transactions(genesis, demand), which simulations also use, or exam_samples(chain_id)"
         )
     genesis = Genesis(protocol="", ledger=name, chain_id=CHAIN, alloc=even_alloc(_ACCOUNTS, SAMPLE_BALANCE))
     sent = workload.transactions(genesis, Demand(count=_GENERATED, seed=1, accounts=_ACCOUNTS))

@@ -81,7 +81,7 @@ def batch_of(*operations: tuple[Table, bytes, bytes | None]) -> Batch:
 
 def _require(holds: bool, claim: str) -> None:
     if not holds:
-        raise InvariantBroken(f"store exam: {claim}")
+        raise InvariantBroken(f"store exam: requirement not met: {claim}")
 
 
 def _a_fresh_store_is_empty(store: Store) -> None:
@@ -176,7 +176,7 @@ def _scans_do_not_disturb_each_other(store: Store) -> None:
         forwards, backwards = reader.scan(Table.STATE), reader.scan(Table.STATE, reverse=True)
         _require(
             list(zip(forwards, backwards, strict=True)) == list(zip(pairs, pairs[::-1], strict=True)),
-            "two scans at once",
+            "two scans at once do not disturb each other",
         )
         _require(next(forwards, None) is None and next(backwards, None) is None, "a scan that ended stays ended")
 
@@ -218,9 +218,12 @@ def _it_behaves_as_dictionaries(store: Store) -> None:
     for reader, rows in [*snapshots, (store, model)]:
         for table in tables:
             _require(dict(reader.scan(table)) == rows[table], "random operations leave what a dictionary would hold")
-            _require([k for k, _ in reader.scan(table)] == sorted(rows[table]), "and in order")
+            _require([k for k, _ in reader.scan(table)] == sorted(rows[table]), "a scan returns the keys in order")
             keys = [bytes((i,)) for i in range(256)]
-            _require(reader.get_many(table, keys) == [rows[table].get(k) for k in keys], "and read as a dictionary")
+            _require(
+                reader.get_many(table, keys) == [rows[table].get(k) for k in keys],
+                "get_many returns what a dictionary would hold",
+            )
 
 
 _CHECKS: tuple[Callable[[Store], None], ...] = (

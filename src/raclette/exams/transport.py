@@ -68,7 +68,7 @@ class Listener:
                     self._changed.clear()
                     await self._changed.wait()
         except TimeoutError:
-            raise AssertionError(f"waited in vain: {what}") from None
+            raise AssertionError(f"timed out while waiting for this: {what}") from None
 
 
 async def check_transport(make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]) -> None:
@@ -168,7 +168,7 @@ async def _check_a_lost_peer_is_dialled_again(
     bob.drop(alice.node_id, "test", 0)  # a reason, and a ban of 0 ns
     await at_alice.until(lambda: len(at_alice.downs) == 1, "a dropped peer hears of it")
     await at_alice.until(lambda: bob.node_id in at_alice.up, "a wanted peer is dialled again")
-    await at_bob.until(lambda: alice.node_id in at_bob.up, "and is up on the other side")
+    await at_bob.until(lambda: alice.node_id in at_bob.up, "the redialled peer sees the new link too")
     await alice.stop()
     await bob.stop()
 
@@ -183,7 +183,7 @@ async def _check_a_banned_peer_stays_away(
     banned_at = loop.time()
     bob.drop(alice.node_id, "test", SECOND // 2)
     await at_bob.until(lambda: len(at_bob.downs) == 1, "a banned peer goes down")
-    await at_alice.until(lambda: bob.node_id not in at_alice.up, "and hears of it")
+    await at_alice.until(lambda: bob.node_id not in at_alice.up, "a banned peer notices that its link is down")
     await at_bob.until(lambda: alice.node_id in at_bob.up, "a ban ends")
     _expect(loop.time() - banned_at >= 0.49, "a ban lasts as long as was said")
     await alice.stop()
@@ -200,14 +200,14 @@ async def _check_both_dial_one_link(
     alice.want(address_of(bob))
     bob.want(address_of(alice))
     await at_alice.until(lambda: bob.node_id in at_alice.up, "a peer that dials and is dialled comes up")
-    await at_bob.until(lambda: alice.node_id in at_bob.up, "on both sides")
+    await at_bob.until(lambda: alice.node_id in at_bob.up, "the link is up on both sides")
     for number in range(100):
         alice.send((bob.node_id,), Lane.BLOCKS, bytes([number]), "test")
         bob.send((alice.node_id,), Lane.BLOCKS, bytes([number]), "test")
         await asyncio.sleep(0)
     await at_bob.until(lambda: len(at_bob.frames) == 100, "nothing is lost when both dial")
-    await at_alice.until(lambda: len(at_alice.frames) == 100, "in either direction")
+    await at_alice.until(lambda: len(at_alice.frames) == 100, "nothing is lost in the opposite direction")
     _expect(len(alice.links()) == len(bob.links()) == 1, "one link per pair")
-    _expect(not at_alice.downs and not at_bob.downs, "a tie between two connections is no loss of the peer")
+    _expect(not at_alice.downs and not at_bob.downs, "a tie between two connections does not disconnect the peer")
     await alice.stop()
     await bob.stop()

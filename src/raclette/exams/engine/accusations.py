@@ -15,7 +15,7 @@ from raclette.engine.events import Event, Received, Started
 from raclette.engine.message import Message, author_of, carries_block, is_closed
 from raclette.engine.message_mutation import exchange, items_of, signed_as, signed_mutants
 from raclette.exams.engine.crashes import snapshot_before
-from raclette.exams.engine.world import FAULTS_START, ExamWorld, fail
+from raclette.exams.engine.world import FAULTS_START, ExamWorld, fail_requirement
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, PeerFault
 
@@ -111,7 +111,7 @@ class _ForgeryReplay:
             for original in genuine if detected_after or detected_before else ():
                 self._compare_orders(forgery, [original])
         elif detected_after != detected_before and None not in (detected_after, detected_before):
-            fail(
+            fail_requirement(
                 f"equivocation is detected in either message order: here only if a forged {forgery.kind} comes "
                 f"{'after' if detected_after else 'before'} a {genuine[0].kind}"
             )
@@ -148,9 +148,9 @@ class _ForgeryReplay:
         try:
             claims = engine.check_evidence(accusation.evidence)
         except DecodeError as fault:
-            fail(f"evidence is valid in either message order: {accusation.reason}: {fault}")
+            fail_requirement(f"evidence is valid in either message order: {accusation.reason}: {fault}")
         if {claim.author for claim in claims} != {self.author} or not all(map(self.world.signatures.holds, claims)):
-            fail(f"evidence contains valid signatures of the accused only: {accusation.reason}")
+            fail_requirement(f"evidence contains valid signatures of the accused only: {accusation.reason}")
 
 
 __all__ = ["check_accusations"]

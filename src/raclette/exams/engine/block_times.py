@@ -202,7 +202,7 @@ def check_old_headers(world: ExamWorld, limit_s: int | None) -> None:
         # Redo the proof of work, so that the header is not refused for that. The answer "taken" means accepted.
         answer = header_verdict(replica.engine, world.sealed_again(old), parent, replica.chain.header, world.now)
         if answer == "taken" and old.timestamp < earliest:
-            fail(f"a header that is dated {parent.timestamp - old.timestamp} s before its parent is taken")
+            fail(f"a header that is dated {parent.timestamp - old.timestamp} s before its parent is accepted")
 
 
 def check_candidates(world: ExamWorld, refresh_ms: int) -> None:

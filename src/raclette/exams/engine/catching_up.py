@@ -9,8 +9,8 @@ certificates, newest first. It must keep retrying and catch up.
 Certificates must be invalid with any byte changed, and for any other block.
 
 A *world* is a simulated network of engines; `exam` is one that has run without faults and supplies the valid blocks. An
-engine with `needs_certificate` treats a block as final only with a quorum's signatures. `fail` raises InvariantBroken
-with the property that should have held.
+engine with `needs_certificate` treats a block as final only with a quorum's signatures. `fail_requirement` raises
+InvariantBroken with the property that should have held.
 """
 
 from collections.abc import Iterator
@@ -20,7 +20,7 @@ from raclette.chain.block import Block
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Adopt, Effect, Fetch, Finalize
 from raclette.engine.events import BlockReceived, Started
-from raclette.exams.engine.world import EXAM_START, ExamWorld, RecordedReplica, fail
+from raclette.exams.engine.world import EXAM_START, ExamWorld, RecordedReplica, fail_requirement
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.harness.replica import Replica, feed
@@ -50,7 +50,7 @@ def _certified_blocks(replica: RecordedReplica, last: int) -> Iterator[tuple[Blo
         header = replica.chain.canonical(number)
         block = replica.chain.block(header.hash) if header is not None else None
         if block is None:
-            fail("the adopted branch is unbroken")
+            fail_requirement("the adopted branch has a block at every height")
         yield block, replica.chain.certificate(block.hash)
 
 
@@ -72,18 +72,18 @@ def _check_certificates(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> N
     # Check the valid ones first: an engine may cache successful verifications.
     for block, certificate in blocks:
         if not _accepts_certificate(exam, engine, block, certificate):
-            fail(f"the certificate of block {block.number} proves it")
+            fail_requirement(f"the certificate of block {block.number} proves it final")
     for index, (block, certificate) in enumerate(blocks[:MUTATED_CERTIFICATES]):
         for other_index, (_, other_certificate) in enumerate(blocks):
             if other_index != index and _accepts_certificate(exam, engine, block, other_certificate):
-                fail(
-                    f"a certificate proves its own block: "
-                    f"that of block {other_index + 1} is no proof of block {index + 1}"
+                fail_requirement(
+                    f"a certificate proves its own block only, "
+                    f"but the certificate of block {other_index + 1} is accepted for block {index + 1}"
                 )
         for offset in range(min(len(certificate), BYTES_MAX)):
             changed = certificate[:offset] + bytes((certificate[offset] ^ 1,)) + certificate[offset + 1 :]
             if _accepts_certificate(exam, engine, block, changed):
-                fail(
+                fail_requirement(
                     f"a changed certificate is rejected: "
                     f"with byte {offset} of {len(certificate)} changed it is accepted"
                 )
@@ -110,31 +110,31 @@ def _check_new_node(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
             _with_wrong_bodies(block, blocks[index - 1][0]) if chain.header(block.hash) is None else ()
         ):
             if deliver(tampered, certificate) or chain.header(block.hash) is not None:
-                fail(f"a block is taken with its own body only, not {what}")
+                fail_requirement(f"a block with a wrong body is refused, but one was accepted {what}")
         # In every second iteration, deliver the next block before its parent.
         if index % 2 and index + 1 < len(blocks) and deliver(*blocks[index + 1]):
-            fail("a block on an unknown parent changes nothing")
+            fail_requirement("a block on an unknown parent changes nothing")
         if engine.needs_certificate and any(isinstance(effect, Finalize) for effect in deliver(block, b"")):
-            fail("without a certificate nothing is final")
+            fail_requirement("without a certificate nothing is final")
         deliver(block, certificate)
         if chain.head.number < block.number or chain.canonical(block.number) != block.header:
-            fail(f"the valid block {block.number} is accepted after invalid versions of it")
+            fail_requirement(f"the valid block {block.number} is accepted after invalid versions of it")
         if engine.needs_certificate and chain.finalized.number < block.number:
-            fail(f"block {block.number} is final with its certificate, whatever came before")
+            fail_requirement(f"block {block.number} is final with its certificate, even after invalid deliveries")
         for known in (block, blocks[0][0]):
             if deliver(known, certificate if known is block else blocks[0][1]):
-                fail("a block that is known already changes nothing")
+                fail_requirement("a block that is known already changes nothing")
 
 
 def _with_wrong_bodies(block: Block, other: Block) -> Iterator[tuple[str, Block]]:
     """Yield (description, block) with this block's header and a body that does not match it."""
     header, transactions = block.header, block.transactions
-    yield "with a transaction more", Block(header, (*transactions, b"slipped in"))
+    yield "with an extra transaction", Block(header, (*transactions, b"slipped in"))
     if transactions:
-        yield "without one of them", Block(header, transactions[1:])
-        yield "with none", Block(header, ())
+        yield "without its first transaction", Block(header, transactions[1:])
+        yield "without any transactions", Block(header, ())
     if other.transactions != transactions:
-        yield "that of another block", Block(header, other.transactions)
+        yield "with another block's transactions", Block(header, other.transactions)
 
 
 # --- a late node ------------------------------------------------------------------------------------------------------
@@ -173,7 +173,7 @@ def _check_late_node(exam: ExamWorld) -> None:
     world.run()
     late_height, network_height = world[-1].chain.head.number, world[0].chain.head.number
     if late_height + BLOCKS_IN_FLIGHT < network_height:
-        fail(
+        fail_requirement(
             f"a failed block request is retried: after {world.request_count} requests "
             f"the node is at height {late_height} of {network_height}"
         )

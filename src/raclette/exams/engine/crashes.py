@@ -27,7 +27,7 @@ from raclette.engine.events import Event, Started
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, carries_block
 from raclette.exams.engine.statements import StatementReader
-from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail
+from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail_requirement
 from raclette.primitives.question import FailedWithHint
 from raclette.sim.harness.replica import Disk
 
@@ -262,7 +262,7 @@ class _Trial:
 
     def fail(self, claim: str) -> None:
         """Raise InvariantBroken, naming the crash point."""
-        fail(f"{claim} (crash {self.cut.what})")
+        fail_requirement(f"{claim} (crash {self.cut.what})")
 
     def check_equivocation(self, replicas: Iterable[RecordedReplica]) -> None:
         """Check that these engines do not equivocate across the crash."""

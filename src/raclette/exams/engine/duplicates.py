@@ -15,7 +15,7 @@ from raclette.engine.events import Received, Started
 from raclette.engine.message import Message, author_of, carries_block, is_closed
 from raclette.engine.message_mutation import items_of, signed_as
 from raclette.exams.engine.crashes import snapshot_before
-from raclette.exams.engine.world import ExamWorld, fail
+from raclette.exams.engine.world import ExamWorld, fail_requirement
 from raclette.primitives import rlp
 
 # The effects that count as acting on a message.
@@ -43,7 +43,7 @@ def _check_message(world: ExamWorld, now: int, message: Message) -> None:
         if _acts_on(world, now, message, payload[:1] + duplicated) and not _acts_on(
             world, now, message, payload[:1] + shorter
         ):
-            fail(f"{message.kind}: a duplicate in a list counts once, or the list is refused")
+            fail_requirement(f"{message.kind}: a duplicate in a list counts once, or the list is refused")
 
 
 def _duplicate_variants(fields: list[Any]) -> Iterator[tuple[bytes, bytes]]:

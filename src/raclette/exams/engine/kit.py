@@ -109,7 +109,9 @@ def _check_handlers(engine: Replica) -> None:
     for note in engine.shows():
         method = "on_" + note.kind.replace("-", "_")
         if not hasattr(engine, method):
-            raise InvariantBroken(f"protocol exam: `shows` gives a {type(note).__name__}, and {name} has no {method}")
+            raise InvariantBroken(
+                f"protocol exam: `shows` gives a {type(note).__name__}, and {name} has no {method}; add that method"
+            )
 
 
 def check_nesting(engine: Replica) -> None:
@@ -143,7 +145,7 @@ def _check_quorum(
         word = f"{quorum.word.kind} of round {quorum.word.round}"
         raise InvariantBroken(
             f"protocol exam: `proves` takes a quorum of {word} as a proof that block {header.number} is final, and "
-            "`on_quorum` did not"
+            "`on_quorum` did not finalise that block"
         )
 
 

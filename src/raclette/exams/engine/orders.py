@@ -18,7 +18,7 @@ from raclette.engine.events import Started
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, author_of, carries_block
 from raclette.exams.engine.crashes import snapshot_before
-from raclette.exams.engine.world import ExamWorld, fail
+from raclette.exams.engine.world import ExamWorld, fail_requirement
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.harness.replica import Replica
 
@@ -109,7 +109,9 @@ class _Replay(ExamWorld):
         node.handle(Started(self.now))
         old_weight, new_weight = [_branch_weight(node.engine, node.chain, head) for head in (before, node.chain.head)]
         if new_weight < old_weight:
-            fail(f"after a restart the head is not lighter than before: {new_weight} instead of {old_weight}")
+            fail_requirement(
+                f"after a restart the head is not lighter than before: {new_weight} instead of {old_weight}"
+            )
 
 
 def check_orders(normal: ExamWorld, degraded: ExamWorld) -> None:
@@ -137,15 +139,20 @@ def _check_final(recorded: ExamWorld, *, requires_progress: bool) -> None:
     for order, replay in (
         ("backwards", _replay_backwards),
         ("with a restart", _replay_with_restart),
-        ("by a clock that was behind", _replay_with_slow_clock),
+        ("to a node with a slow clock", _replay_with_slow_clock),
     ):
         chain = replay([recorded], messages).node.chain
         reached = chain.finalized.number
         for number in range(1, min(reached, reference.finalized.number) + 1):
             if chain.canonical(number) != reference.canonical(number):
-                fail(f"the same blocks are final in any message order: not block {number}, {order}")
+                fail_requirement(
+                    f"the same blocks are final in any message order: block {number} differs (delivery: {order})"
+                )
         if requires_progress and 2 * reached < expected:
-            fail(f"the same votes decide in any message order: {order} {reached} blocks, not {expected}")
+            fail_requirement(
+                f"the same votes decide in any message order: "
+                f"{reached} blocks are final instead of {expected} (delivery: {order})"
+            )
 
 
 def _check_heads(recorded: Sequence[ExamWorld], messages: Sequence[SentMessage]) -> None:
@@ -153,19 +160,19 @@ def _check_heads(recorded: Sequence[ExamWorld], messages: Sequence[SentMessage])
     reference = _replay_in_order(recorded, messages).node
     for order, replay in (
         ("backwards", _replay_backwards),
-        ("mixed, and twice", _replay_shuffled_twice),
+        ("shuffled, and twice", _replay_shuffled_twice),
         ("with a restart", _replay_with_restart),
         ("the last third first, with a restart", _replay_lighter_branch_first),
         ("a little late", _replay_with_delays),
         ("blocks first", _replay_blocks_first),
-        ("by a clock that was behind", _replay_with_slow_clock),
+        ("to a node with a slow clock", _replay_with_slow_clock),
     ):
         other = replay(recorded, messages).node
         weight, expected = [_branch_weight(node.engine, node.chain, node.chain.head) for node in (other, reference)]
         if other.chain.head != reference.chain.head and weight != expected:
-            fail(
-                f"the same blocks and votes lead to the same head in any message order: {order} to one of "
-                f"weight {weight}, not {expected}"
+            fail_requirement(
+                f"the same blocks and votes lead to the same head in any message order: the head has "
+                f"weight {weight} instead of {expected} (delivery: {order})"
             )
 
 
@@ -230,7 +237,7 @@ def _replay_with_slow_clock(recorded: Sequence[ExamWorld], messages: Sequence[Se
     world = _Replay(recorded, clock_lag_ns=BEHIND_NS)
     world.replay(messages)
     if world.accusations:
-        fail("a node with a slow clock accuses no peer")
+        fail_requirement("a node with a slow clock accuses no peer")
     world.start_time = max(world.now for world in recorded)
     world.skip_to(world.start_time)
     world.replay(messages)

@@ -5,8 +5,8 @@ and a single node proves nothing. Engines must also work with all parameters tha
 tries range limits and small odd numbers.
 
 A *world* is a simulated network of engines; `exam` is one that has run without faults, and `exam[i]` its i-th replica.
-A *claim* is a signature with its author and digest. To *seal* a header is to find its proof of work. `fail` raises
-InvariantBroken with the property that should have held.
+A *claim* is a signature with its author and digest. To *seal* a header is to find its proof of work. `fail_requirement`
+raises InvariantBroken with the property that should have held.
 """
 
 from collections import Counter
@@ -23,7 +23,7 @@ from raclette.engine.effects import Finalize
 from raclette.engine.events import BlockReceived, Started
 from raclette.engine.message_mutation import flipped
 from raclette.engine.parameter_bounds import draw_parameters, extreme_parameters
-from raclette.exams.engine.world import EXAM_START, ExamWorld, Sealer, fail
+from raclette.exams.engine.world import EXAM_START, ExamWorld, Sealer, fail_requirement
 from raclette.primitives import rlp
 from raclette.primitives.errors import ConfigError, DecodeError, InvalidCertificate, InvalidHeader
 from raclette.primitives.rlp import Item
@@ -56,12 +56,15 @@ def check_headers(exam: ExamWorld) -> None:
             now = exam.now if number % 2 else mutated.timestamp * SECOND
             verdicts = [header_verdict(engine, mutated, parent, chain.header, now) for engine in engines]
             if len(set(verdicts)) > 1:
-                fail(f"all engines judge a header alike: with another {field_name} they say {', '.join(verdicts)}")
+                fail_requirement(
+                    f"all engines judge a header alike: "
+                    f"with a changed {field_name}, their verdicts are {', '.join(verdicts)}"
+                )
             if (
                 verdicts[0] == "taken"
                 and header_verdict(new_node, mutated, parent, chain.header, now + HOUR) != "taken"
             ):
-                fail(f"a header that is taken now is taken an hour later: not so with another {field_name}")
+                fail_requirement(f"an accepted header is still accepted an hour later (changed field: {field_name})")
             _check_refusal(new_node, header, mutated, field_name, is_accepted=verdicts[0] == "taken")
 
 
@@ -92,16 +95,16 @@ def header_verdict(
     except InvalidHeader as fault:
         return fault.reason
     except Exception as error:
-        fail(f"check_header raises InvalidHeader only: {error!r}")
+        fail_requirement(f"check_header raises InvalidHeader only: {error!r}")
     return "taken"
 
 
 def _check_refusal(engine: Engine, header: Header, mutated: Header, field_name: str, *, is_accepted: bool) -> None:
     """Fail if the engine accepted another number or parent hash, or a difficulty that changes the block's weight."""
     if is_accepted and field_name in ("number", "parent_hash"):
-        fail(f"a header with another {field_name} does not follow its parent")
+        fail_requirement(f"a header with a wrong {field_name} is refused")
     if is_accepted and field_name == "difficulty" and engine.weight(mutated) != engine.weight(header):
-        fail("a proposer cannot choose its block's weight: another difficulty is refused or ignored")
+        fail_requirement("a proposer cannot choose its block's weight: another difficulty is refused or ignored")
 
 
 # --- certificates -----------------------------------------------------------------------------------------------------
@@ -116,7 +119,7 @@ def check_certificates(exam: ExamWorld) -> None:
     if block is None or not next_certificate:
         return
     if not _accepted_signers(exam, block, next_certificate):
-        fail("a syncing node accepts a final block with its certificate")
+        fail_requirement("a syncing node accepts a final block with its certificate")
     # Each pass tries all variants, and the next continues with one that is still valid with fewer signers.
     while next_certificate:
         certificate, next_certificate = next_certificate, None
@@ -124,9 +127,9 @@ def check_certificates(exam: ExamWorld) -> None:
         for changed in (certificate, *_certificate_variants(certificate)):
             signers = _accepted_signers(exam, block, changed)
             if _has_duplicates(signers) and _is_proved_by_repeating(exam, block, certificate):
-                fail("a certificate counts no signature twice")
+                fail_requirement("a certificate counts no signature twice")
             if len(signers) == 1 and _has_equal_weights(exam):
-                fail("a single signature is no certificate if one node may be Byzantine")
+                fail_requirement("a single signature is not a certificate if one node may be Byzantine")
             if 0 < len(signers) < signer_count:
                 next_certificate = changed
 
@@ -233,9 +236,9 @@ def check_boundary_values(exam: ExamWorld, model: type[BaseModel]) -> None:
             )
             world.run(EVENTS_PER_SET)
         except ConfigError as error:
-            fail(f"what its model accepts, an engine accepts: {error}")
+            fail_requirement(f"an engine accepts all parameters that their model accepts: {error}")
         except Exception as error:
-            fail(f"engines work with all parameters that the model accepts: {error!r} with {changes}")
+            fail_requirement(f"engines work with all parameters that the model accepts: {error!r} with {changes}")
         _check_world(world, changes)
 
 
@@ -249,18 +252,21 @@ def _check_world(world: ExamWorld, changes: Mapping[str, Any]) -> None:
     for replica in world.instances:
         events_at = Counter(step.event.now for step in replica.history if not isinstance(step.event, bytes))
         if max(events_at.values(), default=0) > AT_ONCE_MAX:
-            fail(f"time goes on: {max(events_at.values())} events at one moment with {changes}")
+            fail_requirement(
+                f"time advances, but an engine got {max(events_at.values())} events at one instant with {changes}; "
+                "look for a timer with a delay of 0"
+            )
         for number in range(1, replica.chain.head.number + 1):
             header, parent = replica.chain.canonical(number), replica.chain.canonical(number - 1)
             if header is None or parent is None:
-                fail(f"the adopted branch is unbroken, also with {changes}")
+                fail_requirement(f"the adopted branch has a block at every height, also with {changes}")
             for other in world.instances:
                 answer = header_verdict(other.engine, header, parent, replica.chain.header, world.now)
                 if answer != "taken":
-                    fail(f"what one engine adopts, another takes: {answer} with {changes}")
+                    fail_requirement(f"engines accept each other's blocks: one is refused ({answer}) with {changes}")
     first_blocks = [world[0].chain.canonical(1), world[1].chain.canonical(1)]
     if world[0].engine.needs_certificate and None not in first_blocks and first_blocks[0] != first_blocks[1]:
-        fail(f"all engines agree on block 1, also with {changes}")
+        fail_requirement(f"all engines agree on block 1, also with {changes}")
 
 
 __all__ = ["check_boundary_values", "check_certificates", "check_headers"]

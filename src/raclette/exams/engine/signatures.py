@@ -108,8 +108,8 @@ def _check_mutation(
         return
     if engine.encode(message) != original.payload:
         raise InvariantBroken(
-            f"engine exam: {original.kind}: a signature covers the whole message: "
-            f"{original.payload.hex()} and {changed.hex()} have the same one"
+            f"engine exam: requirement not met: {original.kind}: a signature covers the whole message: "
+            f"{original.payload.hex()} and {changed.hex()} have the same signature"
         )
 
 

@@ -22,8 +22,8 @@ These checks do not test the protocol's own correctness; `invariants`, `direct`,
 
 A *world* is one such network, and `world[i]` its i-th replica, with a recorded `history`. `exam` is the world without
 faults; in `degraded`, the first engine stops sending. Light chains execute no transactions. *Records* are what an
-engine persists. A *claim* is a signature with its author and digest; `signatures.holds` verifies it. `fail` raises
-InvariantBroken, and its text usually states the property that should have held.
+engine persists. A *claim* is a signature with its author and digest; `signatures.holds` verifies it. `fail_requirement`
+raises InvariantBroken with the property that should have held.
 """
 
 import json
@@ -59,7 +59,7 @@ from raclette.exams.engine.world import (
     ExamWorld,
     Sealer,
     Step,
-    fail,
+    fail_requirement,
     search_nonce,
 )
 from raclette.primitives.errors import ConfigError, DecodeError, InvalidCertificate, InvalidHeader
@@ -234,33 +234,35 @@ def _check_basics(exam: ExamWorld) -> None:
     replica = exam[0]
     engine, chain = replica.engine, replica.chain
     if not isinstance(engine.name, str) or not engine.name:
-        fail("name is a non-empty string")
+        fail_requirement("name is a non-empty string")
     if not isinstance(engine.needs_certificate, bool):
-        fail("needs_certificate is a bool")
+        fail_requirement("needs_certificate is a bool")
     if chain.head.number < 2:
-        fail(f"with {len(exam.ids)} engines and transactions to order, the chain grows (height {chain.head.number})")
+        fail_requirement(
+            f"with {len(exam.ids)} engines and transactions to order, the chain grows (height {chain.head.number})"
+        )
     try:
         json.dumps(engine.status())
     except TypeError as error:
-        fail(f"status() is JSON-able: {error}")
+        fail_requirement(f"the result of status() can be written as JSON: {error}")
     if any(len(node_id) != 32 for node_id in engine.validators()):
-        fail("validators() are node ids of 32 bytes")
+        fail_requirement("validators() are node ids of 32 bytes")
     for number in range(1, chain.head.number + 1):
         header, parent = chain.canonical(number), chain.canonical(number - 1)
         if header is None or parent is None:
-            fail("the adopted branch is unbroken")
+            fail_requirement("the adopted branch has a block at every height")
         engine.check_header(header, parent, chain.header, exam.now)
         weight, reward = engine.weight(header), engine.reward(number)
         if type(weight) is not int or weight < 0 or type(reward) is not int or reward < 0:
-            fail("weight and reward are integers, not negative")
+            fail_requirement("weight and reward are integers, not negative")
         certificate = chain.certificate(header.hash)
         if engine.needs_certificate and number <= chain.finalized.number:
             claims = engine.check_certificate(header, certificate)
             if not claims or not all(exam.signatures.holds(claim) for claim in claims):
-                fail(f"the certificate of block {number} proves it")
+                fail_requirement(f"the certificate of block {number} proves it final")
     first_blocks = {other.chain.canonical(1) for other in exam.instances}
     if engine.needs_certificate and len(first_blocks) != 1:
-        fail("all engines agree on block 1")
+        fail_requirement("all engines agree on block 1")
 
 
 def _check_determinism(exam: ExamWorld) -> None:
@@ -271,7 +273,7 @@ def _check_determinism(exam: ExamWorld) -> None:
         for index, step in enumerate(replica.history):
             # `feed` passes the event to the engine, applies its effects on the chain, and returns all its effects.
             if feed(engine, chain, step.event) != step.effects:
-                fail(f"the same events give the same effects (event {index}, {type(step.event).__name__})")
+                fail_requirement(f"the same events give the same effects (event {index}, {type(step.event).__name__})")
 
 
 def _check_copies(exam: ExamWorld) -> None:
@@ -283,10 +285,10 @@ def _check_copies(exam: ExamWorld) -> None:
     try:
         copied = deepcopy((engine, chain))
     except Exception as error:
-        fail(f"an engine can be copied: {error!r}")
+        fail_requirement(f"an engine can be copied: {error!r}")
     for pair in (copied, (engine, chain)):
         if not _replay_matches(*pair, history[copied_at : copied_at + COPY_EVENTS]):
-            fail("an engine can be copied, and the copy is independent")
+            fail_requirement("an engine can be copied, and the copy is independent")
 
 
 def _replay_matches(engine: Engine, chain: LightChain, history: Sequence[Step]) -> bool:
@@ -308,7 +310,7 @@ def check_absence(degraded: ExamWorld, *, tolerates_one_failure: bool) -> bool:
         return True
     slowest = max(chains, key=lambda chain: len(chain.pool))
     if tolerates_one_failure or len(slowest.included) > len(slowest.pool):
-        fail(f"transactions are executed when one replica has failed: {len(slowest.pool)} stay pending")
+        fail_requirement(f"transactions are executed when one replica has failed: {len(slowest.pool)} stay pending")
     return False
 
 
@@ -319,22 +321,22 @@ def _check_codec(exam: ExamWorld, degraded: ExamWorld) -> None:
         payload = engine.encode(message)
         decoded = engine.decode(payload)
         if engine.encode(decoded) != payload:
-            fail(f"{message.kind}: decoding and encoding gives the same bytes")
+            fail_requirement(f"{message.kind}: decoding and encoding gives the same bytes")
         # A closed message is an undecoded envelope for a nested engine that is not running.
         if is_closed(decoded):
             if decoded.claims():
-                fail(f"{message.kind}: a closed message has no claims")
+                fail_requirement(f"{message.kind}: a closed message has no claims")
             continue
         if carries_block(message) and carries_block(decoded):
             if decoded.block is not None:
-                fail(f"{message.kind}: the body does not travel with the message")
+                fail_requirement(f"{message.kind}: the body does not travel with the message")
             if decoded.header != message.header:
-                fail(f"{message.kind}: the header round-trips through the codec")
+                fail_requirement(f"{message.kind}: the header round-trips through the codec")
             decoded = decoded.with_block(message.block) if message.block is not None else decoded
         if decoded != message:
-            fail(f"{message.kind} round-trips through the codec")
+            fail_requirement(f"{message.kind} round-trips through the codec")
         if not all(exam.signatures.holds(claim) for claim in decoded.claims()):
-            fail(f"{message.kind} of {author.hex()[:8]}: every signature in it verifies")
+            fail_requirement(f"{message.kind} of {author.hex()[:8]}: every signature in it verifies")
     _fuzz_codec(exam, engine)
 
 
@@ -354,14 +356,14 @@ def _fuzz_codec(exam: ExamWorld, engine: Engine) -> None:
         except DecodeError:
             pass
         except Exception as error:
-            fail(f"decode raises DecodeError only: {error!r} for {sample.hex()}")
+            fail_requirement(f"decode raises DecodeError only: {error!r} for {sample.hex()}")
         try:
             engine.check_certificate(header, sample)
         except InvalidCertificate:
             continue
         except Exception as error:
-            fail(f"check_certificate raises InvalidCertificate only: {error!r} for {sample.hex()}")
-        fail(f"random bytes are rejected as a certificate: {sample.hex()}")
+            fail_requirement(f"check_certificate raises InvalidCertificate only: {error!r} for {sample.hex()}")
+        fail_requirement(f"random bytes are rejected as a certificate: {sample.hex()}")
 
 
 def _check_records(exam: ExamWorld) -> None:
@@ -370,7 +372,9 @@ def _check_records(exam: ExamWorld) -> None:
     if signed_kinds and not any(
         isinstance(effect, Persist) for replica in exam.instances for effect in replica.effects()
     ):
-        fail(f"engines that sign ({', '.join(signed_kinds)}) keep records, or they may equivocate after a crash")
+        fail_requirement(
+            f"engines that sign ({', '.join(signed_kinds)}) keep records, or they may equivocate after a crash"
+        )
     replica, disk = exam[0], Disk()
     for index, step in enumerate(replica.history):
         has_sent_signed = False
@@ -379,7 +383,7 @@ def _check_records(exam: ExamWorld) -> None:
                 has_sent_signed = has_sent_signed or _has_signed(replica.node_id, effect.message)
             elif isinstance(effect, Persist):
                 if has_sent_signed and not disk.records:
-                    fail(f"the first record is written before the first signed message (event {index})")
+                    fail_requirement(f"the first record is written before the first signed message (event {index})")
                 disk.store(effect)
         # At about 25 points of the history, start an engine from the records so far and give it the last 20 steps
         # again. The only requirement is that it does not raise.
@@ -425,11 +429,13 @@ def _check_invalid_events(exam: ExamWorld) -> None:
         try:
             effects = engine.handle(event)
         except Exception as error:
-            fail(f"no event makes the engine raise: {error!r} for {type(event).__name__}")
+            fail_requirement(f"no event makes the engine raise: {error!r} for {type(event).__name__}")
         for effect in effects:
             apply_to_chain(chain, effect)
         if kind in (1, 2) and any(isinstance(effect, Adopt | Finalize | Accuse) for effect in effects):
-            fail(f"an event that breaks the protocol changes nothing: {type(event).__name__} gave {effects!r}")
+            fail_requirement(
+                f"an event that breaks the protocol changes nothing: {type(event).__name__} gave {effects!r}"
+            )
     _check_invalid_headers(exam, engine)
 
 
@@ -451,8 +457,8 @@ def _check_invalid_headers(exam: ExamWorld, engine: Engine) -> None:
         except InvalidHeader:
             continue
         except Exception as error:
-            fail(f"check_header raises InvalidHeader only: {error!r}")
-        fail("a header before its parent or a million years ahead is refused")
+            fail_requirement(f"check_header raises InvalidHeader only: {error!r}")
+        fail_requirement("a header dated before its parent or a million years ahead is refused")
 
 
 def _check_votes(exam: ExamWorld) -> None:
@@ -477,9 +483,9 @@ def _check_parameters(exam: ExamWorld) -> None:
         exam.factory(setup)
     except ConfigError as error:
         if f"config.protocol.{key}" not in str(error):
-            fail(f"the error for an unknown parameter names its path: {error}")
+            fail_requirement(f"the error for an unknown parameter names its path: {error}")
     else:
-        fail("an unknown parameter is refused")
+        fail_requirement("an unknown parameter is refused")
 
 
 __all__ = ["check_absence", "check_engine", "questions"]

@@ -3,7 +3,8 @@
 A host may hold votes back and deliver them together, as one `Gathered` event (`engine.vote_counting`). For that, the
 engine describes each vote as a *ballot*: its author, its `place` (phase, view and height) and the `statement` that it
 supports there. A ballot must depend on the message alone, be signed by its author, and be consistent. Votes delivered
-in a batch must have the same effects as votes delivered singly. `fail` raises with the property that should have held.
+in a batch must have the same effects as votes delivered singly. `fail_requirement` raises with the property that should
+have held.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -14,7 +15,7 @@ from raclette.engine.effects import Adopt, Broadcast, Effect, Finalize, Publish,
 from raclette.engine.events import Event, Gathered, Received
 from raclette.engine.message import Message
 from raclette.engine.vote_counting import CountsVotes, VoteInfo
-from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail
+from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail_requirement
 from raclette.primitives.randomness import Random
 from raclette.sim.harness.replica import feed
 
@@ -33,25 +34,27 @@ def check_ballots(engines: Sequence[Engine], messages: Iterable[tuple[bytes, Mes
         ballots = [read(message) if read is not None else None for read in readers]
         ballot = ballots[0]
         if any(other != ballot for other in ballots):
-            fail(f"{message.kind}: every engine returns the same ballot for it")
+            fail_requirement(f"{message.kind}: every engine returns the same ballot for it")
         if ballot is None:
             continue
         _check_ballot(message, ballot)
         if statements.setdefault((ballot.author, ballot.place), ballot.statement) != ballot.statement:
-            fail(f"{message.kind}: an honest engine makes one statement per ballot place")
+            fail_requirement(f"{message.kind}: an honest engine makes one statement per ballot place")
 
 
 def _check_ballot(message: Message, ballot: VoteInfo) -> None:
     hash(ballot.place)  # raises TypeError unless a host can use it as a key
     if ballot.author not in {claim.author for claim in message.claims()}:
-        fail(f"{message.kind}: a vote's author has signed it")
+        fail_requirement(f"{message.kind}: a vote's author has signed it")
     acts_at = ballot.acts_at
     if not acts_at or acts_at[0] < 1 or any(a >= b for a, b in pairwise(acts_at)):
-        fail(f"{message.kind}: the counts at which the engine acts are ascending and at least 1, not {acts_at}")
+        fail_requirement(
+            f"{message.kind}: the counts at which the engine acts are ascending and at least 1, not {acts_at}"
+        )
     # Both are heights. A host may drop the vote once block `useless_from` is final, or already at `spent_from` if the
     # last count of `acts_at` was reached.
     if ballot.spent_from > ballot.useless_from:
-        fail(f"{message.kind}: a ballot's spent_from is at most its useless_from")
+        fail_requirement(f"{message.kind}: a ballot's spent_from is at most its useless_from")
 
 
 def check_gathering(exam: ExamWorld, replica: RecordedReplica) -> None:
@@ -63,7 +66,7 @@ def check_gathering(exam: ExamWorld, replica: RecordedReplica) -> None:
     events = gathered(engine, [step.event for step in replica.history])
     effects = [effect for event in events for effect in feed(engine, chain, event)]
     if _summarise(engine, effects) != _summarise(engine, replica.effects()):
-        fail("votes handed over together have the effects that they have one by one")
+        fail_requirement("votes handed over together have the effects that they have one by one")
 
 
 def gathered(engine: CountsVotes, history: History) -> Iterator[Event | bytes]:
@@ -96,7 +99,7 @@ def check_batches(engine: Engine, messages: Sequence[Message], rng: Random, now:
         try:
             engine.handle(Gathered(now, batch))
         except Exception as error:
-            fail(f"no batch of messages makes the engine raise: {error!r}")
+            fail_requirement(f"no batch of messages makes the engine raise: {error!r}")
 
 
 def _summarise(engine: CountsVotes, effects: Iterable[Effect]) -> list[tuple[object, ...]]:

@@ -80,9 +80,14 @@ class RecordedReplica(Replica):
         return (effect for step in self.history for effect in step.effects)
 
 
-def fail(claim: str) -> NoReturn:
-    """Raise InvariantBroken for a violated property."""
-    raise InvariantBroken(f"engine exam: {claim}")
+def fail(problem: str) -> NoReturn:
+    """Raise InvariantBroken with a text that says what went wrong."""
+    raise InvariantBroken(f"engine exam: {problem}")
+
+
+def fail_requirement(requirement: str) -> NoReturn:
+    """Raise InvariantBroken with a text that says what should have held."""
+    fail(f"requirement not met: {requirement}")
 
 
 def search_nonce(header: Header, target: int) -> Header | None:
@@ -192,11 +197,11 @@ class ExamWorld(EngineWorld):
         if isinstance(event, TimerFired):
             self._fired[event.name] += 1
             if self._fired[event.name] > EXAM_EVENTS // 2 and self.now < self.start_time + SECOND:
-                fail(f"timer {event.name!r} fires again and again: delays are in nanoseconds, as 5 * MILLISECOND")
+                fail(f"timer {event.name!r} fires again and again: give delays in nanoseconds, as in 5 * MILLISECOND")
 
     def timer(self, replica: Replica, name: str, delay: int) -> None:
         if delay < 0:
-            fail(f"timer {name!r} is set {delay} ns ahead")
+            fail(f"timer {name!r} has the negative delay {delay} ns; use a delay of at least 0")
         super().timer(replica, name, delay)
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:

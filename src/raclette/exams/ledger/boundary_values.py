@@ -50,9 +50,9 @@ def _compare_admission_with_execution(
         _, after_empty_block = run(ledger, context, [], entries)
         claim(after == after_empty_block, "what cannot be executed leaves no trace")
     elif execution.receipts[0].succeeded:
-        claim(is_executable, "what a block carries out is admitted, with the next nonce, and covered")
+        claim(is_executable, "a transaction that succeeds is also admitted, with the next nonce and enough funds")
     supply_growth = ledger.supply(after.items()) - ledger.supply(entries.items())
-    claim(supply_growth == context.reward, "supply grows by the reward and by nothing else, at the borders too")
+    claim(supply_growth == context.reward, "supply grows by the reward and by nothing else, also at boundary values")
 
 
 def _standing_if_admitted(

@@ -46,10 +46,10 @@ class ExamState(DictState):
         super().set(key, value)
 
 
-def claim(holds: bool, words: str) -> None:
-    """Raise InvariantBroken with `words` unless `holds` is true."""
+def claim(holds: bool, requirement: str) -> None:
+    """Raise InvariantBroken unless `holds` is true. `requirement` says what should have held."""
     if not holds:
-        raise InvariantBroken(f"ledger exam: {words}")
+        raise InvariantBroken(f"ledger exam: requirement not met: {requirement}")
 
 
 def run(

@@ -44,7 +44,9 @@ def questions(make_ledger: MakeLedger, samples: LedgerSamples) -> Iterator[Quest
     A check's name is the question's text, and its docstring is the hint shown on failure.
     """
     yield Question("there are samples", "provide at least two valid transactions and one invalid one")
-    claim(len(samples.valid) >= 2 and len(samples.invalid) >= 1, "the samples have two valid and an invalid one")
+    claim(
+        len(samples.valid) >= 2 and len(samples.invalid) >= 1, "the samples have two valid and an invalid transaction"
+    )
     for check in _CHECKS:
         yield Question(check.__name__.strip("_").replace("_", " "), " ".join((check.__doc__ or "").split()))
         check(make_ledger, samples)
@@ -74,7 +76,7 @@ def _decoding_is_a_function_of_bytes(make_ledger: MakeLedger, samples: LedgerSam
         claim(transaction.raw == raw and transaction.hash == keccak256(raw), "a transaction keeps its bytes and hash")
         claim(transaction.fee >= 0 and transaction.gas > 0, "a transaction has a price and a positive gas")
         # `conflicts` are keys that only one transaction may consume, such as the outputs that it spends.
-        claim(transaction.nonce is not None or bool(transaction.conflicts), "a nonce or conflicts order a transaction")
+        claim(transaction.nonce is not None or bool(transaction.conflicts), "a transaction has a nonce or `conflicts`")
 
 
 def _damaged_bytes_are_refused(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
@@ -99,10 +101,10 @@ def _decode_or_none(ledger: Ledger, raw: bytes) -> Transaction | None:
     try:
         return ledger.decode(raw)
     except Refused as refusal:
-        claim(bool(refusal.reason) and " " not in refusal.reason, "a refusal has a slug")
+        claim(bool(refusal.reason) and " " not in refusal.reason, "a refusal has a slug: a code without spaces")
         return None
     except Exception as other:
-        raise InvariantBroken(f"ledger exam: decode raises Refused only, not {other!r}") from other
+        raise InvariantBroken(f"ledger exam: requirement not met: decode raises Refused only, not {other!r}") from other
 
 
 def _admission_is_read_only(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
@@ -114,8 +116,8 @@ def _admission_is_read_only(make_ledger: MakeLedger, samples: LedgerSamples) -> 
     standing = ledger.admit(valid[0], state)
     claim(standing == ledger.admit(valid[0], state), "admission twice gives the same standing")
     claim(standing.next_nonce == valid[0].nonce, "the first valid transaction has its sender's next nonce")
-    claim(standing.futile is None, f"the first valid transaction does what it asks for, not: {standing.futile}")
-    claim(0 <= standing.cost <= standing.funds, "an admitted transaction is covered")
+    claim(standing.futile is None, f"the first valid transaction succeeds, but `admit` reports {standing.futile}")
+    claim(0 <= standing.cost <= standing.funds, "an admitted transaction is covered by its sender's funds")
     execution, _ = run(ledger, samples.context, [valid[0]], entries)
     claim(execution.included == [valid[0]], "what is admitted with the next nonce can be executed")
     for raw in samples.invalid:
@@ -167,7 +169,9 @@ def _a_bad_block_changes_nothing(make_ledger: MakeLedger, samples: LedgerSamples
             state.revert(checkpoint)
             claim(state.entries == entries, "a bad block reverts to the state before")
         else:
-            raise InvariantBroken("ledger exam: a block with an invalid transaction raises InvalidBlock")
+            raise InvariantBroken(
+                "ledger exam: requirement not met: a block with an invalid transaction raises InvalidBlock"
+            )
         execution, after = run(ledger, samples.context, valid, state.entries)
         _, expected = run(make_ledger(), samples.context, valid, entries)
         claim(execution.included == valid and after == expected, "a ledger remembers nothing of a bad block")
@@ -224,7 +228,7 @@ def _gas_is_counted_and_bounded(make_ledger: MakeLedger, samples: LedgerSamples)
         run(ledger, tight, valid, entries)
     except InvalidBlock:
         return
-    raise InvariantBroken("ledger exam: a block over its gas limit raises InvalidBlock")
+    raise InvariantBroken("ledger exam: requirement not met: a block over its gas limit raises InvalidBlock")
 
 
 def _base_fee_and_gas_limit_follow_from_the_parent(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
@@ -259,7 +263,7 @@ def _mentions_follow_from_transaction_and_receipt(make_ledger: MakeLedger, sampl
     mentions_of, other_mentions_of = mention_finder(ledger), mention_finder(make_ledger())
     for transaction, receipt in zip(valid, execution.receipts, strict=True):
         mentions = mentions_of(transaction, receipt)
-        claim(mentions == other_mentions_of(transaction, receipt), "two ledgers mention the same")
+        claim(mentions == other_mentions_of(transaction, receipt), "two ledgers return the same `mentions`")
         claim(
             all(SENT <= kind <= WAS_HAD_BY and len(subject) >= ADDRESS_BYTES for kind, subject, _ in mentions),
             "each mention has a known kind and an address",
@@ -273,7 +277,7 @@ def _unknown_queries_raise_misuse(make_ledger: MakeLedger, samples: LedgerSample
         ledger.query("no such question", [], ExamState(entries))
     except Misuse:
         return
-    raise InvariantBroken("ledger exam: an unknown query raises Misuse")
+    raise InvariantBroken("ledger exam: requirement not met: an unknown query raises Misuse")
 
 
 _CHECKS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (

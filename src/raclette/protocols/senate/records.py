@@ -84,7 +84,7 @@ def _read(codec: Codec, state: Restored, key: bytes, value: bytes) -> None:
     elif key == ROUND_KEY:
         message = codec.decode(value)
         if not isinstance(message, RoundChange):
-            raise DecodeError("record-round", f"{message.kind} is no justification of a round")
+            raise DecodeError("record-round", f"{message.kind} is not a justification of a round")
         state.round = message
     elif key.startswith(BODY):
         state.blocks.append(Block.decode(value))

@@ -70,7 +70,7 @@ def model_questions() -> Iterator[Question]:
     )
     for seed in range(CASES):
         breaches = run_case(seed).breaches
-        claim(not breaches, "; ".join(map(str, breaches)))
+        claim(not breaches, "the treasury agrees with its model: " + "; ".join(map(str, breaches)))
 
 
 class _ExamWithModel(Exam):
