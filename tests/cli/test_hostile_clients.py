@@ -36,8 +36,8 @@ ANSWERS = {
 @pytest.mark.slow
 @pytest.mark.parametrize("name", LOADS)
 def test_hostile_clients_send_what_a_node_answers(name: str, server: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    small = {"CLIENTS": 1, "CONNECTIONS": 1, "BODY_BYTES": 2_000, "AT_ONCE": 2}
-    codes = {"ENDLESS": "0x00", "LONG_ANSWER": "0x60405ff3"}  # stop at once; return 64 zeros
+    small = {"CLIENTS": 1, "CONNECTIONS": 1, "BODY_BYTES": 2_000, "PIPELINE_DEPTH": 2}
+    codes = {"ENDLESS_CODE": "0x00", "LONG_ANSWER_CODE": "0x60405ff3"}  # stop at once; return 64 zeros
     for constant, value in (small | codes).items():
         monkeypatch.setattr(hostile_clients, constant, value)
 

@@ -34,7 +34,7 @@ def test_registry_lists_a_new_folder_after_the_others(tmp_path: Path, monkeypatc
         (tmp_path / name / "__init__.py").touch()
     (tmp_path / "__pycache__").mkdir()
     monkeypatch.setattr(protocols, "__file__", str(tmp_path / "__init__.py"))
-    assert protocols._built_in() == [*ORDER, "agora", "zeta"]
+    assert protocols._built_in_names() == [*ORDER, "agora", "zeta"]
 
 
 @pytest.mark.slow
