@@ -41,14 +41,17 @@ def accounts_listed(text: str, cap: int | None = None, currency: Currency | None
     # JSON, perhaps after a Markdown fence or a comment, or Anvil's compressed JSON.
     if start.startswith(("{", "[", "`", "/")) or _GZIP_IN_HEX.match(start):
         try:
-            return accounts_of(parse_state(text if hex_in(text) is None else unpack(text.encode())), cap)
+            is_plain_json = hex_in(text) is None
+            return accounts_of(parse_state(text if is_plain_json else unpack(text.encode())), cap)
         except TextError:
             raise
         except (ConfigError, ValueError) as error:
             raise TextError(str(error)) from None
     if cap is not None:
         raise TextError("is a table, but --alloc-cap works only with JSON; remove --alloc-cap")
-    table = parse_table(text, lambda names: any(name in _ADDRESS_HEADERS for name in names), is_like_address)
+    table = parse_table(
+        text, is_header=lambda names: any(name in _ADDRESS_HEADERS for name in names), is_item=is_like_address
+    )
     show = partial(_describe_account, currency=currency)
     reading = collect("account", _from_table(table, currency), table.remarks, show, may_repeat=False)
     total = sum(int(entry["balance"]) for _, entry in reading.items)
@@ -62,6 +65,7 @@ def _from_table(table: Table, currency: Currency | None) -> Iterator[tuple[int, 
     """Yield (line number, address, account) for each row; `collect` detects duplicates by the address."""
     address_column = table.column(_ADDRESS_HEADERS)
     currency_names = () if currency is None else (currency.name, currency.symbol)
+    # The header may name a unit, as in "balance (wei)". One unit of the chain's own currency is one coin.
     balance_column, unit = table.column_with_unit(
         _BALANCE_HEADERS, {*UNITS, *filter(None, map(column_name, currency_names))}
     )
@@ -73,9 +77,8 @@ def _from_table(table: Table, currency: Currency | None) -> Iterator[tuple[int, 
         with at_line(row.line):
             owner = parse_address(table.cell(row, address_column))
             text = table.amount(row, balance_column, unit, currency and currency.decimals)
-            wei = parse_amount(
-                next((text.removesuffix(end) for end in currency_names if text.endswith(f" {end}")), text)
-            )
+            without_currency = (text.removesuffix(name) for name in currency_names if text.endswith(f" {name}"))
+            wei = parse_amount(next(without_currency, text))
         yield row.line, owner, (checksum_address(owner), {"balance": str(wei)})
 
 
@@ -84,7 +87,7 @@ def accounts_of(document: Any, cap: int | None = None) -> Reading[Account]:
     accounts, notes = imported(document, cap)
     if not accounts:
         return Reading([], [], ["0 accounts", *notes])
-    # Line number 0 means unknown.
+    # `collect` takes (line number, key for detecting duplicates, account). Line number 0 means unknown.
     entries = ((0, owner.lower().removeprefix("0x"), (owner, entry)) for owner, entry in accounts.items())
     return collect("account", entries, lambda: notes, _describe_account, may_repeat=False)
 

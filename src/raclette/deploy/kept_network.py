@@ -4,7 +4,8 @@ On a restart, the options are compared with the stored genesis, lost files are r
 previous port if that is free. Besides the nodes there is a *tracker*, which tells them each other's addresses.
 
 A *term* is the period of one validator set. A *reset* is a file with which operators begin a term without a vote. The
-*wallet page* is a browser wallet that the first node serves.
+*wallet page* is a browser wallet that the first node serves. *Kept* means stored in the folder by an earlier run.
+A network's `members` are its `nodes` plus the *late* nodes, which start only on request.
 """
 
 import asyncio
@@ -84,7 +85,7 @@ def as_kept(plan: NetworkPlan, typed_options: Collection[str]) -> NetworkPlan:
     if stored is None:
         return plan
     owners = sample_owners(stored)
-    if not {"accounts", "start"} & set(typed_options):
+    if not {"accounts", "start"} & set(typed_options):  # --start names a preset of initial balances
         plan = replace(plan, alloc=owners, accounts=len(owners))
     stored_values = {
         "protocol": stored.protocol,
@@ -120,9 +121,9 @@ class PersistentNetwork(LocalNetwork):
             self.notes = _notes_on_lost_files(plan, self._kept, self._term) + _share_resets(plan)
             if not (plan.folder / "faucet.key").exists():
                 plan = replace(plan, faucet=0)
-        avoid_ports(_last_ports(plan.folder))
+        avoid_ports(_last_ports(plan.folder))  # `free_port` must not hand out a port that a process wants back
         self._moves: list[MovedPort] = []
-        super().__init__(plan)
+        super().__init__(plan)  # chooses the ports, which fills `_moves`
         self.moved = port_warnings(self._moves)
 
     @property
@@ -220,7 +221,7 @@ def with_wallet_page(plan: NetworkPlan, rpc_port: int, lan: str = "") -> tuple[N
     """
     previous_port = 0
     with suppress(OSError, ConfigError, LookupError, TypeError):
-        previous_port = parse_host_port(read_toml(plan.folder / "node-0" / "node.toml")["wallet_page"]["listen"][0])[1]
+        _, previous_port = parse_host_port(read_toml(plan.folder / "node-0" / "node.toml")["wallet_page"]["listen"][0])
     node_ports = {*_last_ports(plan.folder), *(range(rpc_port, rpc_port + plan.nodes + plan.late) if rpc_port else ())}
     avoid_ports(node_ports)
     hosts = dict.fromkeys(host for host in (LOOPBACK, lan) if host)
@@ -231,9 +232,10 @@ def with_wallet_page(plan: NetworkPlan, rpc_port: int, lan: str = "") -> tuple[N
         if 0 < port < 2**16
         and port not in node_ports
         and all(can_listen(port, host) for host in hosts)
-        and hold_port(port)
+        and hold_port(port)  # reserves it, unless a concurrent program has
     )
-    moved = port_warnings([MovedPort("wallet page", previous_port or default_port or port, port)])
+    wanted_port = previous_port or default_port or port
+    moved = port_warnings([MovedPort("wallet page", wanted_port, port)])  # empty if the two are equal
     consequence = _PAGE_MOVED if previous_port else ""
     addresses = tuple(f"{host}:{port}" for host in hosts)
     return replace(plan, wallet_page=addresses), [warning + consequence for warning in moved]
@@ -311,6 +313,7 @@ def _check_same_network(plan: NetworkPlan, stored: Genesis) -> None:
         )
     if plan.founding is not None:
         check_same_currency(plan.founding, stored, plan.folder)
+    # Compare the actions that need a permission.
     # Genesis may have gained ISSUE and ORGANISE automatically, so they do not count as a difference.
     restricted, wanted = set(stored.ledger_parameters.get(PERMISSIONS, ())) - {ISSUE}, {ADMIN, *plan.restricted}
     if plan.restricted and restricted not in (wanted, wanted | {ORGANISE}):
@@ -344,6 +347,7 @@ def _notes_on_lost_files(plan: NetworkPlan, stored: Genesis, term: Term | None) 
     validators = stored.protocol_parameters.get("validators")
     names = [f"node-{index}" for index in range(plan.nodes)]
     without_key = [name for name in names if not (plan.folder / name / "node.key").exists()]
+    # While the fixed validators of genesis are in office, each lost key is a lost vote.
     if (
         term is None
         and isinstance(validators, list)

@@ -6,6 +6,8 @@ Two things make that more than `Chain.adopt`:
    ledger files them under the parent's hash, which sibling blocks share, so they are swapped with the branch.
 2. An *idle run* is a long sequence of empty blocks, which is appended and deleted in bulk. A deleted run and the blocks
    on top of it are *detached*: the chain no longer holds them, but they can be rebuilt from here.
+
+The chain *holds* a block (`held_header`) if it has the block on any branch, and so can `adopt` it as its head.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -53,6 +55,7 @@ class Branches:
 
     def append(self, run: IdleRun) -> Sequence[EncodedHeader]:
         """Append `run`, whose parent must be the current head, and return its headers."""
+        # Under EIP-2935, even an empty block writes its parent's hash to the state. The recorder computes these writes.
         recorder = HashRecorder(self._chain) if run.records_hashes else None
         headers = run.headers(recorder)
         # The chain may still hold the run's first blocks, on a reverted branch. Adopt those, and append the rest.
@@ -71,6 +74,7 @@ class Branches:
 
         Returns the removed blocks, newest first. An idle run is represented by its last block alone.
         """
+        # Walk back through the detached segments to a block that the chain holds. They are rebuilt oldest first.
         missing, ancestor = list[Detached](), head
         while self._chain.held_header(ancestor) is None and (segment := self._detached.get(ancestor)) is not None:
             missing.append(segment)
@@ -108,13 +112,13 @@ class Branches:
             if last is None or last.number <= common_height:
                 break
             self._runs.pop()
-            if last.number - appended >= common_height:  # else the run stays in part, as ordinary blocks
+            # If the branches part within the run, it is not deleted, and its blocks count as ordinary ones from now on.
+            if last.number - appended >= common_height:
                 removed += [*self._move_head(last.hash), last]
                 self._forget_inputs(self._chain.head.hash)
                 self._detached[last.hash] = run
-                self._detached.update(
-                    (block.hash, (block, reward)) for block, reward in self._chain.remove_idle(appended)
-                )
+                blocks_on_top = self._chain.remove_idle(appended)  # these are deleted along with the run
+                self._detached.update((block.hash, (block, reward)) for block, reward in blocks_on_top)
         return removed
 
     def _move_head(self, head: bytes) -> list[Header]:

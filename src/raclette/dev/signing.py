@@ -44,6 +44,7 @@ class Signing:
     async def send_unsigned(self, context: Context, fields: dict[str, Any]) -> str:
         """Send a transaction for any account, with or without its key."""
         try:
+            # On a forked chain, building may need remote state, which `run_fetching` fetches before it tries again.
             transaction = await self._backend.run_fetching(lambda: self._build_transaction(context, fields))
             return hex_data(await self._backend.submit_decoded(transaction))
         except Refused as refused:
@@ -73,7 +74,7 @@ class Signing:
             affordable_gas = (
                 min(ledger.transaction_gas_max, spendable // max_fee) if max_fee else ledger.transaction_gas_max
             )
-            gas = max(affordable_gas, ledger.gas_for(to, data, access_list))
+            gas = max(affordable_gas, ledger.gas_for(to, data, access_list))  # at least the intrinsic gas
         nonce = fields.get("nonce", view.next_nonce(sender))
         common = {"chain_id": chain_id, "nonce": nonce, "to": to, "value": value, "data": data, "gas": gas}
         common |= {"max_fee": max_fee, "access_list": access_list}
@@ -143,10 +144,10 @@ class Signing:
         add("personal_sign", Reads.NODE, message, address, password, returns="data")(self.sign_personal)
         for name in ("eth_signTypedData", "eth_signTypedData_v3", "eth_signTypedData_v4"):
             add(name, Reads.NODE, address, Parameter("typed", ANYTHING), returns="data")(self.sign_typed)
-        both, wanted = "anvil hardhat", Parameter("wanted", BOOLEAN)
-        register_prefixed(table, both, "impersonateAccount", self.impersonate, address)
-        register_prefixed(table, both, "stopImpersonatingAccount", self.stop_impersonating, address)
+        prefixes, wanted = "anvil hardhat", Parameter("wanted", BOOLEAN)
+        register_prefixed(table, prefixes, "impersonateAccount", self.impersonate, address)
+        register_prefixed(table, prefixes, "stopImpersonatingAccount", self.stop_impersonating, address)
         # Ganache's names. Brownie uses the first for any chain that it has not started itself.
         add("evm_unlockUnknownAccount", Reads.NODE, address, returns="null")(self.impersonate)
         add("evm_lockUnknownAccount", Reads.NODE, address, returns="null")(self.stop_impersonating)
-        register_prefixed(table, both, "autoImpersonateAccount", self.impersonate_all, wanted)
+        register_prefixed(table, prefixes, "autoImpersonateAccount", self.impersonate_all, wanted)

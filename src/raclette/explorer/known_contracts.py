@@ -65,7 +65,7 @@ class ArtifactIndex:
         self._folders = (*folders, keep) if keep else tuple(folders)
         self._upload_folder = keep
         self._bundled = [bundled(name) for name in NAMES]
-        self._proven: list[Compiled] = []
+        self._proven: list[Compiled] = []  # verified uploads, oldest first
         # Parsed files by path.
         self._files: dict[str, _File] = {}
         # By code hash: the results of successful searches, and the time of each failed one.
@@ -79,6 +79,7 @@ class ArtifactIndex:
     def find(self, code: bytes) -> KnownContract | None:
         """Return the contract with this code, or None."""
         digest = keccak256(code)
+        # Do not search for known code, or for code whose search has failed a moment ago.
         if digest in self._known or monotonic() - self._missed_at.get(digest, -RETRY_AFTER_S) < RETRY_AFTER_S:
             return self._known.get(digest)
         known = self._search(code)
@@ -112,7 +113,7 @@ class ArtifactIndex:
             return
         published = self.find(code)
         if published is not None and verified.sources.keys() <= published.sources.keys():
-            return
+            return  # the upload adds no source file
         # The uploaded bytecode is not verified, so one zero byte stands in for it.
         artifact = Compiled(
             verified.name, code=b"\0", interface=verified.interface, metadata=metadata, sources=verified.sources

@@ -15,7 +15,7 @@ from raclette.rpc.table import Context
 STANDARD_TOKEN_ABI: Interface = contract_called("Token").interface
 # Most answers cached, up to four for a contract.
 KNOWN_MAX = 10_000
-# Most characters shown of a symbol, and most decimals accepted.
+# Most characters shown of a symbol, and most decimals accepted (10**77 still fits in 256 bits).
 SYMBOL_MAX, DECIMALS_MAX = 16, 77
 # Gas limit of each call.
 CALL_GAS_LIMIT = 100_000
@@ -49,7 +49,9 @@ class TokenCache:
 
     def cached(self, address: bytes) -> Token | None:
         """Return the last result of `of` without calling the contract."""
-        return _unit(*(self._answers.get((address, name), (b"", None))[1] for name in ("symbol", "decimals")))
+        _, symbol = self._answers.get((address, "symbol"), (b"", None))
+        _, decimals = self._answers.get((address, "decimals"), (b"", None))
+        return _unit(symbol, decimals)
 
     async def of(self, context: Context, address: bytes) -> Token | None:
         """Return a contract's token unit, or None if it is not a token."""
@@ -87,7 +89,7 @@ async def _call_getter(context: Context, address: bytes, function: str) -> Any:
     """Call a function without arguments at the head; return None if that fails."""
     fields = {"to": address, "input": STANDARD_TOKEN_ABI.call(function), "gas": CALL_GAS_LIMIT}
     try:
-        call = await prepare_call(context, fields, context.view.head, accounts={}, block={})
+        call = await prepare_call(context, fields, context.view.head, accounts={}, block={})  # no overrides
         result = await call.ask()
         return STANDARD_TOKEN_ABI.answer(function, result.output) if result.succeeded else None
     except (RpcError, DecodeError):

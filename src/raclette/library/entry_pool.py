@@ -47,6 +47,7 @@ class _PendingState:
         return keys_over(self._head.keys(prefix), self._changes, prefix)
 
     def candidates(self, indexer: Indexer, term: int) -> Iterator[bytes]:
+        """Yield the keys whose values may match the search term, pending ones first (`chain.state_index`)."""
         yield from self._indexes.candidates(indexer, term, self._changes.items)
         yield from candidates_in(self._head, indexer, term)
 
@@ -61,7 +62,7 @@ class EntryPool(Mempool):
         # dictionaries are keyed by hash, in the pool's order.
         self._checked: dict[bytes, Changes] = {}
         self._unchecked: OrderedDict[bytes, Transaction] = OrderedDict()
-        self._merge_changes()
+        self._merge_changes()  # sets `_changes` and `_indexes`
         # Whether entries have become unchecked since the last `check`.
         self.needs_check = False
 
@@ -79,12 +80,13 @@ class EntryPool(Mempool):
             self._renew_budget()
         super().add(transaction, self._pending_state(), now, relayed=relayed)
         if relayed:
-            # If entries are still unchecked here, the budget is spent, and another check would not advance.
+            # A peer's entry is executed by a later `check`. Ask for one, unless earlier entries are still unchecked:
+            # then the budget is spent, and another check would not advance.
             self.needs_check = not self._unchecked
             self._unchecked[transaction.hash] = transaction
             return
         self._renew_budget()
-        if not self._execute(transaction):
+        if not self._execute(transaction):  # although the rule has just accepted it in `super().add`
             super().discard(transaction.hash)
             _log.warning("rule-unstable")
             raise Refused("rule", _UNSTABLE_RULE_MESSAGE)
@@ -112,7 +114,7 @@ class EntryPool(Mempool):
         """
         returned, mined = list(returned), dict.fromkeys(transaction.hash for transaction in included)
         expected_size = len(self) - len(mined)
-        self.included(included, state)
+        self.included(included, state)  # removes these entries, and any that conflict with them
         # If the new blocks took exactly the first checked entries, the other results remain valid.
         if not returned and len(self) == expected_size and list(islice(self._checked, len(mined))) == list(mined):
             for entry_hash in mined:
@@ -121,6 +123,7 @@ class EntryPool(Mempool):
             self.needs_check = bool(self._unchecked)
             return []
         if restored := [transaction for transaction in returned if transaction.hash not in mined]:
+            # The pool can only append, so empty it and refill it in the new order.
             later = [transaction for transaction, _ in self.waiting()]
             for transaction in later:
                 super().discard(transaction.hash)
@@ -185,6 +188,7 @@ class EntryPool(Mempool):
         return True
 
     def _refusal_of(self, transaction: Transaction) -> Refused | None:
+        """Return why the entry is invalid on the pending state, or None. This does not change the pool."""
         try:
             self.admit(transaction, self._pending_state())
         except Refused as refusal:
@@ -192,7 +196,7 @@ class EntryPool(Mempool):
         return None
 
     def _renew_budget(self) -> None:
-        """Begin a new turn, in which the ledger runs the rule to its end."""
+        """Begin a new turn without advancing the node's clock, which gives the rule a full budget of steps."""
         self._node.out.begin(self._node.out.now)
 
     def _pending_state(self) -> _PendingState:

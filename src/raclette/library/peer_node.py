@@ -3,7 +3,8 @@
 A stopped node keeps its store. Reads then run in the caller's thread; writes start a new node.
 
 `node` is the state machine, `host` performs its I/O, and `background` is the event loop's thread. `fates` tracks what
-becomes of the program's values. To *deliver* is to wait until other peers have those values in a block.
+becomes of the program's values. To *deliver* is to wait until other peers have those values in a block. `links`
+holds the connections to other peers and the tracker. `Peer` is the class with which a user's program embeds a node.
 """
 
 import asyncio
@@ -57,14 +58,14 @@ class PeerNode:
         self._lifecycle_lock = threading.RLock()
         self._is_stopped, self._is_closed = True, False
 
-    @explaining_edited_rule()
+    @explaining_edited_rule()  # rewords the error if the program's validation rule now refuses a stored value
     def launch(self, prepare: Callable[[], None] = lambda: None) -> None:
         """Start the thread and the node, then call `prepare` on that thread. Raises ConfigError, and as `prepare`.
 
         There is no deadline, since the work grows with the chain.
         """
         if self._folder is not None:
-            refuse_if_failed(self._folder)
+            refuse_if_failed(self._folder)  # raises if an earlier run has recorded a failed self-check
         # The newest blocks are replayed in the caller's thread, where Ctrl-C can interrupt them.
         self.node = open_library_node(self._config, self._store, self.fates)
         self.background = Background(self._name)
@@ -89,6 +90,7 @@ class PeerNode:
             self.launch()
 
     async def _start(self, prepare: Callable[[], None]) -> None:
+        """Start the host and the links. Their cleanup runs at once if this fails, and otherwise in `_shut_down`."""
         async with AsyncExitStack() as cleanup:
             self.host = LiveHost(
                 self.node,
@@ -96,6 +98,7 @@ class PeerNode:
                 self._store,
                 decode=self.node.decode,
                 view=self.node.view,
+                # No extra threads verify signatures, and only a protocol with proof of work (`seals`) needs a miner.
                 settings=HostSettings(self._name, gate_threads=0, data_dir=self._folder),
                 make_searcher=Miner if find_protocol(self._config.genesis.protocol).seals else None,
             )
@@ -140,7 +143,7 @@ class PeerNode:
 
         Raises NotRunning, and ConfigError if the port has been taken meanwhile.
         """
-        self.background.check_thread()
+        self.background.check_thread()  # raises on the node's own thread, which cannot wait for itself
         while True:
             with self._lifecycle_lock:
                 if self._is_closed:
@@ -193,7 +196,7 @@ class PeerNode:
             with self._lifecycle_lock:
                 self._stop()
                 self._links.is_offline = True
-                self._links.deliveries.named.clear()  # the next run does not dial them
+                self._links.deliveries.named.clear()  # the next run does not dial the peers named so far
         return count
 
     def wait_until(self, condition: Callable[[], bool], timeout: float) -> bool:

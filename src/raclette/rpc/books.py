@@ -75,6 +75,7 @@ class Books:
             raise server_error(
                 f"this node has pruned its blocks up to {date}; choose a period that begins later, or ask another node"
             )
+        # A journal cannot continue if blocks that it has yet to read are pruned, or its last block has left the chain.
         if journal is None or journal.top.number < base.number or view.canonical(journal.top.number) != journal.top:
             journal = self._journal = Journal(base)
         return journal
@@ -105,6 +106,7 @@ async def _members(context: Context, journal: Journal, period: range) -> list[di
     present: dict[bytes, bytes] = {}
     # Present address -> address at the end of the period, if they differ.
     at_end: dict[bytes, bytes] = {}
+    # Here, `_with_state` serves only to let the event loop run.
     async for index, _ in _with_state(context, journal, reversed(range(period.start, len(journal.movements)))):
         movement = journal.movements[index]
         sender, receiver = (

@@ -27,7 +27,7 @@ from raclette.store.contract import Reader
 
 # Missing blocks that a request indexes itself; a longer backlog is left to the node's background work.
 BEHIND_MAX = 100
-# Seconds that a request waits for an index that is built on demand.
+# Seconds that a request waits for an index that only queries build (`on_demand`), as on a development chain.
 CATCH_UP_S = 10.0
 
 
@@ -84,7 +84,7 @@ async def blocks_mentioning(reader: Reader, addresses: Iterable[bytes], first: i
         # Seek again for each block. That skips a busy address's other rows in the same block, and no database iterator
         # stays open across an `await`.
         found = places(reader, (SENT, MET), address, Place(start, 0), Place(last + 1, 0), newest=False)
-        return next(found, END).number
+        return next(found, END).number  # END lies beyond every block
 
     # Merge the addresses with a heap of (next block, address). Each entry starts just below the range, so its first
     # visit yields nothing and only seeks.
@@ -142,7 +142,7 @@ async def find(
             block = view.block(header.hash)
             receipts = () if block is None else await context.lookup.receipts(view, block)
         if header is None or block is None or place.position >= len(receipts):
-            continue
+            continue  # a stale row: the chain has no transaction at this place
         transaction = decode(block.transactions[place.position])
         mentions = mentions_in(transaction, receipts[place.position])
         if any(Mention(kind, address, place.log) in mentions for kind in kinds):

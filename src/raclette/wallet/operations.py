@@ -5,6 +5,9 @@ UTXOs ("coins") instead of accounts with nonces. The *directory* is the chain's 
 *memo*, or letter, is an encrypted message in a payment. An *entry* is arbitrary data that is stored on the chain.
 
 Functions that send take an optional `keep`, which records the signed transaction on disk before it is submitted.
+`hand_over` submits a signed transaction. `send_next` (with the next nonce) and `send_in_turn` also sign, and sign again
+if another transaction wins the nonce or the coins. A *stuck duplicate* is an equal transaction that is still pending
+after a short wait; `equal_request(to, value, data)` and `equal_spend` build the predicates that recognise one.
 """
 
 from collections.abc import Callable, Mapping
@@ -106,7 +109,10 @@ async def capabilities_for(client: RpcClient, verb: str) -> tuple[str, ...]:
 
 
 async def resolve(client: RpcClient, wallet: Wallet, who: str) -> Recipient:
-    """Resolve an address or name by precedence; commands use `cli.names`, which asks or warns. Raises ConfigError."""
+    """Resolve an address, or a name from the wallet, else the directory, else the peers. Raises ConfigError.
+
+    Commands use `cli.names` instead, which asks or warns if a name is ambiguous.
+    """
     return await Names(client, wallet).resolve(who)
 
 
@@ -253,6 +259,7 @@ async def enroll(
 ) -> dict[str, Any]:
     """Assign the account's stake to `node`, or to no node if None. Returns {"hash", "nonce"}. Raises Refused."""
     capabilities, chain = await capabilities_for(client, "enroll"), await chain_id(client)
+    # Here, an "entry" is one of the validator registry, which the node signs for this account.
     data = b"" if node is None else sign_entry(node, chain, key.address)
     if OUTPUTS in capabilities:
         return await _spend_coins(client, key, lambda held: entry_from(key, chain, held, data, fee), keep=keep)
@@ -273,7 +280,7 @@ async def add_entry(client: RpcClient, key: AccountKey, data: bytes, keep: Keep 
     from raclette.ledgers.data import entry
 
     chain = await chain_id(client)
-    if has_own_entries(await capabilities_of(client)):
+    if has_own_entries(await capabilities_of(client)):  # the format of the ledger `data`, which has no nonces
         return await hand_over(client, entry.sign_entry(key, chain_id=chain, data=data), nonce=None, keep=keep)
 
     def sign(nonce: int) -> bytes:
@@ -311,6 +318,7 @@ async def letters(
         try:
             page = await client.call("raclette_memos", checksum_address(key.address), start, "latest")
         except RpcError as error:
+            # Skip pruned blocks if the caller allows it, and if that moves `start` forward. Raise any other error.
             first_kept_block = await first_block(client) if error.code == PRUNED else 0
             if on_pruned is None or first_kept_block <= (0 if start == "earliest" else int(start, 16)):
                 raise
@@ -323,6 +331,7 @@ async def letters(
             for memo, transaction in zip(memos, signed, strict=True):
                 if isinstance(transaction, RpcError):
                     raise transaction
+                # A listed memo without a matching transfer is a false answer, except in two cases.
                 if transaction is None or "input" not in transaction or transaction["to"] is None:
                     if memo["to"] is None:
                         continue  # the creation of a contract
@@ -333,7 +342,7 @@ async def letters(
                         continue
                     raise FalseAnswer("raclette_memos", "it lists a memo without a transaction")
                 if is_impersonated(transaction):
-                    continue
+                    continue  # unsigned, so nothing proves its sender
                 if letter := _decrypt_memo(transaction, int(memo["blockNumber"], 16), key, chain):
                     by_hash[read_bytes(transaction["hash"])] = letter
         start = page["nextBlock"]

@@ -129,7 +129,7 @@ def _parse_signed_fields(answer: _Json) -> EthereumTransaction:
         return int(source[name], 16)
 
     kind = number("type") if answer.get("type") else LEGACY
-    fees = ("maxPriorityFeePerGas", "maxFeePerGas") if kind >= DYNAMIC_FEE else ("gasPrice", "gasPrice")
+    tip_key, fee_key = ("maxPriorityFeePerGas", "maxFeePerGas") if kind >= DYNAMIC_FEE else ("gasPrice", "gasPrice")
     chain_id = (number("chainId") or None) if answer.get("chainId") else None
     v = number("v" if kind == LEGACY or not answer.get("yParity") else "yParity")
     if kind == LEGACY and chain_id is None and v >= _PROTECTED_V:
@@ -138,8 +138,8 @@ def _parse_signed_fields(answer: _Json) -> EthereumTransaction:
         type=kind,
         chain_id=chain_id,
         nonce=number("nonce"),
-        max_priority_fee=number(fees[0]),
-        max_fee=number(fees[1]),
+        max_priority_fee=number(tip_key),
+        max_fee=number(fee_key),
         gas=number("gas"),
         to=None if answer["to"] is None else parse_address(answer["to"]),
         value=number("value"),
@@ -148,7 +148,7 @@ def _parse_signed_fields(answer: _Json) -> EthereumTransaction:
             (read_bytes(one["address"]), tuple(map(read_bytes, one["storageKeys"])))
             for one in answer.get("accessList") or ()
         ),
-        y_parity=(v + 1) % 2 if kind == LEGACY else v,
+        y_parity=(v + 1) % 2 if kind == LEGACY else v,  # a legacy `v` is the parity plus an odd number
         r=number("r"),
         s=number("s"),
         authorizations=tuple(
@@ -177,17 +177,20 @@ def _check_pool_of(parameters: Sequence[Any], pool: _Json) -> None:
 
 
 def _check_pool(_: Sequence[Any], pool: _Json) -> None:
+    """Check a whole mempool, given as {"pending" or "queued": {sender: {nonce: transaction}}}."""
     for senders in pool.values():
         for sender, transactions in senders.items():
             _check_pending(sender, transactions)
 
 
 def _check_claims(_: Sequence[Any], answer: Mapping[str, Any]) -> None:
+    """Check the public key of a name's holder, and those of other peers that claim the name (`namesakes`)."""
     for claim in (answer, *answer.get("namesakes", ())):
         _check_key(claim["address"], claim["publicKey"])
 
 
 def _check_removals(_: Sequence[Any], answer: _Json) -> None:
+    """Check a list of transactions that reorganisations have removed from the chain."""
     for removal in answer["removals"]:
         _check_transaction(removal["transaction"]["hash"], removal["transaction"])
 

@@ -63,6 +63,7 @@ def do_action(
         chain_id = await operations.chain_id(client)
 
         async def submit(keep: StepRecorder) -> Sent:
+            # `UniqueSigner` randomises the signature, so that two equal actions have different hashes.
             return await operations.send_next(
                 client,
                 key.address,
@@ -72,6 +73,7 @@ def do_action(
                 keep,
             )
 
+        # The call identifies a repeated command. If an earlier one is still pending, the user is asked what to do.
         return await sending.send(client, key, (action_call,), submit, asks=True)
 
     report_outcome(sending.run(rpc, work), action, json)

@@ -3,6 +3,9 @@
 A *stamp* is a transaction that records a file's SHA-256. A *receipt* is a file that proves this transaction without a
 node. It is checked against a *pin*, the trusted hash of the chain's block 0 (its *fingerprint*). Only chains with
 *terms*, periods of a known validator set, have receipts. `cli.sending` lists the keys of a sent transaction's result.
+
+A *reset* is a change of validators that operators have ordered without a vote. Nothing proves it, so the user supplies
+its file with --reset. In this module, `given` is the parsed --fingerprint.
 """
 
 import glob
@@ -84,7 +87,7 @@ def stamp(
     from raclette.wallet.receipts import write_receipt
 
     sending = Sender("stamp", wallet, wait, again, payment_id, is_chain_given=fingerprint is not None)
-    prover = proven_client(rpc, wallet, fingerprint)
+    verifying_client = proven_client(rpc, wallet, fingerprint)
     digest, folder = _hash_of(file), (out or file).parent
     if wait and not (folder.is_dir() and os.access(folder, os.W_OK)):
         raise ConfigError(f"the receipt cannot be written to {folder}; give --out FILE in a writable folder")
@@ -102,20 +105,21 @@ def stamp(
         async def submit(keep: StepRecorder) -> dict[str, Any] | None:
             return None if earlier else await stamps.submit(client, key, digest, keep)
 
+        # `sending` recognises a repeated command by the digest, and has `keep` record the transaction for that case.
         sent = await sending.send(client, key, (digest,), submit)
-        return sent | {"succeeded": True, "sent_before": True, **earlier} if earlier else sent
+        return (sent | {"succeeded": True, "sent_before": True, **earlier}) if earlier else sent
 
     result = sending.run(rpc, work) | {"sha256": digest.hex(), "author": checksum_address(key.address), "receipt": None}
-    if "block" not in result or not result["succeeded"]:
+    if "block" not in result or not result["succeeded"]:  # still pending, or failed
         report_outcome(result, f"stamp of {readable(file.name)}", json, ["Repeat the command later for the receipt."])
         return
     try:
         fetch = partial(fetch_receipt, wanted=result["hash"], resets=partial(read_resets, reset))
-        document, proven = with_client(prover, fetch)
+        document, proven = with_client(verifying_client, fetch)
         stamps.check_own(proven, digest, result["author"])
         write_receipt(path := out or _receipt_path(file, result["hash"]), document)
         result |= {"receipt": str(path), "block": proven.header.number, "time": proven.header.timestamp}
-    except FalseAnswer:
+    except FalseAnswer:  # a node that lies is an error of its own, not merely a missing receipt
         raise
     except (RacletteError, OSError) as error:
         _report_missing_receipt(error, result)
@@ -232,8 +236,9 @@ def verify(
     if not is_stamped:
         absent = [] if node_stamps is None else [f"the chain has no stamp of {file} (SHA-256 {digest.hex()})"]
         fail("; ".join((*changed, *absent)))
-    for line in () if proven else changed:
-        warn(line)
+    if not proven:
+        for line in changed:
+            warn(line)
 
 
 def _check_receipts(
@@ -293,6 +298,7 @@ def _print_stamps(
     wallet_names = {checksum_address(account.address): account.name for account in wallet.accounts()}
 
     def format_stamp(one: dict[str, Any]) -> str:
+        # The ledger `data` lists a stamp by its entry, without a time or block.
         when = f"entry {one['entry']}" if "entry" in one else f"{format_utc(one['time'])}, block {one['block']}"
         name = wallet_names.get(one["author"]) or (one.get("name") and f"registered as {one['name']}")
         return f"  {when}, by {one['author']}" + (f" ({name})" if name else "")

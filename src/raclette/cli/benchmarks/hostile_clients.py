@@ -53,6 +53,7 @@ def _encode_batch(*calls: tuple[str, Sequence[object]]) -> bytes:
 
 def _frame(opcode: int, payload: bytes = b"") -> bytes:
     """Encode a client WebSocket frame, masked with zeros."""
+    # The top bit means "masked" in the size, and "final frame" in the opcode. 0xfe announces a 16-bit size.
     size = bytes([0x80 | len(payload)]) if len(payload) < 126 else b"\xfe" + len(payload).to_bytes(2, "big")
     return bytes([0x80 | opcode]) + size + bytes(4) + payload
 
@@ -65,6 +66,7 @@ def _form(_: Target) -> bytes:
 
 def _large_body(_: Target) -> bytes:
     """Build one request with as many values as fit."""
+    # Each value takes two bytes ("0,"), and 128 bytes are left for the rest of the JSON.
     return _encode_batch(("eth_chainId", [0] * (BODY_BYTES // 2 - 64)))
 
 

@@ -104,6 +104,7 @@ def _nodes(anvil: Path | None, hardhat: Path | None) -> dict[str, list[str]]:
 
 
 def _measure(name: str, nodes: Mapping[str, Sequence[str]]) -> dict[str, Any]:
+    """Run the tests on one chain, and return their figures. `cpu_s` is `client_cpu_s` plus `node_cpu_s`."""
     from raclette.cli.benchmarks.request_rate import Server
 
     if name not in nodes:

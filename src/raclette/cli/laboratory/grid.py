@@ -116,6 +116,7 @@ def read_grid(
             raise ConfigError(f"--set {key}: also given in --over; use only one of them")
     display_names = parse_labels(labels, [*keys, *(metrics or [*METRICS, "agreed"])])
     raw = with_values(opened.raw, override_values)
+    # Only a testbed, which runs real processes instead of a simulation, gives `where`.
     identity = {"scenario": raw, "folder": str(opened.folder.resolve()), "beyond": beyond, **(where or {})}
     check_size(axes, seeds)
     former = [with_values(form, override_values) for form in former_forms(file, opened.raw)]
@@ -137,6 +138,7 @@ def read_grid(
         if where is None:  # simulated: a testbed has no fidelity and no liars
             features |= {scenario.fidelity, *(group.kind for group in scenario.liars)}
     check_axes(axes, scenario_of)
+    # `revisions` is a suffix for the model's name. It is empty unless one of these has changed its results since.
     revisions = revisions_of([*protocols, *features])
     code = measured_code(protocols, ledgers, files)
     plan = replace(make_plan(identity, axes, seeds, MODELS[-1] + revisions), code=code)
@@ -165,7 +167,7 @@ def run_grid(
     from raclette.lab.sweep.results import SHEET, TABLE, write_csv
     from raclette.lab.sweep.scenario import check_found
 
-    directory = report_for(directory, sweep=True) or directory
+    directory = report_for(directory, sweep=True) or directory  # raises if unrelated files would be overwritten
     plan, is_earlier = _plan_for(directory, grid)
     header = {"plan": plan.name, "command": command, "cells": len(plan.cells)}
     # A caveat is the reason why the folder's rows are only reported, and no new runs may be added.
@@ -183,7 +185,7 @@ def run_grid(
             kept = f"{len(journal.rows)} of {len(plan.cells)} runs are kept in {directory}"
             interrupted(f"{kept}, and the same command goes on from there")
         rows = [journal.rows[cell.name] for cell in plan.cells if cell.name in journal.rows]
-    check_found(grid.metrics, rows)
+    check_found(grid.metrics, rows)  # raises for a nested metric, such as "messages.vote", that no row has
     if caveat:
         defaults, warnings = list[str](), [f"These {len(rows)} of {len(plan.cells)} runs were {caveat}."]
     else:
@@ -207,7 +209,7 @@ def run_grid(
             notes=[*warnings, *defaults],
         )
 
-    write_error = write_report(directory, write, again=True)
+    write_error = write_report(directory, write, again=True)  # `again`: replace the old report without a note
     summary = _summarise(rows, resumed_rows, directory / TABLE, directory / PAGE)
     if json:
         print_json(summary)
@@ -215,6 +217,7 @@ def run_grid(
         _show(summary)
     if write_error:
         fail(write_error, USAGE)
+    # With a caveat nothing was run, so absent and failed runs both remain to be done.
     if missing := len(plan.cells) - len(rows) + (summary["failed"] if caveat else 0):
         fail(
             f"--out {directory}: its runs were {caveat}, so the remaining {missing} of {len(plan.cells)} are not "
@@ -256,8 +259,10 @@ def _check_custom_code(directory: Path, header: Mapping[str, Any], plan: "Plan")
         if not journal.rows:
             journal.set_sources(plan.code.digests)
             journal.set_files(plan.code.files)
+    # `digests` and `sources` are hashes of the user's code; `files` are hashes of data files.
     if plan.code.digests and not journal.sources:
         return _UNRECORDED
+    # An old journal has no hashes of data files. They pass as unchanged, and `_origin_warnings` reports that.
     files = plan.code.files if journal.files is None else journal.files
     if changed := changes({**journal.sources, **files}, {**plan.code.digests, **plan.code.files}):
         raise ConfigError(
@@ -303,6 +308,7 @@ def _plan_for(directory: Path, grid: Grid) -> "tuple[Plan, bool]":
     if name and name != grid.plan.name and (earlier := earlier_plan(grid.plan, grid.former, name)):
         with Journal(directory, {"plan": name}) as journal:
             if journal.rows:
+                # Rows under an earlier plan's name may still be current, which their columns reveal.
                 is_same = earlier.scenario == grid.plan.scenario and not grid.is_revised
                 return earlier, not (is_same and has_current_model(journal.rows.values()))
         (directory / PLAN).unlink()

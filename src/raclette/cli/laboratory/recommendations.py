@@ -49,9 +49,11 @@ def recommend(
     from raclette.lab.figures.amounts import say_time
 
     comparison.validate()
-    estimate = say_time(1_000 * effort(comparison, places, rate) / jobs)
+    cpu_seconds = effort(comparison, places, rate)
+    estimate = say_time(milliseconds=1_000 * cpu_seconds / jobs)
     errors.print(f"this takes about {estimate} on {jobs} idle core{'' if jobs == 1 else 's'}", markup=False)
-    total, finished = len(list(orders_of(comparison, places))), list["Curve | Trouble"]()
+    total = len(list(orders_of(comparison, places)))  # an order is one measurement to run
+    finished = list["Curve | Trouble"]()
     with progress_bar() as progress:
         bar = progress.add_task("protocols in places", total=total)
 

@@ -1,7 +1,8 @@
 """Command group `raclette db`: statistics, verification and indexing of a node's database.
 
 The other `db` commands use this module's helpers to find a database, its genesis file and its node's settings. A file
-is *nearby* if it is in the database's folder or in one of the two folders above it.
+is *nearby* if it is in the database's folder or in one of the two folders above it. A database's `Identity` is the
+chain id and genesis hash that it was created for.
 """
 
 from collections.abc import Callable, Generator, Iterator, Sequence
@@ -138,7 +139,7 @@ _COUNT_COLUMNS: Sequence[_Column] = (
 
 def _print_columns(tables: list[dict[str, Any]], columns: Sequence[_Column]) -> None:
     """Print a table of the columns that have any value."""
-    filled = [column for column in columns if any(row[column[1]] is not None for row in tables)]
+    filled = [(name, key, formatter) for name, key, formatter in columns if any(row[key] is not None for row in tables)]
     rows = (
         (row["table"], *("" if row[key] is None else format_value(row[key]) for _, key, format_value in filled))
         for row in tables
@@ -174,7 +175,9 @@ def check(
             chain_genesis = None  # a tracker's database has an identity and peers, but no blocks
         tables = _read_everything(store)
         problems = [table.damage for table in tables if table.damage is not None]
-        verified, first_unpruned = chain_genesis is not None and not problems, 0 if problems else read_kept(store).block
+        # The chain is verified only if every record is readable. `verified` does not mean that it has passed.
+        verified = chain_genesis is not None and not problems
+        first_unpruned = 0 if problems else read_kept(store).block
         if chain_genesis is not None and verified:
             with closing(_verify(store, chain_genesis, tables, jobs)) as chain_problems:
                 problems += _limit_problems(chain_problems)
@@ -219,7 +222,7 @@ def index(
         indexer = Index(chain, chain.ledger, store)
         with progress_bar() as progress:
             bar = progress.add_task("deleting the old one", total=None)
-            deleted = sum(indexer.clear()) if again else 0
+            deleted = sum(indexer.clear()) if again else 0  # `clear` yields the row count of each deleted batch
             start_height, head = indexer.reached, chain.head.number
             progress.update(
                 bar, description=f"looking through {head - start_height:,} blocks", total=head - start_height
@@ -247,6 +250,7 @@ def _print_pruned(first: int) -> None:
 
 def database_folder(path: Path) -> Path:
     """Return `path/db` if that is a database, else `path`."""
+    # Every RocksDB database has a file named CURRENT.
     return path / "db" if (path / "db" / "CURRENT").exists() else path
 
 
@@ -306,6 +310,7 @@ def _genesis_files_nearby(database: Path) -> Iterator[Path]:
 def _is_genesis_of(genesis: Genesis, store: RocksStore, identity: Identity) -> bool:
     """Return whether the database was created from this genesis."""
     block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
+    # Another spelling of the same accounts gives block 0 another hash. In that case, the stored block is used.
     block_hash = prefer_stored_block(store, genesis, block).hash
     return (genesis.chain_id, block_hash) == (identity.chain_id, identity.genesis_hash)
 
@@ -331,6 +336,7 @@ def _verify(
     """Yield the chain's problems as they are found."""
     with progress_bar() as progress:
         open_chain = partial(open_chain_with_engine, genesis=genesis)
+        # The plan spreads the work over `jobs` processes, each of which opens the chain for itself.
         plan = plan_check(store, open_chain, {Table(row.table): row.records for row in tables}, jobs, progress)
         try:
             yield from examine(open_chain(store), plan=plan)

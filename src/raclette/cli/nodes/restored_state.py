@@ -3,6 +3,7 @@
 A restore undoes everything after the backup. So removed administrators, used invitations, finished elections and
 refused *recoveries* (moves of a member's account to a new key) can become active again. A *ticket* is the key in an
 invitation. *Trustees* jointly decrypt the count of a secret election; they make its key in the phase "ceremony".
+A *link* is a voter's personal URL for such an election.
 """
 
 import time

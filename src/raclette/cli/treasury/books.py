@@ -105,6 +105,7 @@ def _write_csv_files(folder: Path, report: dict[str, Any], period: Period, curre
     def format_wei(wei: str) -> str:
         return Amount(currency.number(int(wei)))
 
+    # If the command has warned that the node may be behind, `lag_notes` repeats that in each file.
     files = {
         name: to_csv(table(report, period, format_wei, currency.symbol), separator, lag_notes())
         for name, table in (("balances.csv", _balance_rows), ("movements.csv", _movement_rows))
@@ -117,6 +118,7 @@ def _write_csv_files(folder: Path, report: dict[str, Any], period: Period, curre
 
 def _party(name: str | None, address: str) -> str:
     """Return an account's name, or else its address. No member can register the reserve's label."""
+    # `as_text` keeps a spreadsheet from reading a name such as "007" as a number.
     return "(reserve)" if address == _RESERVE else as_text(name) or address
 
 

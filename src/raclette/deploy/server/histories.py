@@ -5,7 +5,7 @@ its last final block, whose hash stands for all blocks below it. That is impossi
 the chain has pruned that block, or if the protocol has no finality. Only then do dates and series decide.
 
 A *series* is the snapshots that a server has made since one restore. An operator who continues from an older backup
-*gives up* the later snapshots, which are then listed by their `mark`.
+*gives up* the later snapshots, which are then listed by their `mark`, a hash of node id, series and last final block.
 """
 
 import time

@@ -175,7 +175,7 @@ class ForkClient:
             if reply.answers is None:
                 self._batch_size = max(1, len(batch) // 4)
                 continue
-            answers = dict(zip(batch, reply.answers, strict=False))
+            answers = dict(zip(batch, reply.answers, strict=False))  # empty if the node is busy
             completed = {index: answer for index, answer in answers.items() if not _is_busy(answer)}
             results |= completed
             tries = 0 if completed else tries + 1
@@ -204,6 +204,7 @@ class ForkClient:
         status, headers, body = await self._post(orjson.dumps(requests if is_batch else requests[0]))
         if status in _BUSY_HTTP_STATUSES:
             return _Reply((), _retry_after_s(headers))
+        # For a batch, these statuses may refer only to its size, so it is first retried in smaller parts.
         if status in (401, 403) and not is_batch:
             raise ForkError("fork-refused", f"{self.name} denies access (HTTP {status}): check the API key in the URL")
         try:

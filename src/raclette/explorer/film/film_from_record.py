@@ -85,12 +85,14 @@ def scenes_from_record(record: RunRecord) -> Scenes:
     heights = [block.height for block in blocks]
     if groups is None:
         scenes.heads = [ChainPosition(change.time, change.node, change.block) for change in record.heads]
+        # If the record has no head changes, derive them from the arrival times.
         scenes.heads = scenes.heads or sorted(
             ChainPosition(time, node, index)
             for node, reached in enumerate(zip(*record.reached, strict=True))
             for time, index in _heads(heights, reached)
         )
         scenes.finals = [ChainPosition(final.time, final.node, final.block) for final in record.finals]
+        # Show the blocks that a Byzantine miner withholds as its own head.
         for node in sorted(int(liar) for liar in record.liars):
             insert_private_heads(
                 scenes, node, [(block.born, index) for index, block in enumerate(blocks) if block.maker == node]
@@ -152,7 +154,8 @@ def _heads_of_groups(record: RunRecord, groups: Sequence[int], group_count: int)
             if change:
                 counts.update(change)
                 head_counts = tuple((block, number) for block, number in sorted(counts.items()) if number)
-                positions.append(ChainPosition(time, group, max(head_counts, key=lambda each: each[1])[0], head_counts))
+                commonest_head, _ = max(head_counts, key=lambda each: each[1])
+                positions.append(ChainPosition(time, group, commonest_head, head_counts))
     return sorted(positions)
 
 

@@ -201,6 +201,7 @@ class RpcApp:
     def _context_for(self, scope: Scope, headers: dict[bytes, bytes]) -> Context:
         peer = _peer_of(scope)
         client = self.clients.proxies.client_of(peer, headers) if peer else ""
+        # Whether a block's `extraData` is sent in full may depend on the client program (`rpc.extra_data`).
         whole = is_whole_for(self._extra_data, headers.get(b"user-agent", b""))
         return replace(self._context, client=client, whole_extra_data=whole)
 
@@ -218,8 +219,9 @@ class RpcApp:
             headers = _headers_by_name(scope["headers"])
             self._check_host_and_origin(headers)
             context = self._context_for(scope, headers)
-            wire, clients = scope["state"][WIRE], self.clients
-            session = Session(receive, send, wire, context, self._feed, clients.leaving, clients.subscriptions)
+            connection, clients = scope["state"][WIRE], self.clients
+            session = Session(receive, send, connection, context, self._feed, clients.leaving, clients.subscriptions)
+            # `give_way` is the session's `cut`: it ends the session if another client needs the slot.
             slot = clients.websockets.take(context.client, session.give_way)
             if slot is None:
                 raise BadRequest(503, limit_exceeded(clients.websockets, "WebSockets", "max_websockets"))
@@ -227,7 +229,7 @@ class RpcApp:
             await _reject(send, error)
             return
         with closing(slot):
-            wire.count_for(context.client)
+            connection.count_for(context.client)  # behind a trusted proxy, charge the client instead of the proxy
             await send({"type": "websocket.accept"})
             await session.run(self._dispatcher, self.loop_budget)
 
@@ -263,7 +265,7 @@ class Upload:
         body += part
         if len(body) > self._limits.body_bytes_max:
             raise BadRequest(413, f"content length too large (over {self._limits.body_bytes_max})")
-        if not self._reservation.count(len(body)):
+        if not self._reservation.count(len(body)):  # grows the reservation, if the quota has room
             raise BadRequest(
                 503, "limit exceeded: too many bytes of requests at once, try again later (rpc.max_request_mib)"
             )
@@ -360,6 +362,7 @@ async def _respond(send: Send, status: int, pieces: Pieces, headers: Headers) ->
     head: Headers = [(b"content-length", str(size_of(pieces)).encode()), *headers]
     await send({"type": "http.response.start", "status": status, "headers": head})
     parts = in_parts(pieces)
+    # Look one part ahead, since only the last is sent without `more_body`.
     part = next(parts)
     for following in parts:
         await send({"type": "http.response.body", "body": part, "more_body": True})

@@ -1,6 +1,7 @@
 """`trace_*` RPC methods in the format of Parity and Erigon.
 
-The tracers of `rpc.traces.parity` return encoded JSON, which the handlers join as bytes.
+The tracers of `rpc.traces.parity` return encoded JSON, which the handlers join as bytes. `call_list_tracer` gives a
+transaction's calls as comma-separated objects, without the array's brackets.
 """
 
 from collections.abc import Sequence

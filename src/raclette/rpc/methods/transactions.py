@@ -52,7 +52,7 @@ class SyncSender:
         # Time out before the server's own limit does, so that the client gets the error with the transaction's hash.
         timeout_s = min(patience_ms / 1_000 or RECEIPT_TIMEOUT_S, context.limits.request_s * 0.9)
         new_heads = context.backend.subscribe(NewHead)
-        slot = self._slots.add(context.client, None)
+        slot = self._slots.add(context.client, cut=None)  # no callback by which another client could end this wait
         try:
             hash_hex = await send_raw(context, raw)
             release_request_slot()

@@ -4,6 +4,9 @@ A correction rewrites the rows of all the voter's links. `former.json` keeps the
 email]`, so that importing an outdated list neither undoes the correction nor adds the voter again. A member's
 `identity` is the normalised pair (name, email), and `member[:2]` is that pair as written. The web page does the same in
 `booth/details.js`.
+
+A *link* is a personal voting URL that ends in "#SECRET". An `Invitation` is a link with its member. A voter whose link
+was replaced has several invitations.
 """
 
 import json
@@ -28,12 +31,14 @@ class Correction(NamedTuple):
     @property
     def is_change(self) -> bool:
         """Whether name or address differ, even if only in case."""
+        # Compare the values as a CSV file stores them, with formulas and control characters escaped.
         return [*map(as_cell, self.saved.member[:2])] != [*map(as_cell, self.member[:2])]
 
     @property
     def is_new_address(self) -> bool:
         """Whether mail goes to another mailbox."""
-        return self.saved.member.identity[1] != self.member.identity[1]
+        (_, old_email), (_, new_email) = self.saved.member.identity, self.member.identity
+        return old_email != new_email
 
     def __str__(self) -> str:
         return f"{self.saved.member} becomes {self.member}"
@@ -66,9 +71,11 @@ def match_rows(files: LinkFiles, rows: Sequence[Member]) -> tuple[list[Member], 
     link in one of its extra columns (`more`), or else by its current or former name and address. Only a row with a link
     can correct a voter.
     """
+    # `people` maps an identity to its invitations, oldest first. In all lookups, the newest stands for the voter.
     people = files.by_person()
     by_secret = {one.link.secret: links[-1] for links in people.values() for one in links}
     former_rows = _read_former(files)
+    # Deriving the accounts is skipped if there are no former details to look up.
     by_account = {one.link.key.address.hex(): links[-1] for links in people.values() for one in links if former_rows}
     former = {Member(name, email).identity: by_account.get(account) for account, name, email in former_rows}
     members, corrections, matched_rows = [], [], dict[Invitation, Member]()
@@ -81,10 +88,11 @@ def match_rows(files: LinkFiles, rows: Sequence[Member]) -> tuple[list[Member], 
         if matched_rows.setdefault(saved, row) is not row:
             raise ConfigError(f"{matched_rows[saved]} and {row} are the same voter; remove one of the two rows")
         latest = row._replace(name=saved.member.name, email=saved.member.email)
-        # A row that has the same voter's former details is merely outdated, and corrects nothing.
-        if by_link and (by_name != by_link or row.identity in people):
+        # A row that has the same voter's former details corrects nothing.
+        is_outdated = by_name == by_link and row.identity not in people
+        if by_link and not is_outdated:
             latest = row._replace(name=row.name or latest.name, email=row.email or latest.email)
-            if people.get(latest.identity, [saved])[-1] != saved:
+            if people.get(latest.identity, [saved])[-1] != saved:  # the new details are those of another voter
                 raise ConfigError(f"{row} has the link of {saved.member}; put each link in its own voter's row")
             corrections.append(Correction(saved, latest))
         members.append(latest)

@@ -49,7 +49,7 @@ def make_cast(
     selected: Sequence[Collection[int]],
     entropy: Entropy = os.urandom,
 ) -> Cast:
-    """Encrypt a ballot for the text `election`, and bind it to an account and nonce. Raises Refused."""
+    """Encrypt a ballot, bound to an account and nonce. `election` is the election's definition. Raises Refused."""
     parameters = ballots.parameters_of(election)
     secret = ballots.credential_secret(parameters.uuid, credential)
     ballot = ballots.make_ballot(parameters, secret, selected, entropy)
@@ -58,8 +58,9 @@ def make_cast(
 
 
 async def check_link(session: Session, link: Link, credential: str | None = None) -> dict[str, Any]:
-    """Return the election's status if the link can vote now, with this credential if it is used. Raises Refused.
+    """Return the election's status if the link can vote now. Raises Refused.
 
+    A link that has voted before needs the same `credential`.
     The status's questions and fingerprints are checked against the text and key that a ballot is encrypted for.
     """
     status, voter = await session.status(), await session.ask("voter", checksum_address(link.key.address))
@@ -76,7 +77,7 @@ async def check_link(session: Session, link: Link, credential: str | None = None
         raise Refused("election-pending", f"{session.name} has not begun: its trustees are making the key")
     if status["phase"] != VOTING:
         raise Refused("election-closed", f"{session.name} is closed")
-    await read_setup(session, status)
+    await read_setup(session, status)  # called only for its checks of the status
     secret = ballots.credential_secret(status["uuid"], credential or "")
     # The chain stores the credential's public key: the group's base point times the secret.
     if voter["credential"] not in (None, text_of(base_times(secret))):
@@ -98,6 +99,7 @@ async def vote(session: Session, link: Link, credential: str, selected: Sequence
         receipts.append(receipt_of(ballots.parameters_of(election), cast.ballot))
         return cast
 
+    # `submit` calls `make` again if another transaction takes the nonce, so the last receipt is the one that counts.
     transaction = await session.submit(key, make)
     block = await session.confirm(transaction)
     # Look the ballot up, too. A session that verifies proofs can prove this answer, but not that of `confirm`.

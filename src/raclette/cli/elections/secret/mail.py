@@ -141,7 +141,7 @@ def _send(mailing: Mailing, server: Server, pause: int, *, test: bool, yes: bool
 def _report(mailing: Mailing, skipped: int, json: bool) -> None:
     """Print what was sent, and who still lacks a message."""
     members = {account: one.member for account, one in mailing.voters.items()}
-    sent = [*mailing.noted.values()].count(SENT)
+    sent = [*mailing.noted.values()].count(SENT)  # `noted` has the outcomes of this run only
     earlier, round_ = mailing.sent_earlier, mailing.journal.round
     result = {"election": mailing.status["id"], "round": round_, "journal": str(mailing.journal.path)}
     result |= {"sent": sent, "sent_earlier": earlier, "skipped": skipped}
@@ -207,7 +207,7 @@ def mail(
         raise ConfigError("there is no terminal to ask on; add --test for a test message, or --yes to send all")
     letter, invitations = _load_letter(message, language, remind), read_source(links)
     status, unused = _fetch_unused_links(invitations, rpc)
-    warn_if_sample(status)
+    warn_if_sample(status)  # the organiser may be a sample account, whose key is public
     for page in sorted({one.page for one in unused.values()}):
         warn_if_local(page)
     voters = _links_to_resend(again, invitations, unused, links) if again else unused

@@ -91,7 +91,7 @@ class WatchApp(App[SimReport]):
         self.paused = not self.paused
 
     def action_step(self) -> None:
-        """Run one slice and pause."""
+        """Run one slice of virtual time, and pause."""
         self.paused = True
         self._step()
         self._draw()
@@ -172,9 +172,9 @@ class WatchApp(App[SimReport]):
     def _measure(self, now: int, events: int) -> None:
         """Update the smoothed rates since the last frame."""
         clock = perf_counter()
-        then, virtual, count = self._last_sample
-        elapsed_s = max(clock - then, 1e-6)
-        latest = ((now - virtual) / SECOND / elapsed_s, (events - count) / elapsed_s)
+        last_clock, last_now, last_events = self._last_sample
+        elapsed_s = max(clock - last_clock, 1e-6)
+        latest = ((now - last_now) / SECOND / elapsed_s, (events - last_events) / elapsed_s)
         self._rates = (
             self._rates[0] * _SMOOTHING + latest[0] * (1 - _SMOOTHING),
             self._rates[1] * _SMOOTHING + latest[1] * (1 - _SMOOTHING),

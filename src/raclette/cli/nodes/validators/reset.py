@@ -3,6 +3,8 @@
 A *term* is the period of one validator set; its *record* lists the validators and their weights (*seats*). A `Border`
 begins the next term above a given block, normally with a quorum's approval. A *reset* is a border that the operators
 order without approval, after a quorum is lost. One node creates it as a file, and all others apply that file.
+
+`node.terms.engine` changes terms. Its own `terms` is their history: the `current` term, and the `borders` so far.
 """
 
 from collections.abc import Iterator, Mapping
@@ -79,10 +81,11 @@ def reset_node(
         signer,
         node_settings.history_depth,
         settings.storage.options(),
-        allows_gap=file is not None,
+        allows_gap=file is not None,  # the file may be the missing predecessor of a stored reset
     ) as node:
         assert node.terms is not None
         terms, genesis_hash = node.terms.engine.terms, node.chain.genesis.hash
+        # Create or read the reset, and validate it.
         if file is None:
             _refuse_pending_reset(stored_resets(node_settings.data_dir, genesis_hash), terms.current)
         reset = _new_reset(node, terms.current, seats) if file is None else read_reset(file, genesis_hash)
@@ -90,26 +93,33 @@ def reset_node(
             node.terms.engine.check_reset(reset)
         except Refused as refused:
             raise Refused(refused.reason, refused.detail + REMEDIES.get(refused.reason, "")) from None
+
+        # Show the reset with its risks. `header` is the block above which the new term begins.
         is_new, header, term = reset not in terms.borders, reset.header, terms.current
-        warnings = _check_repeated_reset(node, term, reset, yes=yes) if is_new and file is None else []
-        if is_new and file is None and not seats:
+        is_created_here = is_new and file is None
+        warnings = _check_repeated_reset(node, term, reset, yes=yes) if is_created_here else []
+        if is_created_here and not seats:
             warnings.append(SAME_AS_STORED.format(number=header.number))
-        warnings += [INACTIVE] * is_inactive_member(settings, reset.record)
+        if is_inactive_member(settings, reset.record):  # this node gets a seat, but has `active = false`
+            warnings.append(INACTIVE)
         final = node.chain.finalized.number
         new_record_json = describe_record(term, reset.record)
+        # The old validators are shown for comparison only if the reset directly follows this node's term.
         old_record_json = describe_record(term, term.record) if term.precedes(reset.record) else None
         say(
             f"Reset {reset_id(reset)}: term {reset.record.number} begins above block {header.number}.",
             *validator_set_lines(new_record_json, {"0x" + signer.public_key.hex(): "this node"}, old_record_json),
             *(line.format(number=header.number) for line in RISK if is_new),
             *(f"warning: {warning}" for warning in warnings),
-            *[ONE_FILE] * (is_new and file is None),
+            *[ONE_FILE] * is_created_here,
             *[AHEAD.format(final=final, number=header.number)] * (final < header.number),
             *[TERMS_BETWEEN.format(term=term.number)] * (reset.record.number > term.number + 1),
             to=errors if json else console,
         )
         if is_new and not yes:
             confirm("Reset the validators of this node?")
+
+        # Store the reset as a file and in the database. The node is not running, so its clock stays at 0.
         reset_file = write_reset(node_settings.data_dir, genesis_hash, reset)
         node.reset_validators(now=0, border=reset)
         files_by_term = _write_resets_at(header, node, node_settings.data_dir)

@@ -90,7 +90,7 @@ def encode(letter: Letter, sender: Member, recipient: str) -> bytes:
     # `EmailMessage` would decode a title that looks like an encoded word (RFC 2047), line breaks included.
     message = Message()
     message["Subject"] = Header(letter.subject, utf8, header_name="Subject").encode()
-    name = STEERING.sub(" ", sender.name)
+    name = STEERING.sub(" ", sender.name)  # control characters could break the header
     if name.isascii():
         message["From"] = utils.formataddr((name, sender.email))
     else:  # `formataddr` makes one encoded word of any length, and RFC 2047 allows 75 characters
