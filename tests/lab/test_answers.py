@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from raclette.lab.report.run_analysis import FaultEffect, RunAnalysis, follow
-from raclette.lab.report.run_summary import answer
+from raclette.lab.report.run_analysis import FaultEffect, RunAnalysis, analyse_run
+from raclette.lab.report.run_summary import summarise_runs
 from raclette.lab.scenario import open_scenario, read_scenario, run_seed
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.measures import standstills
@@ -26,7 +26,7 @@ def pool(lie: str, **earned: Any) -> dict[str, Any]:
 
 
 def test_answer_compares_pool_revenue_with_share_and_formula() -> None:
-    first, formula, *_ = answer([pool("selfish")])
+    first, formula, *_ = summarise_runs([pool("selfish")])
     assert first == "The pool had 42 % of the hash power and made 47.5 % (38 of 80) of the main chain."
     assert formula.startswith("In the long run the formula of Eyal and Sirer gives it 54.2 to 61.7 %")
 
@@ -34,20 +34,20 @@ def test_answer_compares_pool_revenue_with_share_and_formula() -> None:
 def test_answer_counts_replaced_payments_and_not_the_races_that_the_attacker_won() -> None:
     run = pool("private-chain confirmations=2", successes=8, failures=2)
     run["double_spends"] = {"attempted": 5, "replaced": 3, "both_stayed": 0}
-    assert "Of 5 attempted double spends, 3 replaced an executed payment." in answer([run])
-    assert "Of 10 attempted double spends in 2 runs, 6 replaced an executed payment." in answer([run, run])
+    assert "Of 5 attempted double spends, 3 replaced an executed payment." in summarise_runs([run])
+    assert "Of 10 attempted double spends in 2 runs, 6 replaced an executed payment." in summarise_runs([run, run])
 
 
 def test_answer_names_violation_and_responsible_nodes() -> None:
     broken = [{"checker": "agreement", "detail": "height 2 twice", "time_ms": 5, "node": 1}]
     liars = {"n01": "equivocate lie_percent=60", "n03": "equivocate lie_percent=60"}
     run = CALM | {"agreed": False, "violations": broken, "verdict": "n01 and n03", "liars": liars}
-    deed, _, what, blame = answer([run])
+    deed, _, what, blame = summarise_runs([run])
     assert deed == "Nodes 1 and 3 had the role 'equivocate'."
     assert what == "Two honest nodes have decided on different blocks at one height: height 2 twice."
     assert blame == "Responsible: n01 and n03."
-    assert "(1 of 2 runs)" in answer([run, CALM | {"liars": liars}])[2]
-    assert answer([CALM, run | {"seed": 7}])[-1] == "Responsible with seed 7: n01 and n03."
+    assert "(1 of 2 runs)" in summarise_runs([run, CALM | {"liars": liars}])[2]
+    assert summarise_runs([CALM, run | {"seed": 7}])[-1] == "Responsible with seed 7: n01 and n03."
 
 
 @pytest.mark.parametrize("crash_ms", [800, 1_000, 1_600])
@@ -58,19 +58,19 @@ def test_answer_gives_the_longest_pause_without_dating_it_from_the_crash(crash_m
     orders[11:17] = []
     fault = FaultPeriod(crash_ms * MILLISECOND, crash_ms * MILLISECOND + SECOND, "crash", "node=0 mode=lose wipe=False")
     record = RunRecord("pbft", 1, 4, end=3 * SECOND, honest=[True] * 4, orders=orders, faults=[fault])
-    crash, *_ = answer([CALM], [follow(record)])
+    crash, *_ = summarise_runs([CALM], [analyse_run(record)])
     assert crash == "Node 0 lost power for 1 s, and the others went on with pauses of at most 700 ms."
 
 
 def test_answer_claims_no_unfinished_work_if_only_a_node_is_down() -> None:
     down = [{"checker": "liveness", "detail": "nodes [1] are down", "time_ms": 5, "node": -1}]
     run = CALM | {"agreed": False, "violations": down}
-    assert answer([run])[-1] == "The network has not settled in time: nodes [1] are down."
+    assert summarise_runs([run])[-1] == "The network has not settled in time: nodes [1] are down."
 
 
 def test_answer_says_whether_partitioned_network_made_progress() -> None:
     halves = FaultEffect("partition", "groups=((0, 1), (2, 3)) one_way=False", 0, 3 * SECOND, 3 * SECOND, went_on=False)
-    parted, *_ = answer([CALM], [RunAnalysis((halves,), pace=MILLISECOND)])
+    parted, *_ = summarise_runs([CALM], [RunAnalysis((halves,), pace=MILLISECOND)])
     assert parted.startswith("The network was in two parts (nodes 0 and 1 | nodes 2 and 3) for 3 s, ")
     assert parted.endswith("and none of the workload was executed in that time.")
 
@@ -81,7 +81,7 @@ def test_standstills_exclude_time_without_waiting_transactions() -> None:
 
 
 def test_answer_of_healthy_run_gives_latency_and_message_cost() -> None:
-    assert answer([CALM]) == [
+    assert summarise_runs([CALM]) == [
         "Half of the payments were executed within 2.6 ms.",
         "A block cost 40 messages between 4 nodes.",
         "All 20 payments were executed and no two honest nodes finalised different blocks.",
@@ -90,25 +90,25 @@ def test_answer_of_healthy_run_gives_latency_and_message_cost() -> None:
 
 def test_answer_does_not_claim_unchecked_properties() -> None:
     scenario = read_scenario(open_scenario("quiet-pbft"), {"checkers": ["supply"]})
-    assert answer([CALM], scenario=scenario)[-1] == "All 20 payments were executed."
+    assert summarise_runs([CALM], scenario=scenario)[-1] == "All 20 payments were executed."
 
 
 def test_answer_lists_successful_and_reverted_contract_calls() -> None:
     scenario = read_scenario(open_scenario("evm-robbed-vault"))
-    first, *_ = answer([CALM | {"ledger": "evm", "refused": {}}], scenario=scenario)
+    first, *_ = summarise_runs([CALM | {"ledger": "evm", "refused": {}}], scenario=scenario)
     assert first == "robber.rob(careless) succeeded, and robber.rob(mended) reverted."
 
 
 def test_answer_describes_no_call_that_was_not_checked_or_not_executed() -> None:
     file, run = open_scenario("evm-robbed-vault"), CALM | {"ledger": "evm"}
     for values, report in (({"checkers": ["agreement"]}, run), ({}, run | {"transactions": 1})):
-        assert "robber" not in " ".join(answer([report], scenario=read_scenario(file, values)))
+        assert "robber" not in " ".join(summarise_runs([report], scenario=read_scenario(file, values)))
 
 
 def test_answer_names_the_seed_of_the_run_that_it_describes() -> None:
     crash = FaultEffect("crash", "node=0", 0, SECOND)
     courses = [RunAnalysis(seed=4, given_up=3, by=(1,)), RunAnalysis((crash,), seed=5)]
-    assert answer([CALM, CALM], courses)[:2] == [
+    assert summarise_runs([CALM, CALM], courses)[:2] == [
         "With seed 5, node 0 lost power for 1 s.",
         "With seed 4, node 1 had a reorganisation of 3 blocks.",
     ]
@@ -116,18 +116,18 @@ def test_answer_names_the_seed_of_the_run_that_it_describes() -> None:
 
 def test_answer_counts_many_faults_by_kind() -> None:
     faults = tuple(FaultEffect(what, "", at, at + 1) for at, what in enumerate(["crash", "partition"] * 2))
-    assert answer([CALM], [RunAnalysis(faults)])[0] == "There were 4 faults (crash: 2, partition: 2)."
+    assert summarise_runs([CALM], [RunAnalysis(faults)])[0] == "There were 4 faults (crash: 2, partition: 2)."
 
 
 def test_answer_counts_unexecuted_payments_of_the_warm_up() -> None:
     record = RunRecord("pbft", 1, 4, end=3 * SECOND, warm_up=SECOND, orders=[TransactionTimes(0, -1)])
-    assert "1 of the payments was not executed by the end." in answer([CALM], [follow(record)])
+    assert "1 of the payments was not executed by the end." in summarise_runs([CALM], [analyse_run(record)])
 
 
 def summary(name: str, values: dict[str, Any]) -> str:
     scenario = read_scenario(open_scenario(name), values | {"workload.count": 4})
     outcome = run_seed(scenario, 1)
-    return " ".join(answer([outcome.report], [outcome.course], scenario))
+    return " ".join(summarise_runs([outcome.report], [outcome.course], scenario))
 
 
 @pytest.mark.slow
@@ -146,5 +146,5 @@ def test_answer_gives_the_share_that_the_liars_hold() -> None:
 
 
 def test_answer_uses_the_singular_for_one_transaction() -> None:
-    *_, last = answer([CALM | {"transactions": 1, "submitted": 1}])
+    *_, last = summarise_runs([CALM | {"transactions": 1, "submitted": 1}])
     assert last.startswith("The only transaction was executed and ")

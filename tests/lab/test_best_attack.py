@@ -18,7 +18,7 @@ from raclette.lab.experiments import find, no_progress
 from raclette.lab.experiments.optimal_selfish import execute
 from raclette.lab.experiments.races import compiled_revenue, engines_revenue
 from raclette.lab.experiments.selfish import revenue
-from raclette.lab.experiments.statistics import allowed, ratio_and_error
+from raclette.lab.experiments.statistics import ratio_and_error, sampling_tolerance
 from raclette.lab.experiments.uncle_rewards import absolute_revenue
 from raclette.primitives.errors import ConfigError
 from raclette.sim.attacks import SavedPolicy, Selfish, run_attack
@@ -261,9 +261,9 @@ def test_search_adds_likely_longer_races_if_not_all_fit(monkeypatch: pytest.Monk
 def test_policy_earns_its_revenue_in_a_race(gamma: float) -> None:
     best = Search("nakamoto", gamma).attack(0.4, 12, threshold=False)
     share, error = compiled_revenue(best.strategy(), 0.4, gamma, 1_000_000, 1)
-    assert abs(share - best.revenue) < allowed(error) < 0.01
+    assert abs(share - best.revenue) < sampling_tolerance(error) < 0.01
     share, error = execute(best, 1_000_000, 1)
-    assert abs(share - best.revenue) < allowed(error) < 0.01
+    assert abs(share - best.revenue) < sampling_tolerance(error) < 0.01
     fast, engines = (run_attack(best.strategy(), 0.4, gamma, 300, kernel=kernel) for kernel in ("fast", "reference"))
     assert fast == engines
 
@@ -293,7 +293,7 @@ def test_policy_earns_its_revenue_among_the_engines_of_its_rule(name: str, gamma
     best = Search(name, gamma).attack(0.45, depth, threshold=False)
     blocks = 60_000 if name == "uniform-tie-breaking" else 40_000  # its revenue scatters most
     share, error = engines_revenue(Following(name, best.policy), name, {}, 0.45, gamma, blocks, 1)
-    assert abs(share - best.revenue) < allowed(error) < 0.03
+    assert abs(share - best.revenue) < sampling_tolerance(error) < 0.03
 
 
 def on_nodes(name: str, blocks: int, seeds: int) -> list[Any]:
@@ -334,7 +334,7 @@ def test_policy_earns_its_revenue_on_whole_nodes(name: str) -> None:
     computed = json.loads(command(*words))["revenue"]
     runs = on_nodes(name, 300, 12)
     share, error = ratio_and_error([pool_of(run)["main"] for run in runs], [run["height"] for run in runs])
-    assert abs(share - computed) < allowed(error)
+    assert abs(share - computed) < sampling_tolerance(error)
     assert share > 0.42
 
 

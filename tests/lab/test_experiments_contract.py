@@ -8,21 +8,21 @@ from typer.testing import CliRunner
 from raclette.cli.app import app
 from raclette.lab.experiments import experiments, find
 from raclette.lab.experiments.contract import FAIL, PASS, UNJUDGED, Parameter, Result
-from raclette.lab.experiments.published import Printed, published
+from raclette.lab.experiments.published import ReferenceValue, published
 from raclette.lab.experiments.statistics import (
     binomial_tolerance,
-    bound,
     compare,
+    compare_to_bounds,
     kolmogorov_smirnov,
     ratio_and_error,
     slope,
-    wilson,
+    wilson_interval,
 )
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 
 
-def row_at(simulated: float, published_value: float | Printed | None, tolerance: float = 0.01) -> str:
+def row_at(simulated: float, published_value: float | ReferenceValue | None, tolerance: float = 0.01) -> str:
     return compare(
         "x", {}, simulated, (0, 1), published=published_value, tolerance=tolerance, grounds="", trials=1, seed=1
     ).verdict
@@ -35,7 +35,7 @@ def test_a_value_beyond_its_tolerance_fails_and_one_within_passes() -> None:
 
 
 def test_a_closed_form_that_does_not_round_to_the_printed_figure_fails() -> None:
-    printed = Printed(0.2046, 0.00005, "printed", "table")
+    printed = ReferenceValue(0.2046, 0.00005, "printed", "table")
     for closed_form, verdict in ((0.20458727, PASS), (0.2050, FAIL)):
         row = compare(
             "x",
@@ -55,13 +55,20 @@ def test_a_closed_form_that_does_not_round_to_the_printed_figure_fails() -> None
 def test_a_bound_names_its_side() -> None:
     about = {"tolerance": 0.0, "grounds": "", "trials": 1, "seed": 1}
     sides = ({"at_least": 1.0}, {"at_most": 1.0}, {"at_least": 1.0, "at_most": 1.0})
-    assert [bound("x", {}, 1.0, (1.0, 1.0), **about, **side).relation for side in sides] == ["at least", "at most", ""]
+    assert [compare_to_bounds("x", {}, 1.0, (1.0, 1.0), **about, **side).relation for side in sides] == [
+        "at least",
+        "at most",
+        "",
+    ]
 
 
 def test_a_bound_holds_on_one_side_only() -> None:
     for value, verdict in ((0.9, PASS), (0.49, PASS), (0.4, FAIL)):
         assert (
-            bound("x", {}, value, (0, 1), at_least=0.5, tolerance=0.02, grounds="", trials=1, seed=1).verdict == verdict
+            compare_to_bounds(
+                "x", {}, value, (0, 1), at_least=0.5, tolerance=0.02, grounds="", trials=1, seed=1
+            ).verdict
+            == verdict
         )
 
 
@@ -77,10 +84,10 @@ def test_chance_stays_within_the_binomial_tolerance_and_a_wrong_probability_does
 
 
 def test_wilson_knows_the_interval_of_no_hit_and_of_half() -> None:
-    low, high = wilson(0, 100)
+    low, high = wilson_interval(0, 100)
     assert low == 0
     assert 0.03 < high < 0.04
-    low, high = wilson(50, 100)
+    low, high = wilson_interval(50, 100)
     assert 0.40 < low < 0.41
     assert 0.59 < high < 0.60
 

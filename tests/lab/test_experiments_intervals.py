@@ -11,12 +11,12 @@ from raclette.lab.experiments.chain_quality import worst_attack
 from raclette.lab.experiments.contract import PASS, UNJUDGED, no_progress
 from raclette.lab.experiments.selfish import simulate
 from raclette.lab.experiments.statistics import (
-    allowed,
-    around,
-    around_share,
+    confidence_interval,
+    describe_tolerance,
     mean_and_error,
     ratio_and_error,
-    why_allowed,
+    sampling_tolerance,
+    share_interval,
 )
 
 
@@ -24,19 +24,23 @@ from raclette.lab.experiments.statistics import (
 def test_few_runs_keep_the_promised_levels(runs: int) -> None:
     random, studies = Random(runs), 4_000
     found = [mean_and_error([random.gauss(0, 1) for _ in range(runs)]) for _ in range(studies)]
-    covered = sum(low <= 0 <= high for low, high in (around(*each) for each in found))
+    covered = sum(low <= 0 <= high for low, high in (confidence_interval(*each) for each in found))
     assert covered / studies == pytest.approx(0.95, abs=0.011)
-    assert sum(abs(mean) > allowed(error) for mean, error in found) <= 2  # a quarter is expected
+    assert sum(abs(mean) > sampling_tolerance(error) for mean, error in found) <= 2  # a quarter is expected
 
 
 def test_tolerance_follows_the_degrees_of_freedom() -> None:
     error = ratio_and_error([1, 3, 2, 5], [9, 9, 8, 9])[1]
-    assert why_allowed(error, "4 runs") == why_allowed(error.times(3), "4 runs") == "32.6 standard errors of 4 runs"
-    assert allowed(0.5) == pytest.approx(2.0)
+    assert (
+        describe_tolerance(error, "4 runs")
+        == describe_tolerance(error.times(3), "4 runs")
+        == "32.6 standard errors of 4 runs"
+    )
+    assert sampling_tolerance(0.5) == pytest.approx(2.0)
 
 
 def test_batches_without_a_hit_have_an_interval() -> None:
-    low, high = around_share(*ratio_and_error([0] * 50, [20] * 50), 1_000)
+    low, high = share_interval(*ratio_and_error([0] * 50, [20] * 50), 1_000)
     assert (low, high) == (0, pytest.approx(1 - 0.025 ** (1 / 1_000)))
 
 

@@ -11,15 +11,15 @@ import pytest
 
 from raclette.lab.experiments import experiments, find, no_progress
 from raclette.lab.experiments.chain_growth import growth, growth_error
-from raclette.lab.experiments.chain_quality import worst
-from raclette.lab.experiments.committee import at_least, counted, seats
+from raclette.lab.experiments.chain_quality import quality_bound
+from raclette.lab.experiments.committee import seats, tail_probability, tail_probability_by_seats
 from raclette.lab.experiments.contract import FAIL, PASS, UNJUDGED, Result
 from raclette.lab.experiments.ghost import longest_chain_share, measure
 from raclette.lab.experiments.gossip import flood_theory, push_theory
-from raclette.lab.experiments.propagation_model import spread
-from raclette.lab.experiments.published import require
-from raclette.lab.experiments.reference import beside, page, sources, told, write_report
-from raclette.lab.experiments.tree_delay import grow
+from raclette.lab.experiments.propagation_model import measure_propagation
+from raclette.lab.experiments.published import require_published
+from raclette.lab.experiments.reference import bft_table, page, row_start, sources, write_report
+from raclette.lab.experiments.tree_delay import mine_tree
 from raclette.protocols.pbft.lab.costs import COSTS
 from raclette.sim.pow import run_pow
 
@@ -48,14 +48,14 @@ def failures(result: Result) -> list[str]:
     ],
 )
 def test_chances_of_bad_committees_are_exact(p: float, n: int, share: Fraction, chance: float) -> None:
-    assert float(at_least(p, n, seats(share, n))) == pytest.approx(chance, rel=1e-9)
+    assert float(tail_probability(p, n, seats(share, n))) == pytest.approx(chance, rel=1e-9)
 
 
 def test_counting_seat_by_seat_gives_the_same_with_and_without_a_population() -> None:
     for population in (0, 40):
-        assert counted(0.25, 12, 4, population) == at_least(0.25, 12, 4, population)
-    assert at_least(0.25, 12, 4, 40) != at_least(0.25, 12, 4)
-    assert at_least(0.25, 8, 3, 8) == 0, "of two bad ones nobody draws three"
+        assert tail_probability_by_seats(0.25, 12, 4, population) == tail_probability(0.25, 12, 4, population)
+    assert tail_probability(0.25, 12, 4, 40) != tail_probability(0.25, 12, 4)
+    assert tail_probability(0.25, 8, 3, 8) == 0, "of two bad ones nobody draws three"
 
 
 def test_committees_hold_from_a_small_population_too() -> None:
@@ -91,7 +91,7 @@ def test_a_quick_run_holds(name: str) -> None:
 
 
 def test_growth_under_load_is_told_apart_from_the_first_order() -> None:
-    grown = grow(3, 1, 1.0, 5_000, ghost=False)
+    grown = mine_tree(3, 1, 1.0, 5_000, ghost=False)
     assert abs(grown.height / 5_000 - growth(1.0)) < 4 * growth_error(1.0, 5_000) + 1e-3
     assert abs(grown.height / 5_000 - exp(-1.0)) > 4 * growth_error(1.0, 5_000)
 
@@ -105,13 +105,13 @@ def test_load_costs_the_longest_chain_security_and_ghost_none() -> None:
 
 
 def test_the_worst_attacker_with_a_third_takes_half() -> None:
-    assert worst(1 / 3) == pytest.approx(0.5)
+    assert quality_bound(1 / 3) == pytest.approx(0.5)
 
 
 def test_intervals_of_another_mean_are_refused() -> None:
     import raclette.lab.experiments.block_interval as module
 
-    sample = [1.2 * value for value in module.drawn(1, 2_000)]
+    sample = [1.2 * value for value in module.drawn_intervals(1, 2_000)]
     verdicts = {row.quantity: row.verdict for row in module._judge("draws", sample, 1)}
     assert verdicts["mean, draws"] == FAIL
     assert verdicts["Kolmogorov-Smirnov p, draws"] == FAIL
@@ -130,8 +130,8 @@ def test_pbft_sends_two_n_times_n_minus_one_messages_and_takes_three_delays() ->
 
 @pytest.mark.slow
 def test_simblocks_uplink_gives_simblocks_tail_and_ours_a_shorter_one() -> None:
-    theirs, ours = (spread(1_000, 600, 12, 1, stop_and_wait=both) for both in (True, False))
-    printed = require("simblock-p90-ms", {"nodes": 1_000, "interval_s": 600}).value
+    theirs, ours = (measure_propagation(1_000, 600, 12, 1, stop_and_wait=both) for both in (True, False))
+    printed = require_published("simblock-p90-ms", {"nodes": 1_000, "interval_s": 600}).value
     assert abs(theirs.quantile(90) / printed - 1) < 0.08
     assert ours.quantile(90) < 0.9 * printed
     assert ours.quantile(10) == pytest.approx(theirs.quantile(10), rel=0.03)
@@ -159,7 +159,7 @@ def test_the_page_has_every_experiment_as_it_is_and_no_failed_row() -> None:
     text = DOCS.read_text(encoding="utf-8")
     for experiment in experiments():
         (line,) = (line for line in text.splitlines() if line.startswith(f"| `{experiment.id}` |"))
-        assert line.startswith(told(experiment)), f"make experiments: {experiment.id} has changed"
+        assert line.startswith(row_start(experiment)), f"make experiments: {experiment.id} has changed"
         assert line.endswith(f" | {sources(experiment)} |")
         counts = re.findall(r" (\d+) of (\d+) \|", line)
         assert counts
@@ -182,7 +182,7 @@ def test_hops_experiment_passes_and_matches_the_docs() -> None:
     result = quick("hops", n="4")
     assert result.verdict == PASS, failures(result)
     told_there = {line.split(" | ")[0]: line.split(" | ")[1:] for line in DOCS.read_text("utf-8").splitlines()}
-    lines = [line.split(" | ") for line in beside([(find("hops"), result)]).splitlines() if "hotstuff" in line]
+    lines = [line.split(" | ") for line in bft_table([(find("hops"), result)]).splitlines() if "hotstuff" in line]
     assert len(lines) == 4
     for name, *cells in lines:
         assert [cell.split(", ")[0] for cell in told_there[name]] == cells

@@ -8,13 +8,19 @@ from pathlib import Path
 import pytest
 
 from raclette.lab.figures import Bars, Graph, Line, Spans
-from raclette.lab.figures.style import vertex
+from raclette.lab.figures.style import vertex_style
 from raclette.lab.report import Document, Run, write_run_report
-from raclette.lab.report.chain_figures import TREE_BLOCKS_MAX, block_tree, growth, waiting, waits
+from raclette.lab.report.chain_figures import (
+    TREE_BLOCKS_MAX,
+    block_tree,
+    growth_figure,
+    latency_scatter_figure,
+    wait_distributions_figure,
+)
 from raclette.lab.report.names import named
-from raclette.lab.report.spread_figures import propagation, region_map
+from raclette.lab.report.spread_figures import delay_by_region_figure, propagation_figure
 from raclette.lab.report.statistics import mean, quantile, share
-from raclette.lab.report.traffic_figures import messages, node_map, revenue
+from raclette.lab.report.traffic_figures import attack_revenue_figure, messages_by_node_figure, messages_figure
 from raclette.primitives.units import SECOND
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash
@@ -57,7 +63,7 @@ def forked() -> RunRecord:
 
 
 def test_the_propagation_curve_is_the_mean_over_blocks_that_reached_every_honest_node() -> None:
-    figure = propagation([forked()])
+    figure = propagation_figure([forked()])
     assert figure is not None
     whole = figure.layers[0]
     assert isinstance(whole, Line)
@@ -67,10 +73,10 @@ def test_the_propagation_curve_is_the_mean_over_blocks_that_reached_every_honest
 
 
 def test_region_map_orders_regions_by_delay() -> None:
-    assert region_map([forked()]) is None  # the only node in Japan lies
+    assert delay_by_region_figure([forked()]) is None  # the only node in Japan lies
     honest = forked()
     honest.honest = [True] * 3
-    figure = region_map([honest])
+    figure = delay_by_region_figure([honest])
     assert figure is not None
     assert figure.layers[0].labels == ["Japan (1)", "Europe (2)"]  # type: ignore[union-attr]
 
@@ -100,9 +106,13 @@ def test_a_long_tree_is_shown_where_it_forks_most() -> None:
 
 def test_waiting_times_show_unfinished_transactions_and_are_no_figure_if_all_are_alike() -> None:
     record = forked()
-    assert waiting([replace(record, orders=record.orders[:1], finals=[])]) is waits(record) is None
+    assert (
+        wait_distributions_figure([replace(record, orders=record.orders[:1], finals=[])])
+        is latency_scatter_figure(record)
+        is None
+    )
     record.orders += [TransactionTimes(SECOND, 4 * SECOND)]
-    figure, dots = waiting([record]), waits(record)
+    figure, dots = wait_distributions_figure([record]), latency_scatter_figure(record)
     assert figure is not None
     assert dots is not None
     assert "2 transactions executed (1 unfinished)" in figure.caption
@@ -111,7 +121,7 @@ def test_waiting_times_show_unfinished_transactions_and_are_no_figure_if_all_are
 
 
 def test_revenue_compares_power_with_blocks_of_the_main_chain() -> None:
-    figure = revenue([forked()])
+    figure = attack_revenue_figure([forked()])
     assert figure is not None
     power, gain = figure.layers
     assert isinstance(power, Bars)
@@ -123,7 +133,7 @@ def test_revenue_compares_power_with_blocks_of_the_main_chain() -> None:
 
 
 def test_messages_are_ordered_by_how_many_there_were() -> None:
-    figure, cells = messages([forked()]), node_map(forked())
+    figure, cells = messages_figure([forked()]), messages_by_node_figure(forked())
     assert figure is not None
     assert cells is not None
     bars = figure.layers[0]
@@ -131,7 +141,7 @@ def test_messages_are_ordered_by_how_many_there_were() -> None:
     assert list(zip(bars.labels, bars.values, strict=True)) == [("block", 10), ("vote", 4)]
     other = forked()
     other.sent = {"vote": [90, 0]}
-    (several,) = messages([forked(), other]).layers  # type: ignore[union-attr]
+    (several,) = messages_figure([forked(), other]).layers  # type: ignore[union-attr]
     assert min(several.low) == 0, "nobody sends less than nothing"  # type: ignore[union-attr]
     assert "1 (liar)" in cells.layers[0].x  # type: ignore[union-attr]
 
@@ -162,7 +172,7 @@ def test_the_report_of_a_run_is_one_page_with_pictures_and_tables(tmp_path: Path
     for name in re.findall(r'href="(figures/[^"]+)"', text):
         assert (tmp_path / name).stat().st_size > 0
     assert [run["seed"] for run in json.loads((tmp_path / "runs.json").read_text())] == [1, 2]
-    assert any(isinstance(layer, Spans) for layer in growth(runs[0].record).layers)
+    assert any(isinstance(layer, Spans) for layer in growth_figure(runs[0].record).layers)
 
 
 @pytest.mark.slow
@@ -182,15 +192,15 @@ def test_a_broken_run_is_named_first(tmp_path: Path) -> None:
 def test_growth_figure_omits_series_without_data() -> None:
     stuck = forked()
     stuck.finals, stuck.heads = [], [HeadChange(0, 0, 0, 0)]
-    figure = growth(stuck)
+    figure = growth_figure(stuck)
     assert figure is not None
     assert figure.y.limits == (0, 1)
     assert [layer.name for layer in figure.layers] == ["the node that was ahead"]
 
 
 def test_liars_blocks_have_a_colour_of_their_own_and_what_was_lost_is_faint() -> None:
-    assert vertex("on the chain").colour == vertex("lost").colour != vertex("lost, by a liar").colour
-    assert [vertex(group).faint for group in ("on the chain, by a liar", "lost")] == [False, True]
+    assert vertex_style("on the chain").colour == vertex_style("lost").colour != vertex_style("lost, by a liar").colour
+    assert [vertex_style(group).faint for group in ("on the chain, by a liar", "lost")] == [False, True]
 
 
 def test_quantities_have_names_for_people_with_their_units() -> None:

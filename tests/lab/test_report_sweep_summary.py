@@ -12,7 +12,7 @@ from raclette.lab.figures import Bars, Line
 from raclette.lab.report.statistics import Estimate, mean, single
 from raclette.lab.report.sweep import estimates, write_sweep_report
 from raclette.lab.report.sweep_axes import Dimension, dimensions
-from raclette.lab.report.sweep_summary import formula_threshold, payoff, trend
+from raclette.lab.report.sweep_summary import describe_payoff, describe_trend, formula_threshold
 from raclette.lab.sweep import Axis, make_plan, parse_axis
 from raclette.lab.sweep.axes import Value, parse_labels
 from raclette.lab.sweep.results import Row
@@ -53,18 +53,18 @@ def grid(axes: Sequence[Axis], seeds: int = 2) -> list[Row]:
 )
 def test_payoff_names_a_threshold_only_where_the_intervals_support_it(gains: Sequence[float], told: str) -> None:
     x = along(4, 1, 2, 3)
-    assert payoff(curve(x, gains), x) == told
+    assert describe_payoff(curve(x, gains), x) == told
 
 
 def test_payoff_has_no_threshold_over_yes_and_no() -> None:
     x = along(False, True)
-    assert payoff(curve(x, (5, 0)), x) == "the attack pays with x = no; it is undecided with x = yes"
+    assert describe_payoff(curve(x, (5, 0)), x) == "the attack pays with x = no; it is undecided with x = yes"
 
 
 def test_one_seed_decides_nothing() -> None:
     x, points = along(1, 2), {1: single(-50), 2: single(50)}
-    assert payoff(points, x).endswith("undecided, since one seed gives no interval")
-    assert trend(points, x, str).endswith("undecided, since one seed gives no interval")
+    assert describe_payoff(points, x).endswith("undecided, since one seed gives no interval")
+    assert describe_trend(points, x, str).endswith("undecided, since one seed gives no interval")
 
 
 @pytest.mark.parametrize(
@@ -80,7 +80,7 @@ def test_one_seed_decides_nothing() -> None:
 )
 def test_trend_follows_the_intervals(values: Sequence[Value], middles: Sequence[float], told: str) -> None:
     x = along(*values)
-    assert trend(curve(x, middles), x, str) == told
+    assert describe_trend(curve(x, middles), x, str) == told
 
 
 def test_formula_threshold_applies_to_selfish_mining_along_share_or_gamma() -> None:
@@ -167,7 +167,9 @@ def test_trend_of_many_points_is_rarely_claimed_for_a_flat_curve(runs: int) -> N
     x, random = along(*range(20)), Random(1)
 
     def study(slope: float) -> str:
-        return trend({at: mean([random.gauss(slope * at, 1) for _ in range(runs)]) for at in range(20)}, x, str, runs)
+        return describe_trend(
+            {at: mean([random.gauss(slope * at, 1) for _ in range(runs)]) for at in range(20)}, x, str, runs
+        )
 
     assert sum("undecided, since" not in study(0) for _ in range(100)) <= 8
     assert study(5).startswith("rises from")

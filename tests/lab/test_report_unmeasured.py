@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from raclette.deploy.local_network import LocalNetwork, NetworkPlan
-from raclette.lab.report.run_analysis import RunAnalysis, follow
-from raclette.lab.report.run_summary import answer, attack_result
+from raclette.lab.report.run_analysis import RunAnalysis, analyse_run
+from raclette.lab.report.run_summary import attack_result, summarise_runs
 from raclette.lab.report.side_by_side import figures
 from raclette.lab.scenario import open_scenario, read_scenario
 from raclette.lab.scenario.metrics import METRICS, measure
@@ -40,13 +40,15 @@ def run(**changes: Any) -> RunRecord:
 
 def test_answer_reports_a_standstill_that_is_the_only_wait() -> None:
     fault = FaultPeriod(SECOND, 3 * SECOND, "partition", "groups=((0, 1), (2, 3))")
-    course = follow(run(orders=[TransactionTimes(SECOND, 3 * SECOND + 1)], faults=[fault]))
-    assert answer([REPORT], [course])[0].endswith("and none of the workload was executed in that time.")
+    course = analyse_run(run(orders=[TransactionTimes(SECOND, 3 * SECOND + 1)], faults=[fault]))
+    assert summarise_runs([REPORT], [course])[0].endswith("and none of the workload was executed in that time.")
 
 
 def test_answer_reports_a_dead_chain_and_its_unfinished_transactions() -> None:
-    course = follow(run(orders=[TransactionTimes(SECOND, NEVER), TransactionTimes(2 * SECOND, NEVER)], faults=[CRASH]))
-    trouble, unfinished, _ = answer([REPORT | {"transactions": 0}], [course])
+    course = analyse_run(
+        run(orders=[TransactionTimes(SECOND, NEVER), TransactionTimes(2 * SECOND, NEVER)], faults=[CRASH])
+    )
+    trouble, unfinished, _ = summarise_runs([REPORT | {"transactions": 0}], [course])
     assert "none of the workload was executed" in trouble
     assert unfinished == "2 of the payments were not executed by the end."
     assert course.troubles[0].wait == 58 * SECOND
@@ -54,9 +56,9 @@ def test_answer_reports_a_dead_chain_and_its_unfinished_transactions() -> None:
 
 def test_answer_survives_a_seed_that_raised() -> None:
     raised = {"protocol": "pbft", "agreed": False, "violations": [{"checker": "exception", "detail": "KeyError"}]}
-    course = follow(run(faults=[CRASH]))
+    course = analyse_run(run(faults=[CRASH]))
     for reports, courses in (([REPORT, raised], [course, RunAnalysis()]), ([raised, REPORT], [RunAnalysis(), course])):
-        first, last = answer(reports, courses)
+        first, last = summarise_runs(reports, courses)
         assert first.startswith("Node 0 lost power")
         assert last.endswith("(1 of 2 runs).")
 
@@ -67,7 +69,7 @@ def cheating(lie: str) -> dict[str, Any]:
 
 
 def test_answer_takes_the_block_interval_from_the_blocks() -> None:
-    assert "A block came every 1 s." in answer([cheating("time-warp")], [follow(run())])
+    assert "A block came every 1 s." in summarise_runs([cheating("time-warp")], [analyse_run(run())])
 
 
 def test_result_says_if_a_private_miner_never_paid() -> None:
@@ -80,7 +82,7 @@ def test_run_within_its_warm_up_measures_nothing() -> None:
         assert METRICS[name].of(REPORT, record) is None
         assert METRICS[name].of(REPORT, run()) is not None
     for protocol in ("pbft", "nakamoto"):
-        assert len(answer([REPORT | {"protocol": protocol}], [follow(record)])) == 1
+        assert len(summarise_runs([REPORT | {"protocol": protocol}], [analyse_run(record)])) == 1
 
 
 def test_notes_name_what_no_run_measured() -> None:

@@ -7,7 +7,7 @@ import pytest
 
 from raclette.chain.dict_state import DictState
 from raclette.chain.validator_registry import Member, read_roll
-from raclette.lab.report.traffic_figures import revenue
+from raclette.lab.report.traffic_figures import attack_revenue_figure
 from raclette.lab.scenario import Resolved, ScenarioError, open_scenario, resolve, run_seed, scenario_from, to_config
 from raclette.lab.scenario.notes import notes
 from raclette.ledgers import ledger_of
@@ -118,7 +118,7 @@ def test_record_has_the_voting_power_and_only_miners_get_a_figure_of_hash_power(
     resolved = resolved_of(name, nodes=4, liars=silent([0]), stop={"seconds": 2}, **tables[name])
     record = run_seed(resolved.scenario, 1, record=True).record
     assert parts(record.power) == pytest.approx(parts(amounts), abs=1e-5)
-    assert (revenue([record]) is not None) == (name == "nakamoto")
+    assert (attack_revenue_figure([record]) is not None) == (name == "nakamoto")
 
 
 def test_zipf_ranks_the_voters() -> None:

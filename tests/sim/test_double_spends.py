@@ -7,7 +7,7 @@ import pytest
 
 from raclette.lab.audit.page import verdict_of
 from raclette.lab.audit.run import AuditRun, Plan
-from raclette.lab.report.run_summary import answer, attack_result
+from raclette.lab.report.run_summary import attack_result, summarise_runs
 from raclette.lab.scenario import open_scenario, read_scenario, run_seed
 from raclette.lab.scenario.resolve import resolve
 from raclette.lab.scenario.translate import to_config
@@ -43,7 +43,7 @@ class Merchants:
 def run(name, values):
     scenario, merchants = read_scenario(open_scenario(name), values), Merchants()
     outcome = run_seed(scenario, 1, before=merchants.attach)
-    return outcome, merchants, " ".join(answer([outcome.report], [outcome.course], scenario))
+    return outcome, merchants, " ".join(summarise_runs([outcome.report], [outcome.course], scenario))
 
 
 @pytest.mark.parametrize("values", [{}, {"ledger": "coins"}])

@@ -2,7 +2,7 @@
 
 `lab.tables` calls these functions to display results. An `Outcome` is the result of one simulated run: its `report` has
 the totals, its optional `record` the timeline that figures are drawn from, and its `course` an analysis of that
-timeline. `answer` turns these into summary sentences. A `Row` is a run flattened into columns, and an `Axis` is a
+timeline. `summarise_runs` turns these into sentences. A `Row` is a run flattened into columns, and an `Axis` is a
 setting that a sweep varies.
 """
 
@@ -17,7 +17,7 @@ from raclette.lab.figures.amounts import digits
 from raclette.lab.figures.html_table import rows_html
 from raclette.lab.figures.picture import to_svg
 from raclette.lab.report.run import Run, main_figures
-from raclette.lab.report.run_summary import answer
+from raclette.lab.report.run_summary import summarise_runs
 from raclette.lab.report.sweep import sweep_overview, usual_metrics
 from raclette.lab.scenario import Outcome, Scenario
 from raclette.lab.scenario.idle_settings import seed_notes
@@ -33,7 +33,7 @@ def render_run(title: str, scenario: Scenario, outcome: Outcome, notes: Sequence
     """Render one run: its summary, `notes`, figures and metrics."""
     figures = main_figures(Run(outcome.report, outcome.record)) if outcome.record is not None else []
     metrics = rows_html(("metric", "value"), list(outcome.metrics.items()))
-    sentences = [*answer([outcome.report], [outcome.course], scenario), *notes]
+    sentences = [*summarise_runs([outcome.report], [outcome.course], scenario), *notes]
     return _page(
         f"{title}, seed {outcome.seed}", sentences, figures, f"<details><summary>Metrics</summary>{metrics}</details>"
     )
@@ -41,7 +41,7 @@ def render_run(title: str, scenario: Scenario, outcome: Outcome, notes: Sequence
 
 def render_seeds(title: str, scenario: Scenario, outcomes: Sequence[Outcome], rows: Sequence[Row]) -> str:
     """Render runs of one scenario: their summary, the figures if their records were kept, and estimates."""
-    sentences = answer([each.report for each in outcomes], [each.course for each in outcomes], scenario)
+    sentences = summarise_runs([each.report for each in outcomes], [each.course for each in outcomes], scenario)
     sentences += seed_notes(scenario, rows)
     runs = [Run(each.report, each.record) for each in outcomes if each.record is not None]
     estimates = [

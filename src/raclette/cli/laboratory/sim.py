@@ -477,9 +477,9 @@ def _run_config(
 
 def _show(result: dict[str, Any]) -> None:
     from raclette.lab.report.names import named
-    from raclette.lab.report.run_summary import answer, attack_result
+    from raclette.lab.report.run_summary import attack_result, summarise_runs
 
-    for sentence in answer([result]):
+    for sentence in summarise_runs([result]):
         console.print(sentence, markup=False)
     console.print()
     # Keys that are left out of the list, because sentences or tables report them.

@@ -10,9 +10,9 @@ def show_violations(violations: Sequence[Mapping[str, Any]]) -> None:
     """Print a table of violations, if any, with seeds if there are several runs."""
     if not violations:
         return
-    from raclette.lab.report.violations import first_of_each
+    from raclette.lab.report.violations import first_violations_per_checker
 
-    shown, omitted_counts = first_of_each(violations)
+    shown, omitted_counts = first_violations_per_checker(violations)
     rows: list[list[Any]] = []
     with_seed = any("seed" in violation for violation in violations)
     for violation in shown:

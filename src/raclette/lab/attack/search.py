@@ -20,7 +20,7 @@ from raclette.lab.attack.races import ANCESTORS, Races
 from raclette.lab.attack.solver import Earnings, Solver, least_share
 from raclette.lab.attack.summary_check import counterexample
 from raclette.lab.experiments.races import engines_revenue
-from raclette.lab.experiments.statistics import allowed, binomial_tolerance
+from raclette.lab.experiments.statistics import binomial_tolerance, sampling_tolerance
 from raclette.primitives.errors import ConfigError
 from raclette.protocols.mining import Bitcoin, Race, RuleError, decisions
 from raclette.protocols.mining.engine import find_rule
@@ -123,7 +123,7 @@ class Search:
         earned, error = engines_revenue(
             attack.strategy(), self.name, self._parameters, attack.share, attack.gamma, ENGINE_BLOCKS, seed=1
         )
-        tolerance = max(allowed(error), binomial_tolerance(attack.revenue, ENGINE_BLOCKS))
+        tolerance = max(sampling_tolerance(error), binomial_tolerance(attack.revenue, ENGINE_BLOCKS))
         attack = replace(attack, simulated=earned, tolerance=tolerance)
         if abs(earned - attack.revenue) <= tolerance:
             return attack

@@ -10,14 +10,21 @@ from collections.abc import Sequence
 from math import exp, log, sqrt
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.statistics import SIGMAS, around, bound, compare, kolmogorov_smirnov, mean_and_error
+from raclette.lab.experiments.statistics import (
+    SIGMAS,
+    compare,
+    compare_to_bounds,
+    confidence_interval,
+    kolmogorov_smirnov,
+    mean_and_error,
+)
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.primitives.units import SECOND
 
 POISSON = Paper("Nakamoto 2008", "section 11 (block generation as a Poisson process)")
 ROSENFELD = Paper("Rosenfeld 2014, Analysis of hashrate-based double-spending", "section 3")
 # The lowest p-value that passes the Kolmogorov-Smirnov test.
-_P_LEAST = 0.01
+_P_VALUE_MIN = 0.01
 _MEAN_NS = 600 * SECOND
 # The interval is large against the simulated network's delay (half a millisecond), so that forks do not blur it.
 _INTERVAL_S = 600
@@ -26,7 +33,7 @@ _STREAM = 1_100  # selects this experiment's random numbers
 _SAMPLE_MIN = 10
 
 
-def drawn(seed: int, count: int) -> list[float]:
+def drawn_intervals(seed: int, count: int) -> list[float]:
     """Return intervals from the simulator's exponential draws, in units of their mean."""
     from raclette.primitives.randomness import draw64
     from raclette.sim import fixed_point
@@ -34,7 +41,7 @@ def drawn(seed: int, count: int) -> list[float]:
     return [fixed_point.exponential(_MEAN_NS, draw64(seed, _STREAM, i)) / _MEAN_NS for i in range(count)]
 
 
-def mined(seed: int, nodes: int, blocks: int) -> list[float]:
+def mined_intervals(seed: int, nodes: int, blocks: int) -> list[float]:
     """Return the block intervals of `nodes` engines, in units of the target interval."""
     from raclette.sim.engines import run_engines
 
@@ -54,10 +61,10 @@ def run(settings: Settings, progress: Progress) -> Result:
     """Return the rows for the draws and for the engines."""
     nodes, blocks = settings.whole("nodes"), settings.whole("engine_blocks")
     progress(0.0, "draws")
-    samples = {"draws": drawn(settings.seed, settings.whole("draws"))}
+    samples = {"draws": drawn_intervals(settings.seed, settings.whole("draws"))}
     if blocks > _SAMPLE_MIN:
         progress(0.2, f"{nodes} engines, {blocks} blocks")
-        samples["engines"] = mined(settings.seed, nodes, blocks)
+        samples["engines"] = mined_intervals(settings.seed, nodes, blocks)
     rows = [row for name, sample in samples.items() for row in _judge(name, sample, settings.seed)]
     return Result(tuple(rows), (_figure(samples),))
 
@@ -82,7 +89,7 @@ def _judge(name: str, sample: Sequence[float], seed: int) -> list[Row]:
                 f"{quantity}, {name}",
                 {},  # the row has no grid parameters
                 value,
-                around(value, sigma),
+                confidence_interval(value, sigma),
                 published=theory,
                 closed_form=theory,
                 tolerance=SIGMAS * sigma,
@@ -94,12 +101,12 @@ def _judge(name: str, sample: Sequence[float], seed: int) -> list[Row]:
         )
     _, p_value = kolmogorov_smirnov(sample, lambda x: 1 - exp(-x))
     rows.append(
-        bound(
+        compare_to_bounds(
             f"Kolmogorov-Smirnov p, {name}",
             {},
             p_value,
             (p_value, p_value),
-            at_least=_P_LEAST,
+            at_least=_P_VALUE_MIN,
             tolerance=0.0,
             grounds="a sample of the distribution is below it once in a hundred",
             trials=count,

@@ -7,9 +7,16 @@ another propagates with probability 1 - exp(-lambda D) (Decker and Wattenhofer 2
 from math import exp, sqrt
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.plots import having, points
-from raclette.lab.experiments.statistics import SIGMAS, around, binomial_tolerance, compare, point_seed, wilson
-from raclette.lab.experiments.tree_delay import grow
+from raclette.lab.experiments.plots import points, select_rows
+from raclette.lab.experiments.statistics import (
+    SIGMAS,
+    binomial_tolerance,
+    compare,
+    confidence_interval,
+    point_seed,
+    wilson_interval,
+)
+from raclette.lab.experiments.tree_delay import mine_tree
 from raclette.lab.figures import Axis, Figure, Line
 
 GROWTH = Paper("Sompolinsky and Zohar 2015, Secure high-rate transaction processing in Bitcoin", "section 4")
@@ -35,19 +42,19 @@ def run(settings: Settings, progress: Progress) -> Result:
     rows: list[Row] = []
     for number, load in enumerate(loads):
         progress(number / len(loads), f"lambda D = {load:g}")
-        rows += _point(settings, load)
+        rows += _rows_for_load(settings, load)
     return Result(tuple(rows), (_figure(rows),))
 
 
-def _point(settings: Settings, load: float) -> list[Row]:
+def _rows_for_load(settings: Settings, load: float) -> list[Row]:
     """Mine at one load, and compare growth, stale rate and fork rate with their formulas."""
     blocks, seed, point = settings.whole("blocks"), settings.seed, {"load": load}
-    grown = grow(point_seed(seed, load), _STREAM, load, blocks, ghost=False)
+    grown = mine_tree(point_seed(seed, load), _STREAM, load, blocks, ghost=False)
     share, theory, error = grown.height / blocks, growth(load), growth_error(load, blocks)
     fork_rate = 1 - exp(-load)
     rows = []
     for quantity, value, reference in (("growth", share, theory), ("stale", 1 - share, 1 - theory)):
-        low, high = around(value, error)
+        low, high = confidence_interval(value, error)
         rows.append(
             compare(
                 quantity,
@@ -68,7 +75,7 @@ def _point(settings: Settings, load: float) -> list[Row]:
             "next block within D",
             point,
             grown.soon / (blocks - 1),  # `soon` counts the blocks found within D of the previous one
-            wilson(grown.soon, blocks - 1),
+            wilson_interval(grown.soon, blocks - 1),
             published=fork_rate,
             closed_form=fork_rate,
             tolerance=binomial_tolerance(fork_rate, blocks - 1),
@@ -90,11 +97,11 @@ def _figure(rows: list[Row]) -> Figure:
         Axis("part of the blocks found"),
         [
             Line("1 / (1 + lambda D)", curve, [growth(load) for load in curve], series=0),
-            points("in the chain", having(rows, "growth"), "load", series=0),
+            points("in the chain", select_rows(rows, "growth"), "load", series=0),
             Line("lambda D / (1 + lambda D)", curve, [1 - growth(load) for load in curve], series=1),
-            points("stale", having(rows, "stale"), "load", series=1),
+            points("stale", select_rows(rows, "stale"), "load", series=1),
             Line("1 - exp(-lambda D)", curve, [1 - exp(-load) for load in curve], dashed=True, series=2),
-            points("followed within D", having(rows, "next block within D"), "load", series=2),
+            points("followed within D", select_rows(rows, "next block within D"), "load", series=2),
         ],
         caption="Points: blocks through the engine's block tree, with 95 % intervals. Lines: the formulas.",
     )

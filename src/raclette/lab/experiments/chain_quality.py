@@ -12,20 +12,20 @@ wins every tie. A *find* is a mined block, whether or not it ends up in the chai
 from collections.abc import Mapping
 
 from raclette.lab.experiments.contract import Experiment, Number, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.plots import having, points
+from raclette.lab.experiments.plots import points, select_rows
 from raclette.lab.experiments.selfish import simulate as selfish_mining
 from raclette.lab.experiments.statistics import (
     BATCHES,
-    allowed,
-    around_share,
     binomial_tolerance,
-    bound,
     compare,
+    compare_to_bounds,
+    describe_tolerance,
     point_seed,
     ratio_and_error,
-    why_allowed,
+    sampling_tolerance,
+    share_interval,
 )
-from raclette.lab.experiments.tree_race import Blocks
+from raclette.lab.experiments.tree_race import BlockFactory
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.primitives.randomness import Random
 
@@ -34,7 +34,7 @@ BACKBONE = Paper("Garay, Kiayias and Leonardos 2015, The Bitcoin backbone protoc
 _STREAM_WORST, _STREAM_TREE, _STREAM_SELFISH = 600, 700, 800
 
 
-def worst(alpha: float) -> float:
+def quality_bound(alpha: float) -> float:
     """Return the lower bound on the honest share of the chain."""
     return (1 - 2 * alpha) / (1 - alpha)
 
@@ -45,11 +45,11 @@ def run(settings: Settings, progress: Progress) -> Result:
     rows: list[Row] = []
     for number, alpha in enumerate(alphas):
         progress(number / len(alphas), f"alpha = {alpha:g}")
-        rows += _point(settings, alpha)
+        rows += _rows_for_alpha(settings, alpha)
     return Result(tuple(rows), (_figure(settings, rows),))
 
 
-def _point(settings: Settings, alpha: float) -> list[Row]:
+def _rows_for_alpha(settings: Settings, alpha: float) -> list[Row]:
     blocks, tree_blocks, seed = settings.whole("blocks"), settings.whole("engine_blocks"), settings.seed
     point = {"alpha": alpha}
     honest_share, error = worst_attack(seed, alpha, blocks)
@@ -57,16 +57,16 @@ def _point(settings: Settings, alpha: float) -> list[Row]:
     if tree_blocks:
         honest_share, error = attack_on_trees(seed, alpha, tree_blocks)
         rows.append(_row("worst attack on the engine's tree", point, honest_share, error, tree_blocks, seed))
-    share, error, _, _ = selfish_mining(seed, _STREAM_SELFISH, alpha, 1.0, blocks)
+    share, error, _, _ = selfish_mining(seed, _STREAM_SELFISH, alpha, gamma=1.0, blocks=blocks)
     rows.append(
-        bound(
+        compare_to_bounds(
             "SM1, gamma = 1",
             point,
             1 - share,
-            around_share(1 - share, error, blocks),
-            at_least=worst(alpha),
-            tolerance=allowed(error),  # the deviation that chance can explain
-            grounds=why_allowed(error, f"{BATCHES} batches"),
+            share_interval(1 - share, error, blocks),
+            at_least=quality_bound(alpha),
+            tolerance=sampling_tolerance(error),
+            grounds=describe_tolerance(error, f"{BATCHES} batches"),
             trials=blocks,
             seed=seed,
             source=str(BACKBONE),
@@ -96,14 +96,14 @@ def attack_on_trees(seed: int, alpha: float, blocks: int) -> tuple[float, float]
 
 def _attack_on_tree(random: Random, alpha: float, finds: int) -> tuple[int, int]:
     """Return the chain's honest and total blocks after `finds`, once all withheld blocks are published."""
-    blocks = Blocks()
+    blocks = BlockFactory()
     tree = blocks.tree()
-    power = int(alpha * 2**53) << 11  # alpha as a fraction of 2**64
+    alpha_threshold = int(alpha * 2**53) << 11  # alpha as a fraction of 2**64
     withheld, attacker_hashes = 0, set()
     mined = 0
     while mined < finds or withheld:
         mined += 1
-        if random.next64() < power:
+        if random.next64() < alpha_threshold:
             withheld += 1
             continue
         honest = blocks.on(tree.head)
@@ -122,16 +122,16 @@ def _attack_on_tree(random: Random, alpha: float, finds: int) -> tuple[int, int]
 
 
 def _row(quantity: str, at: Mapping[str, Number], honest_share: float, error: float, blocks: int, seed: int) -> Row:
-    theory = worst(at["alpha"])
+    theory = quality_bound(at["alpha"])
     return compare(
         quantity,
         at,
         honest_share,
-        around_share(honest_share, error, blocks),
+        share_interval(honest_share, error, blocks),
         published=theory,
         closed_form=theory,
-        tolerance=max(allowed(error), binomial_tolerance(theory, blocks)),
-        grounds=why_allowed(error, f"{BATCHES} batches") + ", at least 4 sigma of the blocks",
+        tolerance=max(sampling_tolerance(error), binomial_tolerance(theory, blocks)),
+        grounds=describe_tolerance(error, f"{BATCHES} batches") + ", at least 4 sigma of the blocks",
         trials=blocks,
         seed=seed,
         source=str(BACKBONE),
@@ -147,9 +147,9 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
         Axis("honest part of the chain"),
         [
             Line("honest share of the power", curve, [1 - alpha for alpha in curve], dashed=True, series=0),
-            Line("lower bound", curve, [worst(alpha) for alpha in curve], series=1),
-            points("worst attack", having(rows, "worst attack"), "alpha", series=1),
-            points("SM1, gamma = 1", having(rows, "SM1, gamma = 1"), "alpha", series=2),
+            Line("lower bound", curve, [quality_bound(alpha) for alpha in curve], series=1),
+            points("worst attack", select_rows(rows, "worst attack"), "alpha", series=1),
+            points("SM1, gamma = 1", select_rows(rows, "SM1, gamma = 1"), "alpha", series=2),
         ],
         caption="Points: simulated, with 95 % intervals. Line: the bound of the backbone paper.",
     )

@@ -12,7 +12,7 @@ from math import comb
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import points
-from raclette.lab.experiments.statistics import binomial_tolerance, compare, point_seed, wilson
+from raclette.lab.experiments.statistics import binomial_tolerance, compare, point_seed, wilson_interval
 from raclette.lab.figures import Axis, Figure, Layer, Line
 from raclette.primitives.errors import ConfigError
 
@@ -21,7 +21,7 @@ RAPIDCHAIN = Paper(
 )
 OMNILEDGER = Paper("Kokoris-Kogias et al. 2018, OmniLedger", "section 6 (binomial distribution of shard failure)")
 _STREAM = 400  # selects this experiment's random numbers
-# An event with fewer expected hits than `_HITS_MIN` is computed by `counted` instead of being sampled, unless the
+# If fewer than `_HITS_MIN` hits are expected, `tail_probability_by_seats` replaces the sampled value, unless the
 # committee has more than `_COUNTED_MAX` members, for which that takes too long.
 _HITS_MIN, _COUNTED_MAX = 10, 300
 SHARES = {"P(at least 1/3)": Fraction(1, 3), "P(at least 2/3)": Fraction(2, 3)}
@@ -33,30 +33,30 @@ def seats(share: Fraction, members: int) -> int:
 
 
 @lru_cache(maxsize=1024)
-def at_least(p: float, members: int, bad: int, population: int = 0) -> Fraction:
+def tail_probability(p: float, members: int, bad: int, population: int = 0) -> Fraction:
     """Return the exact probability of `bad` or more bad members."""
     if population:
-        adversaries = bad_of(p, population)
+        adversaries = adversary_count(p, population)
         ways = sum(
             comb(adversaries, k) * comb(population - adversaries, members - k)
             for k in range(bad, min(members, adversaries) + 1)
         )
         return Fraction(ways, comb(population, members))
     share = Fraction(p)
-    evil, good = share.numerator, share.denominator - share.numerator
-    ways = sum(comb(members, k) * evil**k * good ** (members - k) for k in range(bad, members + 1))
+    bad_weight, good_weight = share.numerator, share.denominator - share.numerator
+    ways = sum(comb(members, k) * bad_weight**k * good_weight ** (members - k) for k in range(bad, members + 1))
     return Fraction(ways, share.denominator**members)
 
 
-def bad_of(p: float, population: int) -> int:
+def adversary_count(p: float, population: int) -> int:
     """Return the rounded number of adversaries in a finite population."""
     return round(Fraction(p) * population)
 
 
-def counted(p: float, members: int, bad: int, population: int = 0) -> Fraction:
-    """Compute `at_least` independently, by dynamic programming over the seats."""
+def tail_probability_by_seats(p: float, members: int, bad: int, population: int = 0) -> Fraction:
+    """Compute `tail_probability` independently, by dynamic programming over the seats."""
     share = Fraction(p)
-    adversaries = bad_of(p, population)
+    adversaries = adversary_count(p, population)
     # `ways[k]` counts the ways to fill the seats so far with k bad members, out of `total` ways.
     ways, total = [1], 1
     for seat in range(members):
@@ -80,11 +80,11 @@ def run(settings: Settings, progress: Progress) -> Result:
         if population and n > population:
             raise ConfigError(f"n: {n} members of {population}; accepted are at most as many as the population")
         progress(number / len(grid), f"p = {p:g}, n = {n}")
-        rows += _point(settings, p, n, population)
+        rows += _rows_for_point(settings, p, n, population)
     return Result(tuple(rows), (_figure(settings, rows),))
 
 
-def _point(settings: Settings, p: float, n: int, population: int) -> list[Row]:
+def _rows_for_point(settings: Settings, p: float, n: int, population: int) -> list[Row]:
     import numpy as np
 
     from raclette.lab.experiments.jit.counting import committees
@@ -92,33 +92,35 @@ def _point(settings: Settings, p: float, n: int, population: int) -> list[Row]:
 
     trials = settings.whole("trials")
     needed = np.array([seats(share, n) for share in SHARES.values()], dtype=np.int64)
-    key, adversaries = stream_key(point_seed(settings.seed, p, n), _STREAM), bad_of(p, population)
+    key, adversaries = stream_key(point_seed(settings.seed, p, n), _STREAM), adversary_count(p, population)
     # `threshold` scales a probability to 64 bits. `hits` counts the committees that reach each of `needed`.
     hits = committees(key, threshold(p), adversaries, population, n, needed, trials)
-    at = {"p": p, "n": n} | ({"population": population} if population else {})
+    point = {"p": p, "n": n} | ({"population": population} if population else {})
     return [
-        _row(settings, quantity, at, int(hit), at_least(p, n, int(bad), population), int(bad), population)
+        _row(settings, quantity, point, int(hit), tail_probability(p, n, int(bad), population), int(bad), population)
         for quantity, hit, bad in zip(SHARES, hits, needed, strict=True)
     ]
 
 
 def _row(
-    settings: Settings, quantity: str, at: dict[str, float], hits: int, exact: Fraction, bad: int, population: int
+    settings: Settings, quantity: str, point: dict[str, float], hits: int, exact: Fraction, bad: int, population: int
 ) -> Row:
     """Compare the sampled or recounted probability of `bad` or more bad members with `exact`, at the point `at`."""
     trials, theory = settings.whole("trials"), float(exact)
-    drawn = theory * trials >= _HITS_MIN or at["n"] > _COUNTED_MAX
-    value = hits / trials if drawn else float(counted(at["p"], int(at["n"]), bad, population))
+    is_sampled = theory * trials >= _HITS_MIN or point["n"] > _COUNTED_MAX
+    value = (
+        hits / trials if is_sampled else float(tail_probability_by_seats(point["p"], int(point["n"]), bad, population))
+    )
     return compare(
-        quantity if drawn else f"{quantity}, counted",
-        at,
+        quantity if is_sampled else f"{quantity}, counted",
+        point,
         value,
-        wilson(hits, trials) if drawn else (value, value),
+        wilson_interval(hits, trials) if is_sampled else (value, value),
         published=theory,
         closed_form=theory,
-        tolerance=binomial_tolerance(theory, trials) if drawn else 1e-12 * theory,
-        grounds="4 sigma of the trials" if drawn else "exact but for the last digits; too rare to be drawn",
-        trials=trials if drawn else 0,
+        tolerance=binomial_tolerance(theory, trials) if is_sampled else 1e-12 * theory,
+        grounds="4 sigma of the trials" if is_sampled else "exact but for the last digits; too rare to be drawn",
+        trials=trials if is_sampled else 0,
         seed=settings.seed,
         source=str(RAPIDCHAIN if population else OMNILEDGER),
     )
@@ -130,7 +132,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
     sizes = sorted(set(settings.wholes("n")))
     for series, p in enumerate(settings.numbers("p")):
         for dashed, (quantity, share) in enumerate(SHARES.items()):
-            exact = [float(at_least(p, n, seats(share, n), population)) for n in sizes]
+            exact = [float(tail_probability(p, n, seats(share, n), population)) for n in sizes]
             layers.append(Line(f"{quantity}, p = {p:g}", sizes, exact, dashed=bool(dashed), series=series))
         # A log axis cannot show 0.
         drawn = [row for row in rows if row.parameters["p"] == p and row.trials and row.low > 0]

@@ -203,7 +203,7 @@ class Experiment:
     departures: str = ""
 
     def result(self, settings: Settings, progress: Progress) -> Result:
-        """Do `run`, and name the departures in the notes and under each figure."""
+        """Call `run`, and add a sentence about `departures` to the result's notes and to each figure."""
         result = self.run(settings, progress)
         if not self.departures:
             return result

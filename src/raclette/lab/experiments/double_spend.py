@@ -15,10 +15,10 @@ from fractions import Fraction
 from math import ceil, comb, log
 
 from raclette.lab.experiments.contract import Experiment, Number, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.plots import having, points
+from raclette.lab.experiments.plots import points, select_rows
 from raclette.lab.experiments.published import published
 from raclette.lab.experiments.races import RACE_DEPARTURES
-from raclette.lab.experiments.statistics import binomial_tolerance, compare, point_seed, wilson
+from raclette.lab.experiments.statistics import binomial_tolerance, compare, point_seed, wilson_interval
 from raclette.lab.figures import Axis, Figure, Layer, Line
 
 _GIVE_UP_CHANCE = 1e-9
@@ -70,10 +70,10 @@ def poisson_thresholds(q: float, z: int) -> list[int]:
         context.prec = 60
         share = Decimal(q)
         mean = z * share / (1 - share)
-        term, reached, thresholds = (-mean).exp(), Decimal(0), []
+        term, cumulative, thresholds = (-mean).exp(), Decimal(0), []
         for found in range(_POISSON_TERMS):
-            reached += term
-            thresholds.append(min(int(reached * 2**64), 2**64 - 1))
+            cumulative += term
+            thresholds.append(min(int(cumulative * 2**64), 2**64 - 1))
             term = term * mean / (found + 1)
             if thresholds[-1] >= 2**64 - 2:
                 break
@@ -96,11 +96,11 @@ def run(settings: Settings, progress: Progress) -> Result:
     rows: list[Row] = []
     for number, (q, z) in enumerate(points):
         progress(number / len(points), f"q = {q:g}, z = {z}")
-        rows += _point(settings, q, z)
+        rows += _rows_for_point(settings, q, z)
     return Result(tuple(rows), (_figure(settings, rows),))
 
 
-def _point(settings: Settings, q: float, z: int) -> list[Row]:
+def _rows_for_point(settings: Settings, q: float, z: int) -> list[Row]:
     """Return the rows of all simulations for one q and z."""
     import numpy as np
 
@@ -109,23 +109,23 @@ def _point(settings: Settings, q: float, z: int) -> list[Row]:
     from raclette.lab.experiments.tree_race import overtakes
 
     trials, tree_trials, seed = settings.whole("trials"), settings.whole("engine_trials"), settings.seed
-    give_up, share, at = deficit_to_give_up(q), threshold(q), {"q": q, "z": z}
+    give_up, share, point = deficit_to_give_up(q), threshold(q), {"q": q, "z": z}
     seed_of_point = point_seed(seed, q, z)
     exact, estimate = rosenfeld(q, z), nakamoto(q, z)
     won = int(double_spends(stream_key(seed_of_point, _STREAM_RACE), share, z, give_up, trials))
-    rows = [_row("race", at, won, trials, exact, seed, str(ROSENFELD))]
+    rows = [_row("race", point, won, trials, exact, seed, str(ROSENFELD))]
     tree_trials = min(tree_trials, _TREE_BLOCKS_MAX // race_length(q, z))
     if tree_trials:
         won = overtakes(seed_of_point, _STREAM_ENGINE, q, z, give_up, tree_trials)
-        rows.append(_row("race in the engine's tree", at, won, tree_trials, exact, seed, str(ROSENFELD)))
-    rows += _whole_engines(settings, q, z, exact)
+        rows.append(_row("race in the engine's tree", point, won, tree_trials, exact, seed, str(ROSENFELD)))
+    rows += _whole_engine_rows(settings, q, z, exact)
     table = np.array(poisson_thresholds(q, z), dtype=np.uint64)
     won = int(catch_ups(stream_key(seed_of_point, _STREAM_ESTIMATE), share, table, z, give_up, trials))
-    rows.append(_row("Nakamoto's estimate", at, won, trials, estimate, seed, str(NAKAMOTO), printed=True))
+    rows.append(_row("Nakamoto's estimate", point, won, trials, estimate, seed, str(NAKAMOTO), printed=True))
     return rows
 
 
-def _whole_engines(settings: Settings, q: float, z: int, exact: float) -> list[Row]:
+def _whole_engine_rows(settings: Settings, q: float, z: int, exact: float) -> list[Row]:
     """Run the race among whole engines, only for the smallest z, since others are too slow."""
     from raclette.sim.attacks import PrivateChain, run_attack
 
@@ -144,7 +144,7 @@ def _whole_engines(settings: Settings, q: float, z: int, exact: float) -> list[R
 
 def _row(
     quantity: str,
-    at: Mapping[str, Number],
+    point: Mapping[str, Number],
     won: int,
     trials: int,
     theory: float,
@@ -156,10 +156,10 @@ def _row(
     """Compare the rate of won races with `theory`; with `printed`, also with the white paper's table."""
     return compare(
         quantity,
-        at,
+        point,
         won / trials,
-        wilson(won, trials),
-        published=(published("nakamoto-estimate", at) if printed else None) or theory,
+        wilson_interval(won, trials),
+        published=(published("nakamoto-estimate", point) if printed else None) or theory,
         closed_form=theory,
         tolerance=binomial_tolerance(theory, trials) + _GIVE_UP_CHANCE,
         grounds="4 sigma of the trials",
@@ -176,8 +176,8 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
         layers.append(Line(f"Rosenfeld, q = {q:g}", steps, [rosenfeld(q, z) for z in steps], series=series))
         estimates = [nakamoto(q, z) for z in steps]
         layers.append(Line(f"Nakamoto, q = {q:g}", steps, estimates, dashed=True, series=series))
-        seen = [row for row in having(rows, "race", q=q) if row.low > 0]  # a log axis cannot show 0
-        layers.append(points(f"simulated, q = {q:g}", seen, "z", series=series))
+        simulated = [row for row in select_rows(rows, "race", q=q) if row.low > 0]  # a log axis cannot show 0
+        layers.append(points(f"simulated, q = {q:g}", simulated, "z", series=series))
     return Figure(
         "double-spend",
         "A payment reversed by a private branch",

@@ -1,11 +1,12 @@
 """GHOST against the longest chain under load: both waste blocks, but only one of them loses security by it.
 
-Sompolinsky and Zohar 2015: under load the longest chain grows slower than blocks are found, and an attacker who mines
-in private needs only outgrow it: the share 1 / (2 + lambda_h D) instead of one half. GHOST weighs subtrees, in which
-stale blocks count, so that its attacker needs half of the power whatever the load; its main chain still grows by at
-least lambda / (1 + 2 lambda D). Both rules are the engine's own. How long the private branch must be is found by
-publishing it block by block until the fork choice follows; the share is taken between two lengths of the race, so that
-the first blocks, among which the honest were not yet settled, count for neither side.
+Sompolinsky and Zohar 2015: under load, the longest chain grows more slowly than blocks are found. An attacker who mines
+in private only has to outgrow it, and so needs 1 / (2 + lambda_h D) of the hash power instead of one half. GHOST weighs
+whole subtrees, including stale blocks, so its attacker needs one half at any load. GHOST's main chain still grows at a
+rate of at least lambda / (1 + 2 lambda D).
+
+The experiment publishes a private branch block by block until the real fork choice switches to it. It does so for a
+short and a long race and takes the difference, which excludes the first blocks, before honest mining is steady.
 
 With one delay for all, honest miners share one view and both rules give the same chain; so growth is also measured
 among whole engines in a network of several hops, where views differ. There D is the longest delay of any block to any
@@ -29,19 +30,19 @@ from raclette.lab.experiments.contract import (
     Row,
     Settings,
 )
-from raclette.lab.experiments.plots import having, points
+from raclette.lab.experiments.plots import points, select_rows
 from raclette.lab.experiments.statistics import (
     SIGMAS,
-    allowed,
-    around,
-    bound,
     compare,
+    compare_to_bounds,
+    confidence_interval,
+    describe_tolerance,
     mean_and_error,
     point_seed,
-    why_allowed,
-    wilson,
+    sampling_tolerance,
+    wilson_interval,
 )
-from raclette.lab.experiments.tree_delay import grow
+from raclette.lab.experiments.tree_delay import mine_tree
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.primitives.units import MILLISECOND
 
@@ -52,7 +53,7 @@ _WINDOW = 1 << 30
 # The one-way delay between neighbours in the network of engines.
 _HOP_MS = 1_000
 # A block interval, in hops, so long that blocks propagate one at a time.
-_ALONE = 10_000
+_IDLE_INTERVAL_HOPS = 10_000
 
 
 def longest_chain_share(load: float) -> float:
@@ -72,9 +73,9 @@ def run(settings: Settings, progress: Progress) -> Result:
     for number, load in enumerate(loads):
         for ghost in (False, True):
             progress((number + ghost / 2) / len(loads), f"lambda D = {load:g}, {'GHOST' if ghost else 'longest chain'}")
-            rows += _point(settings, load, ghost)
+            rows += _model_rows(settings, load, ghost)
         if settings.whole("nodes"):
-            rows += _network(settings, load)
+            rows += _network_rows(settings, load)
     return Result(tuple(rows), _figures(settings, rows))
 
 
@@ -85,7 +86,7 @@ def measure(seed: int, load: float, blocks: int, runs: int, *, ghost: bool) -> t
     for run_number in range(runs):
         # Both trees use the same draws, so `short` is the first half of `long`; their difference omits the start.
         short, long = (
-            grow(seed, _STREAM + run_number, load, found, ghost=ghost, window=_WINDOW)
+            mine_tree(seed, _STREAM + run_number, load, found, ghost=ghost, window=_WINDOW)
             for found in (blocks // 2, blocks)
         )
         growths.append((long.height - short.height) / (long.found - short.found))
@@ -95,37 +96,39 @@ def measure(seed: int, load: float, blocks: int, runs: int, *, ghost: bool) -> t
     return growths, shares
 
 
-def _point(settings: Settings, load: float, ghost: bool) -> list[Row]:
+def _model_rows(settings: Settings, load: float, ghost: bool) -> list[Row]:
     blocks, runs, seed = settings.whole("blocks"), settings.whole("runs"), settings.seed
     growths, shares = measure(seed, load, blocks, runs, ghost=ghost)
-    at, rule = {"load": load}, "GHOST" if ghost else "longest chain"
+    point, rule = {"load": load}, "GHOST" if ghost else "longest chain"
     slack = 2 / (blocks // 2)  # two blocks, for the edges of the measured half
     grown, grown_error = mean_and_error(growths)
     share, share_error = mean_and_error(shares)
     if ghost:
         rows = [
-            bound(
+            compare_to_bounds(
                 f"growth, {rule}",
-                at,
+                point,
                 grown,
-                around(grown, grown_error),
+                confidence_interval(grown, grown_error),
                 at_least=ghost_growth_bound(load),
                 at_most=growth(load),
-                tolerance=allowed(grown_error) + slack,
-                grounds=why_allowed(grown_error, f"{runs} runs + their ends"),
+                tolerance=sampling_tolerance(grown_error) + slack,
+                grounds=describe_tolerance(grown_error, f"{runs} runs + their ends"),
                 trials=blocks * runs,
                 seed=seed,
                 source=str(SECURITY),
             ),
-            _compared(settings, f"share needed, {rule}", at, share, share_error, 0.5, slack),
+            _comparison_row(settings, f"share needed, {rule}", point, share, share_error, 0.5, slack),
         ]
         return [_unless_too_wide(row) for row in rows]
     # Theory gives the error of the growth g. The share is g / (1 + g), whose slope is 1 / (1 + g) ** 2.
     error = growth_error(load, blocks // 2 * runs)
     needed_error = error / (1 + growth(load)) ** 2
     return [
-        _compared(settings, f"growth, {rule}", at, grown, error, growth(load), slack),
-        _compared(settings, f"share needed, {rule}", at, share, needed_error, longest_chain_share(load), slack),
+        _comparison_row(settings, f"growth, {rule}", point, grown, error, growth(load), slack),
+        _comparison_row(
+            settings, f"share needed, {rule}", point, share, needed_error, longest_chain_share(load), slack
+        ),
     ]
 
 
@@ -136,18 +139,18 @@ def _unless_too_wide(row: Row) -> Row:
     return row
 
 
-def _network(settings: Settings, load: float) -> list[Row]:
+def _network_rows(settings: Settings, load: float) -> list[Row]:
     """Measure growth among whole engines that are several hops apart."""
     nodes, blocks, seed = settings.whole("nodes"), settings.whole("network_blocks"), settings.seed
     rows = []
     for rule, lower_bound in (("heaviest", growth), ("ghost", ghost_growth_bound)):
         share, actual_load = network_growth(point_seed(seed, load, rule == "ghost"), nodes, blocks, load, rule)
         rows.append(
-            bound(
+            compare_to_bounds(
                 f"growth among engines, {rule}",
                 {"load": actual_load},
                 share,
-                wilson(round(share * blocks), blocks),
+                wilson_interval(round(share * blocks), blocks),
                 at_least=lower_bound(actual_load),
                 tolerance=SIGMAS * growth_error(actual_load, blocks) + 2 / blocks,
                 grounds="4 standard errors of the blocks",
@@ -166,25 +169,27 @@ def network_growth(seed: int, nodes: int, blocks: int, load: float, rule: str) -
     wiring = make_wiring(nodes, seed=seed, topology="regular", degree=min(4, nodes - 1), delay_ms=_HOP_MS)
     parameters = {"fork_choice": rule}
     # Measure D in an idle network first, then choose the block interval that gives the wanted load.
-    calibration = run_pow(wiring=wiring, interval_ms=_ALONE * _HOP_MS, blocks=10, seed=seed, parameters=parameters)
+    calibration = run_pow(
+        wiring=wiring, interval_ms=_IDLE_INTERVAL_HOPS * _HOP_MS, blocks=10, seed=seed, parameters=parameters
+    )
     longest_ms = max(calibration.delays(block)[-1] for block in range(1, calibration.blocks + 1)) / MILLISECOND
     interval_ms = max(1, round(longest_ms / load))
     loaded = run_pow(wiring=wiring, interval_ms=interval_ms, blocks=blocks, seed=seed, parameters=parameters)
     return loaded.heights[loaded.head] / blocks, longest_ms / interval_ms
 
 
-def _compared(
-    settings: Settings, quantity: str, at: dict[str, float], value: float, error: float, theory: float, slack: float
+def _comparison_row(
+    settings: Settings, quantity: str, point: dict[str, float], value: float, error: float, theory: float, slack: float
 ) -> Row:
     return compare(
         quantity,
-        at,
+        point,
         value,
-        around(value, error),
+        confidence_interval(value, error),
         published=theory,
         closed_form=theory,
-        tolerance=allowed(error) + slack,
-        grounds=why_allowed(error, f"{settings.whole('runs')} runs + their ends"),
+        tolerance=sampling_tolerance(error) + slack,
+        grounds=describe_tolerance(error, f"{settings.whole('runs')} runs + their ends"),
         trials=settings.whole("blocks") * settings.whole("runs"),
         seed=settings.seed,
         source=str(SECURITY),
@@ -202,9 +207,9 @@ def _figures(settings: Settings, rows: list[Row]) -> tuple[Figure, ...]:
             Axis("attacker's share of all power"),
             [
                 Line("longest chain: 1 / (2 + lambda D)", curve, [longest_chain_share(x) for x in curve], series=0),
-                points("longest chain, simulated", having(rows, "share needed, longest chain"), "load", series=0),
+                points("longest chain, simulated", select_rows(rows, "share needed, longest chain"), "load", series=0),
                 Line("GHOST: 1/2", curve, [0.5 for _ in curve], series=1),
-                points("GHOST, simulated", having(rows, "share needed, GHOST"), "load", series=1),
+                points("GHOST, simulated", select_rows(rows, "share needed, GHOST"), "load", series=1),
             ],
             caption="Points: private branches published block by block into the engine's tree, with 95 % intervals.",
         ),
@@ -215,11 +220,13 @@ def _figures(settings: Settings, rows: list[Row]) -> tuple[Figure, ...]:
             Axis("main chain blocks a block found"),
             [
                 Line("longest chain: 1 / (1 + lambda D)", curve, [growth(x) for x in curve], series=0),
-                points("longest chain, simulated", having(rows, "growth, longest chain"), "load", series=0),
+                points("longest chain, simulated", select_rows(rows, "growth, longest chain"), "load", series=0),
                 Line("GHOST, at least", curve, [ghost_growth_bound(x) for x in curve], dashed=True, series=1),
-                points("GHOST, simulated", having(rows, "growth, GHOST"), "load", series=1),
-                points("longest chain among engines", having(rows, "growth among engines, heaviest"), "load", series=2),
-                points("GHOST among engines", having(rows, "growth among engines, ghost"), "load", series=3),
+                points("GHOST, simulated", select_rows(rows, "growth, GHOST"), "load", series=1),
+                points(
+                    "longest chain among engines", select_rows(rows, "growth among engines, heaviest"), "load", series=2
+                ),
+                points("GHOST among engines", select_rows(rows, "growth among engines, ghost"), "load", series=3),
             ],
             caption="Points: honest miners only, with 95 % intervals over the runs.",
         ),

@@ -8,8 +8,8 @@ Deviation: links are bidirectional, while the bound is for digraphs.
 from math import log, log2
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.plots import having, points
-from raclette.lab.experiments.statistics import around, compare, mean_and_error, point_seed
+from raclette.lab.experiments.plots import points, select_rows
+from raclette.lab.experiments.statistics import compare, confidence_interval, mean_and_error, point_seed
 from raclette.lab.figures import Axis, Figure, Line
 
 PITTEL = Paper("Pittel 1987, On spreading a rumor", "theorem 1")
@@ -37,11 +37,11 @@ def run(settings: Settings, progress: Progress) -> Result:
     rows: list[Row] = []
     for number, n in enumerate(sizes):
         progress(number / len(sizes), f"n = {n}")
-        rows += _point(settings, n, runs)
+        rows += _rows_for_size(settings, n, runs)
     return Result(tuple(rows), (_figure(settings, rows),))
 
 
-def _point(settings: Settings, n: int, runs: int) -> list[Row]:
+def _rows_for_size(settings: Settings, n: int, runs: int) -> list[Row]:
     """Return the rows for n nodes. Only floods that reach all nodes count."""
     from raclette.lab.experiments.jit.counting import flood_depth, push_rounds
     from raclette.lab.experiments.jit.draws import stream_key
@@ -49,12 +49,14 @@ def _point(settings: Settings, n: int, runs: int) -> list[Row]:
     seed, degree = point_seed(settings.seed, n), settings.whole("degree")
     rounds = [float(push_rounds(stream_key(seed, _STREAM_PUSH + i), n)) for i in range(runs)]
     floods = [flood_depth(stream_key(seed, _STREAM_FLOOD + i), n, degree) for i in range(runs)]
-    reached = [float(depth) for depth, count in floods if count == n]
+    flood_hops = [float(depth) for depth, count in floods if count == n]
     rows = [_row(settings, "rounds of pushing", {"n": n}, rounds, push_theory(n), PUSH_TOLERANCE, str(PITTEL))]
-    if reached:
+    if flood_hops:
         theory = flood_theory(n, degree)
         at = {"n": n, "degree": degree}
-        rows.append(_row(settings, "hops of a flood", at, reached, theory, FLOOD_TOLERANCE, "logarithm to the base k"))
+        rows.append(
+            _row(settings, "hops of a flood", at, flood_hops, theory, FLOOD_TOLERANCE, "logarithm to the base k")
+        )
     return rows
 
 
@@ -72,7 +74,7 @@ def _row(
         quantity,
         at,
         mean,
-        around(mean, error),
+        confidence_interval(mean, error),
         published=theory,
         closed_form=theory,
         tolerance=tolerance,
@@ -93,9 +95,9 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
         Axis("rounds or hops"),
         [
             Line("log2 n + ln n", sizes, [push_theory(n) for n in sizes], series=0),
-            points("pushing, simulated", having(rows, "rounds of pushing"), "n", series=0),
+            points("pushing, simulated", select_rows(rows, "rounds of pushing"), "n", series=0),
             Line(f"ln n / ln {degree}", sizes, [flood_theory(n, degree) for n in sizes], series=1),
-            points("flooding, simulated", having(rows, "hops of a flood"), "n", series=1),
+            points("flooding, simulated", select_rows(rows, "hops of a flood"), "n", series=1),
         ],
         caption="Means over the runs with 95 % intervals. Lines: the leading terms of the theory.",
     )

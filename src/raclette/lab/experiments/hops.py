@@ -17,7 +17,7 @@ from raclette.engine.effects import Effect
 from raclette.engine.events import Event
 from raclette.lab.experiments.contract import Experiment, Number, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.costs import declared_costs
-from raclette.lab.experiments.plots import having, points
+from raclette.lab.experiments.plots import points, select_rows
 from raclette.lab.experiments.statistics import compare
 from raclette.lab.figures import Axis, Figure, Layer, Line
 from raclette.primitives.errors import InvariantBroken
@@ -31,18 +31,18 @@ if TYPE_CHECKING:
 _COSTS = declared_costs()
 _HOPS = {protocol: costs.hops for protocol, costs in _COSTS.items() if costs.hops is not None}
 # Delays between requests, so that decisions do not overlap.
-_PACE = 100
+_REQUEST_GAP_DELAYS = 100
 # The base timeout in runs with crashed leaders, in delays.
-PATIENCE = 20
+TIMEOUT_DELAYS = 20
 # The length in rounds of a run in which all replicas propose, and its relative tolerance. Its counts are inexact: three
 # more rounds follow that decide nothing new, and some replicas have nothing to propose, since each account's
 # transactions are assigned to one replica.
 _ROUNDS, _BUSY_TOLERANCE = 20, 0.25
-_BUSY = "the last rounds decide nothing new, and some replicas have no work"
-_EXACT, _EXACT_TOLERANCE = "exact, but for nanoseconds between equal messages", 0.001
+_BUSY_REASON = "the last rounds decide nothing new, and some replicas have no work"
+_EXACT_REASON, _EXACT_TOLERANCE = "exact, but for nanoseconds between equal messages", 0.001
 
 
-class Signing:
+class SignatureRecorder:
     """Engine wrapper that collects the signatures it sends in `signed`, which wrappers may share."""
 
     def __init__(self, engine: Engine, signed: set[tuple[str, Claim]]) -> None:
@@ -69,8 +69,8 @@ def run(settings: Settings, progress: Progress) -> Result:
     for number, protocol in enumerate(_HOPS):
         progress(number / len(_HOPS), protocol)
         for n in sizes:
-            rows += _fault_free(settings, protocol, n)
-        rows += [_dead(settings, protocol, n, dead) for dead in (1, 2) for n in sizes if 3 * dead < n]
+            rows += _fault_free_rows(settings, protocol, n)
+        rows += [_crashed_leaders_row(settings, protocol, n, dead) for dead in (1, 2) for n in sizes if 3 * dead < n]
     return Result(tuple(rows), (_figure(rows, sizes),))
 
 
@@ -95,15 +95,17 @@ def _run(
     return report
 
 
-def _fault_free(settings: Settings, protocol: str, n: int) -> list[Row]:
+def _fault_free_rows(settings: Settings, protocol: str, n: int) -> list[Row]:
     """Measure the delays of sequential decisions, then messages and signatures."""
     costs, hops = _COSTS[protocol], _HOPS[protocol]
-    delay, count = settings.whole("delay_ms"), settings.whole("decisions")
+    delay_ms, count = settings.whole("delay_ms"), settings.whole("decisions")
     signed = set[tuple[str, Claim]]()
-    wrap = lambda _, engine: Signing(engine, signed)  # noqa: E731
-    measure = partial(_run, protocol, n, delay, settings.seed, hops.fault_free(n), wrap=wrap)
-    report = measure(blocks=count, pace=_PACE * delay * MILLISECOND)
-    waits = [_delays(decision, delay) - number * _PACE for number, decision in enumerate(report.decisions)]
+    wrap = lambda _, engine: SignatureRecorder(engine, signed)  # noqa: E731
+    measure = partial(_run, protocol, n, delay_ms, settings.seed, hops.fault_free(n), wrap=wrap)
+    report = measure(blocks=count, pace=_REQUEST_GAP_DELAYS * delay_ms * MILLISECOND)
+    waits = [
+        _delays(decision, delay_ms) - number * _REQUEST_GAP_DELAYS for number, decision in enumerate(report.decisions)
+    ]
     waits[0] -= hops.empty_rounds  # some protocols begin with rounds that carry no transactions
     rows = [_row(settings, protocol, {"n": n}, "delays to finality", sum(waits) / count, hops.delays)]
     if costs.all_propose:
@@ -121,18 +123,21 @@ def _fault_free(settings: Settings, protocol: str, n: int) -> list[Row]:
     return rows
 
 
-def _dead(settings: Settings, protocol: str, n: int, dead: int) -> Row:
+def _crashed_leaders_row(settings: Settings, protocol: str, n: int, dead: int) -> Row:
     """Measure one decision after the first `dead` leaders have crashed."""
     from raclette.sim.engines.run import WORK_START
     from raclette.sim.faults import Crash
 
-    delay, hops = settings.whole("delay_ms"), _HOPS[protocol]
+    delay_ms, hops = settings.whole("delay_ms"), _HOPS[protocol]
     # `Crash(time, node)`: the leaders of the first rounds with work crash before that work arrives.
     faults = [Crash(WORK_START // 2, hops.empty_rounds + leader) for leader in range(1, dead + 1)]
-    # If all propose, a single transaction may be a crashed replica's to propose.
+    # If all replicas propose, submit several transactions, since a single one might be assigned to a crashed replica.
     work = {"blocks": 1, "items": 8} if _COSTS[protocol].all_propose else {"blocks": 1}
-    report = _run(protocol, n, delay, settings.seed, hops.timeouts(PATIENCE * delay), faults=faults, **work)
-    measured, theory = _delays(report.decisions[0], delay) - hops.empty_rounds, hops.delays + hops.lost(dead, PATIENCE)
+    report = _run(protocol, n, delay_ms, settings.seed, hops.timeouts(TIMEOUT_DELAYS * delay_ms), faults=faults, **work)
+    measured, theory = (
+        _delays(report.decisions[0], delay_ms) - hops.empty_rounds,
+        hops.delays + hops.lost(dead, TIMEOUT_DELAYS),
+    )
     return _row(settings, protocol, {"n": n, "dead": dead}, "delays past dead leaders", measured, theory)
 
 
@@ -146,7 +151,7 @@ def _delays(decision: "Decision", delay_ms: int) -> float:
 def _row(
     settings: Settings,
     protocol: str,
-    at: Mapping[str, Number],
+    point: Mapping[str, Number],
     quantity: str,
     value: float,
     theory: int,
@@ -154,13 +159,13 @@ def _row(
 ) -> Row:
     return compare(
         f"{quantity}, {protocol}",
-        at,
+        point,
         value,
         (value, value),
         published=float(theory),
         closed_form=float(theory),
         tolerance=tolerance,
-        grounds=_EXACT if tolerance == _EXACT_TOLERANCE else _BUSY,
+        grounds=_EXACT_REASON if tolerance == _EXACT_TOLERANCE else _BUSY_REASON,
         trials=settings.whole("decisions"),
         seed=settings.seed,
         source=str(_HOPS[protocol].paper),
@@ -177,12 +182,14 @@ def _figure(rows: list[Row], sizes: Sequence[int]) -> Figure:
         costs = _COSTS[protocol]
         formula = [costs.messages(n) for n in sizes]
         layers.append(Line(f"{costs.title}, {costs.formula}", sizes, formula, series=series[protocol]))
-        if found := having(rows, f"messages a decision, {protocol}"):
-            layers.append(points("counted", found, "n", series=series[protocol]))
-    ours, theirs = (" and ".join(_COSTS[protocol].title for protocol in group) for group in (counted, others))
+        if protocol_rows := select_rows(rows, f"messages a decision, {protocol}"):
+            layers.append(points("counted", protocol_rows, "n", series=series[protocol]))
+    counted_titles, other_titles = (
+        " and ".join(_COSTS[protocol].title for protocol in group) for group in (counted, others)
+    )
     return Figure(
         "hops",
-        f"What a decision of {ours} costs, beside {theirs}'s",
+        f"What a decision of {counted_titles} costs, beside {other_titles}'s",
         Axis("replicas", scale="log"),
         Axis("messages a decision", scale="log"),
         layers,

@@ -5,7 +5,7 @@ the search of `lab.attack` with races truncated at `top` blocks, with a lower an
 earns; then the policy is executed, block by block, and must earn what was computed. Printed figures of the
 paper are compared where they are known to every digit.
 
-The protocol keeps the first of two level branches. For the variant that breaks ties at random (Eyal and Sirer's remedy,
+The protocol keeps the first of two equal branches. For the variant that breaks ties at random (Eyal and Sirer's remedy,
 which makes gamma one half), the paper's point is that it lowers the threshold of the best attack below that of SM1; its
 threshold is computed, too.
 
@@ -21,20 +21,20 @@ from math import sqrt
 from typing import TYPE_CHECKING
 
 from raclette.lab.experiments.contract import PASS, Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.plots import having, points
+from raclette.lab.experiments.plots import points, select_rows
 from raclette.lab.experiments.published import published
 from raclette.lab.experiments.races import computed_row
 from raclette.lab.experiments.selfish import EYAL_SIRER, revenue, threshold_share
 from raclette.lab.experiments.statistics import (
     BATCHES,
     StandardError,
-    allowed,
-    around_share,
-    bound,
     compare,
+    compare_to_bounds,
+    describe_tolerance,
     point_seed,
     ratio_and_error,
-    why_allowed,
+    sampling_tolerance,
+    share_interval,
 )
 from raclette.lab.figures import Axis, Figure, Layer, Line
 
@@ -44,10 +44,12 @@ if TYPE_CHECKING:
 
 OPTIMAL = Paper("Sapirshtein, Sompolinsky and Zohar 2016, Optimal selfish mining strategies in Bitcoin", "table 1")
 # The source of the upper bound alpha / (1 - alpha).
-ABOVE = Paper("Sapirshtein, Sompolinsky and Zohar 2016, Optimal selfish mining strategies in Bitcoin", "section 5")
+UPPER_BOUND_SOURCE = Paper(
+    "Sapirshtein, Sompolinsky and Zohar 2016, Optimal selfish mining strategies in Bitcoin", "section 5"
+)
 RANDOM_TIES = "uniform-tie-breaking"
 # The depth of the paper's table.
-_PAPER_TOP = 95
+_PAPER_DEPTH = 95
 _STREAM_PLAY = 256
 
 
@@ -66,7 +68,7 @@ def execute(best: "Attack", blocks: int, seed: int) -> tuple[float, StandardErro
         table[fork, state.attacker, state.honest] = actions.get(state.action, race.WAIT)
     chances = threshold(best.share), threshold(best.gamma)  # here: probabilities scaled to 64 bits
     runs = [race.play(stream_key(seed, _STREAM_PLAY + i), *chances, table, blocks // BATCHES) for i in range(BATCHES)]
-    return ratio_and_error([mine for mine, _ in runs], [total for _, total in runs])
+    return ratio_and_error([attacker_blocks for attacker_blocks, _ in runs], [total for _, total in runs])
 
 
 def run(settings: Settings, progress: Progress) -> Result:
@@ -98,36 +100,36 @@ def _revenue_rows(settings: Settings, search: "Search", alpha: float, gamma: flo
     from raclette.lab.attack.search import Search
 
     best = search.attack(alpha, settings.whole("top"), threshold=False)
-    at, seed, blocks = {"alpha": alpha, "gamma": gamma}, settings.seed, settings.whole("blocks")
+    point, seed, blocks = {"alpha": alpha, "gamma": gamma}, settings.seed, settings.whole("blocks")
     gap = best.bound - best.revenue
     share, error = execute(best, blocks, point_seed(seed, alpha, gamma))
     executed = compare(
         "revenue, policy executed",
-        at,
+        point,
         share,
-        around_share(share, error, blocks),
-        published=published("optimal-revenue", at),
+        share_interval(share, error, blocks),
+        published=published("optimal-revenue", point),
         closed_form=best.revenue,
-        tolerance=allowed(error) + gap + 1 / blocks,
-        grounds=why_allowed(error, f"{BATCHES} batches + distance of the bounds"),
+        tolerance=sampling_tolerance(error) + gap + 1 / blocks,
+        grounds=describe_tolerance(error, f"{BATCHES} batches + distance of the bounds"),
         trials=blocks,
         seed=seed,
     )
     computed = compare(
         "revenue, computed",
-        at,
+        point,
         best.revenue,
         (best.revenue, best.bound),
-        published=published("optimal-revenue", at) or (alpha / (1 - alpha) if gamma == 1 else None),
+        published=published("optimal-revenue", point) or (alpha / (1 - alpha) if gamma == 1 else None),
         tolerance=gap,
         grounds="distance of the bounds",
         trials=0,
         seed=seed,
-        source=str(ABOVE),
+        source=str(UPPER_BOUND_SOURCE),
     )
-    gain = bound(
+    gain = compare_to_bounds(
         "revenue above SM1's",
-        at,
+        point,
         best.revenue - revenue(alpha, gamma),
         (best.revenue - revenue(alpha, gamma), best.bound - revenue(alpha, gamma)),
         at_least=0.0,
@@ -141,25 +143,25 @@ def _revenue_rows(settings: Settings, search: "Search", alpha: float, gamma: flo
     rows = (
         [executed, computed, gain] if computed.verdict == PASS or computed.published is not None else [executed, gain]
     )
-    if best.depth == _PAPER_TOP and (printed := published("optimal-revenue-95", at)):
-        found = Search("nakamoto", gamma, model=SapirshteinRaces).attack(alpha, _PAPER_TOP, threshold=False)
-        rows.append(computed_row("revenue at the paper's truncation", at, found.revenue, printed, seed))
+    if best.depth == _PAPER_DEPTH and (printed := published("optimal-revenue-95", point)):
+        truncated = Search("nakamoto", gamma, model=SapirshteinRaces).attack(alpha, _PAPER_DEPTH, threshold=False)
+        rows.append(computed_row("revenue at the paper's truncation", point, truncated.revenue, printed, seed))
     return rows
 
 
 def threshold_row(settings: Settings, search: "Search", gamma: float) -> Row:
-    """Compare with the printed figure, or else bound by SM1's threshold."""
+    """Compare the best attack's threshold with the paper's figure. Without a figure, it must not exceed SM1's."""
     from raclette.lab.attack.solver import MARGIN, WIDTH
 
     # The search returns the upper end of a bisection interval of `WIDTH`, or None; take the interval's middle.
     estimate, random_ties = (search.threshold() or 0.5) - WIDTH / 2, search.name == RANDOM_TIES
     printed = published("optimal-threshold", {"gamma": gamma, "random_ties": random_ties})
-    at, interval = {"gamma": gamma}, (estimate - WIDTH, estimate + WIDTH)
+    point, interval = {"gamma": gamma}, (estimate - WIDTH, estimate + WIDTH)
     quantity = "threshold, ties at random" if random_ties else "threshold"
     if printed is not None:
         return compare(
             quantity,
-            at,
+            point,
             estimate,
             interval,
             published=printed,
@@ -168,9 +170,9 @@ def threshold_row(settings: Settings, search: "Search", gamma: float) -> Row:
             trials=0,
             seed=settings.seed,
         )
-    return bound(
+    return compare_to_bounds(
         quantity,
-        at,
+        point,
         estimate,
         interval,
         at_most=threshold_share(gamma),
@@ -188,8 +190,8 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
     for series, gamma in enumerate(settings.numbers("gamma"), start=1):
         sm1 = [revenue(alpha, gamma) for alpha in curve]
         layers.append(Line(f"SM1, gamma = {gamma:g}", curve, sm1, dashed=True, series=series))
-        seen = having(rows, "revenue, policy executed", gamma=gamma)
-        layers.append(points(f"optimal, gamma = {gamma:g}", seen, "alpha", series=series))
+        simulated = select_rows(rows, "revenue, policy executed", gamma=gamma)
+        layers.append(points(f"optimal, gamma = {gamma:g}", simulated, "alpha", series=series))
     return Figure(
         "optimal-selfish-mining",
         "What the best selfish miner earns",
@@ -204,7 +206,7 @@ EXPERIMENT = Experiment(
     id="optimal-selfish",
     title="Optimal selfish mining, by value iteration",
     claim="Better policies than SM1 exist, and pay from a smaller share of the hash power.",
-    papers=(OPTIMAL, ABOVE, EYAL_SIRER),
+    papers=(OPTIMAL, UPPER_BOUND_SOURCE, EYAL_SIRER),
     parameters=(
         Parameter(
             "alpha", "attacker's share", (0.25, 0.3, 1 / 3, 0.35, 0.375, 0.4, 0.45), 0.01, 0.475, quick=(0.25, 0.35)

@@ -19,7 +19,7 @@ def points(name: str, rows: Sequence[Row], x: str | Callable[[Row], float], *, s
     )
 
 
-def having(rows: Sequence[Row], quantity: str, **parameters: float) -> list[Row]:
+def select_rows(rows: Sequence[Row], quantity: str, **parameters: float) -> list[Row]:
     """Return the rows with that quantity and these parameters."""
     return [
         row

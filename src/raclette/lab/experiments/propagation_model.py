@@ -14,7 +14,7 @@ from raclette.sim.pow import PowRun, run_pow
 
 
 @dataclass(frozen=True)
-class Spread:
+class Propagation:
     """The propagation delays of one run, in ms."""
 
     run: PowRun
@@ -34,7 +34,7 @@ class Spread:
         return self.delays[(len(self.delays) - 1) * percent // 100]
 
 
-def spread(nodes: int, interval_s: float, blocks: int, seed: int, *, stop_and_wait: bool) -> Spread:
+def measure_propagation(nodes: int, interval_s: float, blocks: int, seed: int, *, stop_and_wait: bool) -> Propagation:
     """Mine `blocks` blocks and measure their propagation.
 
     A block conflicts if a miner finds another before receiving it. The expected number of conflicts follows Decker and
@@ -54,10 +54,10 @@ def spread(nodes: int, interval_s: float, blocks: int, seed: int, *, stop_and_wa
         delays = (arrivals - run.sealed_at[block]) / MILLISECOND  # since the block was mined
         all_delays.append(delays)
         means.append(float((delays * power).sum()))
-        conflicts += _conflicts(run, block, arrivals.tolist())
+        conflicts += _has_conflict(run, block, arrivals.tolist())
     pooled = np.sort(np.concatenate(all_delays))
     rate = MILLISECOND / (interval_s * SECOND)  # blocks per ms
-    return Spread(
+    return Propagation(
         run=run,
         delays=pooled.tolist(),
         mean_ms=float(pooled.mean()),
@@ -67,7 +67,7 @@ def spread(nodes: int, interval_s: float, blocks: int, seed: int, *, stop_and_wa
     )
 
 
-def _conflicts(run: PowRun, block: int, arrivals: Sequence[int]) -> bool:
+def _has_conflict(run: PowRun, block: int, arrivals: Sequence[int]) -> bool:
     """Return whether a miner found a later block before receiving this one."""
     last = max(arrivals)
     for other in range(block + 1, run.blocks + 1):

@@ -14,13 +14,17 @@ from itertools import product
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.optimal_selfish import RANDOM_TIES
-from raclette.lab.experiments.plots import having
+from raclette.lab.experiments.plots import select_rows
 from raclette.lab.experiments.published import published
 from raclette.lab.experiments.races import RACE_DEPARTURES, computed_row, executed_row, revenue_figure
-from raclette.lab.experiments.statistics import bound, point_seed
+from raclette.lab.experiments.statistics import compare_to_bounds, point_seed
 
 ZHANG_PRENEEL = Paper("Zhang and Preneel 2017, Publish or perish", "evaluation")
-RULE, BEST, _GAIN = "publish-or-perish", "revenue of the best attack", "revenue, at most that under random ties"
+RULE, BEST, _VERSUS_RANDOM_TIES = (
+    "publish-or-perish",
+    "revenue of the best attack",
+    "revenue, at most that under random ties",
+)
 _AUTHORS = "revenue in the authors' model"
 _NOTE = (
     "The authors' model simplifies uncles in two places. The best attack on the rule itself earns more than their "
@@ -30,7 +34,7 @@ _NOTE = (
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Return the rows for every k and alpha; the policy for the last of each runs among engines."""
+    """Return the rows for every k and alpha; only the last pair's attack is also simulated among engines."""
     from raclette.lab.attack.paper_models import ZhangPreneelRaces
     from raclette.lab.attack.search import Search
 
@@ -41,25 +45,34 @@ def run(settings: Settings, progress: Progress) -> Result:
     random_ties = Search(RANDOM_TIES, gamma=0.0)
     for done, (k, alpha) in enumerate(grid):
         progress(done / len(grid), f"k = {k}, alpha = {alpha:g}")
-        at = {"alpha": alpha, "k": k, "depth": depth}
+        point = {"alpha": alpha, "k": k, "depth": depth}
         best = searches[k].attack(alpha, depth, threshold=False)
         authors_revenue = simplified[k].attack(alpha, depth, threshold=False).revenue
-        solved = published("publish-or-perish-revenue", at)
-        rows.append(computed_row(_AUTHORS, at, authors_revenue, solved, seed))
-        if printed := published("publish-or-perish-printed", at):
-            rows.append(computed_row(f"{_AUTHORS}, as printed", at, authors_revenue, printed, seed))
-        # `limit` makes a row that checks a one-sided bound. `span` brackets the revenue of the optimal attack.
-        limit = partial(bound, tolerance=1e-6, grounds="the precision of the solver", trials=0, seed=seed, origin="own")
-        span = best.revenue, best.bound
+        authors_solution = published("publish-or-perish-revenue", point)
+        rows.append(computed_row(_AUTHORS, point, authors_revenue, authors_solution, seed))
+        if printed := published("publish-or-perish-printed", point):
+            rows.append(computed_row(f"{_AUTHORS}, as printed", point, authors_revenue, printed, seed))
+        # The optimal attack earns between `best.revenue` and `best.bound`.
+        bound_row = partial(
+            compare_to_bounds, tolerance=1e-6, grounds="the precision of the solver", trials=0, seed=seed, origin="own"
+        )
+        optimum_range = best.revenue, best.bound
         rows.append(
-            limit(BEST, at, best.revenue, span, at_least=authors_revenue, source="the search in the authors' model")
+            bound_row(
+                BEST,
+                point,
+                best.revenue,
+                optimum_range,
+                at_least=authors_revenue,
+                source="the search in the authors' model",
+            )
         )
         if k > 1:
             tie_revenue = random_ties.attack(alpha, depth, threshold=False).revenue
-            rows.append(limit(_GAIN, at, best.revenue, span, at_most=tie_revenue))
+            rows.append(bound_row(_VERSUS_RANDOM_TIES, point, best.revenue, optimum_range, at_most=tie_revenue))
         if done == len(grid) - 1:
-            rows.append(executed_row(best, {"k": k}, at, blocks, point_seed(seed, alpha, k)))
-    series = {f"k = {k}": having(rows, BEST, k=k) for k in searches}
+            rows.append(executed_row(best, {"k": k}, point, blocks, point_seed(seed, alpha, k)))
+    series = {f"k = {k}": select_rows(rows, BEST, k=k) for k in searches}
     caption = f"Computed for races of up to {depth} blocks."
     figure = revenue_figure(RULE, "The best attack on Publish or Perish", series, caption)
     return Result(tuple(rows), (figure,), (_NOTE,))

@@ -11,7 +11,7 @@ from raclette.lab.experiments.contract import Number, Origin
 
 
 @dataclass(frozen=True, slots=True)
-class Printed:
+class ReferenceValue:
     """A reference value from `source`; `rounding` is half a unit of its last printed digit.
 
     `origin` is the kind of reference, such as "printed" or "measured". `tolerance` is the accepted deviation, which was
@@ -27,26 +27,26 @@ class Printed:
 
 
 @lru_cache(maxsize=1)
-def _figures() -> dict[tuple[str, tuple[tuple[str, float], ...]], Printed]:
+def _load_references() -> dict[tuple[str, tuple[tuple[str, float], ...]], ReferenceValue]:
     """Load all reference values, by (quantity, sorted pairs of parameter name and value)."""
     raw = json.loads((files("raclette.lab.experiments") / "data" / "published.json").read_text("utf-8"))
-    figures: dict[tuple[str, tuple[tuple[str, float], ...]], Printed] = {}
+    figures: dict[tuple[str, tuple[tuple[str, float], ...]], ReferenceValue] = {}
     for table in raw["tables"]:
         names = table["parameters"]
         for *point, value in table["rows"]:
             key = table["quantity"], tuple(sorted(zip(names, map(float, point), strict=True)))
             origin = cast(Origin, table["origin"])
             allowed = table.get("tolerance", 0.0), table.get("grounds", "")
-            figures[key] = Printed(value, table["unit_of_last_digit"] / 2, origin, table["source"], *allowed)
+            figures[key] = ReferenceValue(value, table["unit_of_last_digit"] / 2, origin, table["source"], *allowed)
     return figures
 
 
-def published(quantity: str, parameters: Mapping[str, Number]) -> Printed | None:
+def published(quantity: str, parameters: Mapping[str, Number]) -> ReferenceValue | None:
     """Return the reference figure for this point, or None."""
-    return _figures().get((quantity, tuple(sorted((name, float(value)) for name, value in parameters.items()))))
+    return _load_references().get((quantity, tuple(sorted((name, float(value)) for name, value in parameters.items()))))
 
 
-def require(quantity: str, parameters: Mapping[str, Number]) -> Printed:
+def require_published(quantity: str, parameters: Mapping[str, Number]) -> ReferenceValue:
     """Return the reference figure for this point. Raises LookupError."""
     figure = published(quantity, parameters)
     if figure is None:

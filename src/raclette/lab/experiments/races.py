@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING, Any
 
 from raclette.lab.experiments.contract import Number, Origin, Row
 from raclette.lab.experiments.plots import points
-from raclette.lab.experiments.published import Printed
+from raclette.lab.experiments.published import ReferenceValue
 from raclette.lab.experiments.statistics import (
     BATCHES,
     StandardError,
-    allowed,
-    around_share,
     binomial_tolerance,
     compare,
+    describe_tolerance,
     ratio_and_error,
-    why_allowed,
+    sampling_tolerance,
+    share_interval,
 )
 from raclette.lab.figures import Axis, Figure, Layer, Line
 
@@ -69,7 +69,7 @@ def measured_row(
     blocks: int,
     seed: int,
     *,
-    published: float | Printed | None = None,
+    published: float | ReferenceValue | None = None,
     computed: float | None = None,
     origin: Origin = "formula",
     source: str = "",
@@ -80,11 +80,11 @@ def measured_row(
         quantity,
         at,
         share,
-        around_share(share, error, blocks),
+        share_interval(share, error, blocks),
         published=published,
         closed_form=computed,
-        tolerance=max(allowed(error), binomial_tolerance(share, blocks)),
-        grounds=why_allowed(error, f"{BATCHES} batches") + ", at least 4 sigma of the blocks",
+        tolerance=max(sampling_tolerance(error), binomial_tolerance(share, blocks)),
+        grounds=describe_tolerance(error, f"{BATCHES} batches") + ", at least 4 sigma of the blocks",
         trials=blocks,
         seed=seed,
         origin=origin,
@@ -100,7 +100,9 @@ def executed_row(
     return measured_row("revenue, policy among engines", at, measured, blocks, seed, computed=attack.revenue)
 
 
-def computed_row(quantity: str, at: Mapping[str, Number], value: float, printed: Printed | None, seed: int) -> Row:
+def computed_row(
+    quantity: str, at: Mapping[str, Number], value: float, printed: ReferenceValue | None, seed: int
+) -> Row:
     """Compare a computed value with a published one, within the tolerance that is recorded beside that."""
     return compare(
         quantity, at, value, (value, value), published=printed, tolerance=0.0, grounds="", trials=0, seed=seed

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from raclette.lab.experiments.contract import FAIL, PASS, Experiment, Result, Row, Value, no_progress
-from raclette.lab.experiments.hops import PATIENCE
+from raclette.lab.experiments.hops import TIMEOUT_DELAYS
 from raclette.lab.experiments.registry import experiments
 from raclette.version import VERSION
 
@@ -48,8 +48,8 @@ every row and figure into `build/experiments/`. A cell counts the rows that pass
 
 
 # Experiments whose rows all appear on the page, beside their papers' figures.
-_BESIDE = ("hops", "uplinks")
-_BESIDE_HEAD = """
+_BFT_EXPERIMENTS = ("hops", "uplinks")
+_BFT_HEAD = """
 ## HotStuff-2 and Mysticeti beside their papers
 
 A row's figures are for its numbers of replicas, in this order; a single figure applies to all. Times are in message
@@ -62,7 +62,7 @@ halves the throughput. Delays, messages and signatures leave out Mysticeti's fir
 
 
 # Experiments whose printed references appear on the page.
-_MINING = ("stubborn-map", "uniform-tie-breaking", "publish-or-perish", "uncle-rewards")
+_MINING_EXPERIMENTS = ("stubborn-map", "uniform-tie-breaking", "publish-or-perish", "uncle-rewards")
 _MINING_HEAD = """
 ## Mining attacks beside their papers
 
@@ -89,16 +89,17 @@ Where a race is cut off, its attacker may still override. If it must adopt, all 
 def page(results: Sequence[tuple[Experiment, Result]]) -> str:
     """Return the page in Markdown."""
     lines = "".join(
-        f"{told(experiment)} | {_verdicts(result.rows)} | {sources(experiment)} |\n" for experiment, result in results
+        f"{row_start(experiment)} | {_pass_count_cells(result.rows)} | {sources(experiment)} |\n"
+        for experiment, result in results
     )
-    return _HEAD.format(seed=SEED, version=VERSION) + lines + beside(results) + mining(results)
+    return _HEAD.format(seed=SEED, version=VERSION) + lines + bft_table(results) + mining_table(results)
 
 
-def mining(results: Sequence[tuple[Experiment, Result]]) -> str:
-    """Return the table of the `_MINING` experiments, or "" if they were not run."""
+def mining_table(results: Sequence[tuple[Experiment, Result]]) -> str:
+    """Return the table of `_MINING_EXPERIMENTS`, or "" if they were not run."""
     lines = []
     for experiment, result in results:
-        for row in result.rows if experiment.id in _MINING else ():
+        for row in result.rows if experiment.id in _MINING_EXPERIMENTS else ():
             if row.origin == "printed":
                 quantity, at, *_, tolerance, judged = _cells(row)
                 figures = f"{row.published:.4g} | {row.simulated:.5f} | {tolerance}"
@@ -106,24 +107,24 @@ def mining(results: Sequence[tuple[Experiment, Result]]) -> str:
     return _MINING_HEAD + "".join(lines) if lines else ""
 
 
-def beside(results: Sequence[tuple[Experiment, Result]]) -> str:
-    """Return the table of the `_BESIDE` experiments, or "" if they were not run."""
-    rows = [row for experiment, result in results if experiment.id in _BESIDE for row in result.rows]
+def bft_table(results: Sequence[tuple[Experiment, Result]]) -> str:
+    """Return the table of `_BFT_EXPERIMENTS`, or "" if they were not run."""
+    rows = [row for experiment, result in results if experiment.id in _BFT_EXPERIMENTS for row in result.rows]
     groups: dict[str, list[Row]] = {}
     for row in rows:
         dead = row.parameters.get("dead")  # the number of crashed leaders
         groups.setdefault(f"{row.quantity}{f', {dead} dead' if dead else ''}", []).append(row)
-    head = _BESIDE_HEAD.format(patience=PATIENCE)
-    return head + "".join(map(_beside, groups, groups.values())) if rows else ""
+    head = _BFT_HEAD.format(patience=TIMEOUT_DELAYS)
+    return head + "".join(map(_bft_table_line, groups, groups.values())) if rows else ""
 
 
-def _beside(name: str, rows: Sequence[Row]) -> str:
+def _bft_table_line(name: str, rows: Sequence[Row]) -> str:
     """Return one table line for a quantity, with the distinct values of its rows in each cell."""
-    limit = rows[0].relation and f"{rows[0].relation} "
+    relation = rows[0].relation and f"{rows[0].relation} "
     columns = ([row.published or 0.0 for row in rows], [row.simulated for row in rows], [row.tolerance for row in rows])
-    paper, here, tolerance = (", ".join(dict.fromkeys(map(_digits, column))) for column in columns)
+    paper, simulated, tolerance = (", ".join(dict.fromkeys(map(_digits, column))) for column in columns)
     sizes = ", ".join(f"{row.parameters['n']:g}" for row in rows if "n" in row.parameters) or "all"
-    return f"| {name} | {sizes} | {limit}{paper} | {here} | {tolerance} |\n"
+    return f"| {name} | {sizes} | {relation}{paper} | {simulated} | {tolerance} |\n"
 
 
 def _digits(value: float) -> str:
@@ -131,7 +132,7 @@ def _digits(value: float) -> str:
     return f"{float(f'{value:.4g}'):,.10g}"
 
 
-def told(experiment: Experiment) -> str:
+def row_start(experiment: Experiment) -> str:
     """Return the start of the experiment's table row."""
     return f"| `{experiment.id}` | {experiment.claim}"
 
@@ -141,17 +142,17 @@ def sources(experiment: Experiment) -> str:
     return "; ".join(dict.fromkeys(paper.source for paper in experiment.papers))
 
 
-def verdict(rows: Sequence[Row]) -> str:
+def pass_count_text(rows: Sequence[Row]) -> str:
     """Return a text such as "7 of 8": the rows that pass, of those that have a reference."""
     judged = [row.verdict for row in rows if row.verdict in (PASS, FAIL)]
     return f"{judged.count(PASS)} of {len(judged)}"
 
 
-def _verdicts(rows: Sequence[Row]) -> str:
+def _pass_count_cells(rows: Sequence[Row]) -> str:
     """Return the cells for published values, theory and own references."""
     # The values of `Row.origin` that count in each of the three cells.
     kinds = ("printed", "measured"), ("formula", "bound"), ("own", "")
-    cells = (verdict([row for row in rows if row.origin in origins]) for origins in kinds)
+    cells = (pass_count_text([row for row in rows if row.origin in origins]) for origins in kinds)
     return " | ".join("-" if cell == "0 of 0" else cell for cell in cells)
 
 
@@ -166,11 +167,11 @@ def write_report(results: Sequence[tuple[Experiment, Result]], folder: Path) -> 
 
     document = Document("Experiments that reproduce papers")
     rows = [row for _, result in results for row in result.rows]
-    document.answer([f"{verdict(rows)} simulated values agree with their references."])
+    document.answer([f"{pass_count_text(rows)} simulated values agree with their references."])
     for experiment, result in results:
         document.section(experiment.title)
         document.text(experiment.claim)
-        document.verdict(result.verdict != FAIL, f"{verdict(result.rows)} values agree with their references.")
+        document.verdict(result.verdict != FAIL, f"{pass_count_text(result.rows)} values agree with their references.")
         for figure in result.figures:
             document.figure(figure)
         with document.folded("All values, sources, and how to run it again"):

@@ -12,34 +12,34 @@ from math import sqrt
 from typing import TypeAlias
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.plots import having, points
+from raclette.lab.experiments.plots import points, select_rows
 from raclette.lab.experiments.races import RACE_DEPARTURES
 from raclette.lab.experiments.statistics import (
     BATCHES,
     StandardError,
-    allowed,
-    around,
-    around_share,
     binomial_tolerance,
     compare,
+    confidence_interval,
+    describe_tolerance,
     mean_and_error,
     point_seed,
     ratio_and_error,
-    why_allowed,
+    sampling_tolerance,
+    share_interval,
 )
 from raclette.lab.figures import Axis, Figure, Layer, Line
 
 EYAL_SIRER = Paper("Eyal and Sirer 2014, Majority is not enough", "equation 8")
 THRESHOLD = Paper("Eyal and Sirer 2014, Majority is not enough", "equation 9 and observation 1")
 # The bisection ends at this width.
-_WIDTH = 1 / 4096
+_BISECTION_WIDTH = 1 / 4096
 # Whole engines make only two or three thousand blocks a second, so they run for one alpha: the largest up to this
 # limit. Forks are short there, so one that is undecided at the run's end hardly changes the result.
 _ALPHA_OF_SHORT_RACES = 0.4
 # The first random stream of each simulation; each batch of a run takes the next one.
 _STREAM_SM1, _STREAM_THRESHOLD, _STREAM_TREES = 16, 80, 144
 # (revenue, its error, profit, its error)
-_Earned: TypeAlias = tuple[float, StandardError, float, StandardError]
+_RevenueAndProfit: TypeAlias = tuple[float, StandardError, float, StandardError]
 
 
 def revenue(alpha: float, gamma: float) -> float:
@@ -54,15 +54,15 @@ def threshold_share(gamma: float) -> float:
     return (1 - gamma) / (3 - 2 * gamma)
 
 
-def simulate(seed: int, stream: int, alpha: float, gamma: float, blocks: int) -> _Earned:
+def simulate(seed: int, stream: int, alpha: float, gamma: float, blocks: int) -> _RevenueAndProfit:
     """Return (revenue, its standard error, profit over honest mining, its standard error) in `blocks` finds.
 
     Each pair of alpha and gamma has its own draws.
     """
-    return _play(point_seed(seed, alpha, gamma), stream, alpha, gamma, blocks)
+    return _run_compiled_sm1(point_seed(seed, alpha, gamma), stream, alpha, gamma, blocks)
 
 
-def _play(seed: int, stream: int, alpha: float, gamma: float, blocks: int) -> _Earned:
+def _run_compiled_sm1(seed: int, stream: int, alpha: float, gamma: float, blocks: int) -> _RevenueAndProfit:
     from raclette.lab.experiments.jit.draws import stream_key, threshold
     from raclette.lab.experiments.jit.selfish import sm1
 
@@ -70,8 +70,8 @@ def _play(seed: int, stream: int, alpha: float, gamma: float, blocks: int) -> _E
     # Each run is (attacker's blocks in the chain, all blocks in it, attacker's finds, all finds). `threshold` scales a
     # probability to 64 bits.
     runs = [sm1(stream_key(seed, stream + i), threshold(alpha), threshold(gamma), batch_size) for i in range(BATCHES)]
-    share, error = ratio_and_error([run[0] for run in runs], [run[1] for run in runs])
-    profits = [run[0] / run[1] - run[2] / run[3] for run in runs]
+    share, error = ratio_and_error([won for won, _, _, _ in runs], [length for _, length, _, _ in runs])
+    profits = [won / length - attacker_finds / finds for won, length, attacker_finds, finds in runs]
     return share, error, *mean_and_error(profits)
 
 
@@ -81,9 +81,10 @@ def profitable_from(seed: int, gamma: float, blocks: int) -> float:
     All steps use the same draws, so that they evaluate one curve.
     """
     low, high = 0.0, 0.5
-    while high - low > _WIDTH:
+    while high - low > _BISECTION_WIDTH:
         middle = (low + high) / 2
-        if _play(point_seed(seed, gamma), _STREAM_THRESHOLD, middle, gamma, blocks)[2] > 0:
+        _, _, profit, _ = _run_compiled_sm1(point_seed(seed, gamma), _STREAM_THRESHOLD, middle, gamma, blocks)
+        if profit > 0:
             high = middle
         else:
             low = middle
@@ -109,33 +110,45 @@ def _revenue_rows(settings: Settings, alpha: float, gamma: float) -> list[Row]:
     from raclette.lab.experiments.tree_selfish import selfish_share
     from raclette.sim.attacks import Selfish, run_attack
 
-    theory, at, seed = revenue(alpha, gamma), {"alpha": alpha, "gamma": gamma}, settings.seed
+    theory, point, seed = revenue(alpha, gamma), {"alpha": alpha, "gamma": gamma}, settings.seed
     blocks, tree_blocks = settings.whole("blocks"), settings.whole("engine_blocks")
     share, model_error, _, _ = simulate(seed, _STREAM_SM1, alpha, gamma, blocks)
-    rows = [_row("revenue", at, share, model_error, theory, blocks, seed)]
+    rows = [_row("revenue", point, share, model_error, theory, blocks, seed)]
     if tree_blocks:
         share, error = selfish_share(point_seed(seed, alpha, gamma), _STREAM_TREES, alpha, gamma, tree_blocks)
-        rows.append(_row("revenue in the engine's trees", at, share, error, theory, tree_blocks, seed))
-    whole = settings.whole("world_blocks")
-    if whole and alpha == max((a for a in settings.numbers("alpha") if a <= _ALPHA_OF_SHORT_RACES), default=0):
+        rows.append(_row("revenue in the engine's trees", point, share, error, theory, tree_blocks, seed))
+    world_blocks = settings.whole("world_blocks")
+    if world_blocks and alpha == max((a for a in settings.numbers("alpha") if a <= _ALPHA_OF_SHORT_RACES), default=0):
         # The kernel "reference" runs the engines. One run gives no error, so the compiled model's is scaled to it.
-        share = run_attack(Selfish(), alpha, gamma, whole, point_seed(seed, alpha, gamma), kernel="reference").revenue
+        share = run_attack(
+            Selfish(), alpha, gamma, world_blocks, point_seed(seed, alpha, gamma), kernel="reference"
+        ).revenue
         rows.append(
-            _row("revenue among whole engines", at, share, model_error.times(sqrt(blocks / whole)), theory, whole, seed)
+            _row(
+                "revenue among whole engines",
+                point,
+                share,
+                model_error.times(sqrt(blocks / world_blocks)),
+                theory,
+                world_blocks,
+                seed,
+            )
         )
     return rows
 
 
-def _row(quantity: str, at: dict[str, float], share: float, error: float, theory: float, blocks: int, seed: int) -> Row:
+def _row(
+    quantity: str, point: dict[str, float], share: float, error: float, theory: float, blocks: int, seed: int
+) -> Row:
     return compare(
         quantity,
-        at,
+        point,
         share,
-        around_share(share, error, blocks),
+        share_interval(share, error, blocks),
         published=theory,
         closed_form=theory,
-        tolerance=max(allowed(error), binomial_tolerance(theory, blocks)),
-        grounds=why_allowed(error, f"{BATCHES} batches") + ", at least 4 sigma of the blocks",
+        tolerance=max(sampling_tolerance(error), binomial_tolerance(theory, blocks)),
+        grounds=describe_tolerance(error, f"{BATCHES} batches") + ", at least 4 sigma of the blocks",
         trials=blocks,
         seed=seed,
         source=str(EYAL_SIRER),
@@ -146,9 +159,11 @@ def _threshold_row(settings: Settings, gamma: float) -> Row:
     """Compare the simulated threshold; its error is the profit's, divided by the profit's slope."""
     blocks, theory = settings.whole("blocks"), threshold_share(gamma)
     estimate = profitable_from(settings.seed, gamma, blocks)
-    error = _play(point_seed(settings.seed, gamma), _STREAM_THRESHOLD, max(estimate, _WIDTH), gamma, blocks)[3]
-    tolerance = _WIDTH + _share_error(theory, gamma, allowed(error))
-    half_width = _WIDTH / 2 + _share_error(theory, gamma, around(0.0, error)[1])
+    _, _, _, error = _run_compiled_sm1(
+        point_seed(settings.seed, gamma), _STREAM_THRESHOLD, max(estimate, _BISECTION_WIDTH), gamma, blocks
+    )
+    tolerance = _BISECTION_WIDTH + _threshold_error(theory, gamma, sampling_tolerance(error))
+    half_width = _BISECTION_WIDTH / 2 + _threshold_error(theory, gamma, confidence_interval(0.0, error)[1])
     return compare(
         "threshold",
         {"gamma": gamma},
@@ -157,15 +172,18 @@ def _threshold_row(settings: Settings, gamma: float) -> Row:
         published=theory,
         closed_form=theory,
         tolerance=tolerance,
-        grounds="width of the bisection + " + why_allowed(error, "the profit over its slope"),
+        grounds="width of the bisection + " + describe_tolerance(error, "the profit over its slope"),
         trials=blocks,
         seed=settings.seed,
         source=str(THRESHOLD),
     )
 
 
-def _share_error(share: float, gamma: float, profit_error: float) -> float:
-    """Convert the profit's error into the threshold's, by two derivatives (at gamma = 1 the first is zero)."""
+def _threshold_error(share: float, gamma: float, profit_error: float) -> float:
+    """Return the error of the threshold `share` that results from an error in the profit.
+
+    It uses the profit's first and second derivatives, because the first is zero at gamma = 1.
+    """
     step = 1e-4
     profits = [revenue(share + i * step, gamma) - (share + i * step) for i in (0, 1, 2)]
     first = (profits[1] - profits[0]) / step
@@ -180,8 +198,8 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
     for series, gamma in enumerate(settings.numbers("gamma"), start=1):
         shares = [revenue(alpha, gamma) for alpha in curve]
         layers.append(Line(f"equation 8, gamma = {gamma:g}", curve, shares, series=series))
-        seen = having(rows, "revenue", gamma=gamma)
-        layers.append(points(f"simulated, gamma = {gamma:g}", seen, "alpha", series=series))
+        simulated = select_rows(rows, "revenue", gamma=gamma)
+        layers.append(points(f"simulated, gamma = {gamma:g}", simulated, "alpha", series=series))
     return Figure(
         "selfish-mining",
         "What selfish mining earns",
@@ -204,7 +222,13 @@ EXPERIMENT = Experiment(
         ),
         Parameter("blocks", "blocks found in a run", 4_000_000, 10_000, 1_000_000_000, quick=200_000, whole=True),
         Parameter(
-            "engine_blocks", "blocks found around the engine's block trees", 20_000, 0, 10_000_000, 2_000, whole=True
+            "engine_blocks",
+            "blocks found around the engine's block trees",
+            20_000,
+            0,
+            10_000_000,
+            quick=2_000,
+            whole=True,
         ),
         Parameter("world_blocks", "blocks found among whole engines", 5_000, 0, 10_000_000, quick=800, whole=True),
     ),

@@ -12,11 +12,19 @@ from math import exp, sqrt
 
 from raclette.lab.experiments.chain_growth import growth, growth_error
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.plots import having, points
-from raclette.lab.experiments.propagation_model import Spread, spread
-from raclette.lab.experiments.published import published, require
-from raclette.lab.experiments.statistics import SIGMAS, binomial_tolerance, bound, compare, ends, point_seed, wilson
-from raclette.lab.experiments.tree_delay import grow
+from raclette.lab.experiments.plots import points, select_rows
+from raclette.lab.experiments.propagation_model import Propagation, measure_propagation
+from raclette.lab.experiments.published import published, require_published
+from raclette.lab.experiments.statistics import (
+    SIGMAS,
+    binomial_tolerance,
+    compare,
+    compare_to_bounds,
+    interval_ends,
+    point_seed,
+    wilson_interval,
+)
+from raclette.lab.experiments.tree_delay import mine_tree
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.lab.report.statistics import batched_share
 
@@ -24,10 +32,12 @@ DECKER = Paper("Decker and Wattenhofer 2013, Information propagation in the Bitc
 SIMBLOCK = Paper("Aoki et al. 2019, SimBlock", "section IV")
 BITCOIN_2012 = {"interval_s": 633.68, "delay_s": 11.37}
 _STREAM = 1_200  # selects this experiment's random numbers
-# Distance from the observed rate: 169 forks in 10,000 blocks have a standard error of 0.13 points, taken 2.3 times.
+# The tolerance for the fork rate observed in 2012. That sample (169 forks in 10,000 blocks) has a standard error of
+# 0.0013, and this is 2.3 times as much.
 _OBSERVED_TOLERANCE = 0.003
-# Up to the load (m / T) `_LOAD_SMALL`, the stale rate for equal delays holds within `_UNEQUAL` for unequal ones.
-_LOAD_SMALL, _UNEQUAL = 0.5, 0.02
+# The formula for the stale rate assumes equal delays. While the load m / T is at most `_LOAD_SMALL`, it also holds for
+# unequal delays, within `_UNEQUAL_DELAYS_TOLERANCE`.
+_LOAD_SMALL, _UNEQUAL_DELAYS_TOLERANCE = 0.5, 0.02
 
 
 def run(settings: Settings, progress: Progress) -> Result:
@@ -36,28 +46,28 @@ def run(settings: Settings, progress: Progress) -> Result:
     rows: list[Row] = []
     for number, interval in enumerate(intervals):
         progress(number / (len(intervals) + 1), f"a block every {interval:g} s")
-        rows += _point(settings, interval)
+        rows += _rows_for_interval(settings, interval)
     progress(len(intervals) / (len(intervals) + 1), "Bitcoin 2012")
     rows += _bitcoin_2012(settings)
     return Result(tuple(rows), (_figure(rows),))
 
 
-def _point(settings: Settings, interval: float) -> list[Row]:
+def _rows_for_interval(settings: Settings, interval: float) -> list[Row]:
     nodes, blocks, seed = settings.whole("nodes"), settings.whole("blocks"), settings.seed
     # With `stop_and_wait`, an uplink waits until its previous block has arrived, as SimBlock's does.
-    measured = spread(nodes, interval, blocks, point_seed(seed, interval), stop_and_wait=True)
-    at = {"nodes": nodes, "interval_s": interval}
+    measured = measure_propagation(nodes, interval, blocks, point_seed(seed, interval), stop_and_wait=True)
+    point = {"nodes": nodes, "interval_s": interval}
     load = measured.weighted_mean_ms / (interval * 1000)
     error = growth_error(load, blocks)
-    rows = [_stale_row(at, measured, blocks, seed, load), _conflicts_row(at, measured, blocks, seed)]
-    reference = published("simblock-stale", at)
+    rows = [_stale_row(point, measured, blocks, seed, load), _conflicts_row(point, measured, blocks, seed)]
+    reference = published("simblock-stale", point)
     if reference is not None:
-        simblock_blocks = require("simblock-blocks", at).value
+        simblock_blocks = require_published("simblock-blocks", point).value
         combined_error = sqrt(error**2 + reference.value * (1 - reference.value) / simblock_blocks)
         rows.append(
             compare(
                 "stale, as SimBlock",
-                at,
+                point,
                 measured.stale,
                 _stale_interval(measured),
                 published=reference,
@@ -70,25 +80,25 @@ def _point(settings: Settings, interval: float) -> list[Row]:
     return rows
 
 
-def _stale_interval(measured: Spread) -> tuple[float, float]:
+def _stale_interval(measured: Propagation) -> tuple[float, float]:
     """Return the 95 % interval of the stale rate by batches, because the blocks of a lost branch are stale together."""
     stale = set(measured.run.stale)
-    return ends(batched_share([[block in stale for block in range(1, measured.run.blocks + 1)]]))
+    return interval_ends(batched_share([[block in stale for block in range(1, measured.run.blocks + 1)]]))
 
 
-def _stale_row(at: dict[str, float], measured: Spread, blocks: int, seed: int, load: float) -> Row:
+def _stale_row(point: dict[str, float], measured: Propagation, blocks: int, seed: int, load: float) -> Row:
     """Compare with m / (T + m): on both sides at low load, as an upper bound at high load."""
-    theory, sampling_tolerance = 1 - growth(load), SIGMAS * growth_error(load, blocks) + 2 / blocks
+    theory, statistical_tolerance = 1 - growth(load), SIGMAS * growth_error(load, blocks) + 2 / blocks
     source = f"m / (T + m) with the measured mean delay m = {measured.weighted_mean_ms:.0f} ms"
     interval = _stale_interval(measured)
     if load > _LOAD_SMALL:
-        return bound(
+        return compare_to_bounds(
             "stale",
-            at,
+            point,
             measured.stale,
             interval,
             at_most=theory,
-            tolerance=sampling_tolerance,
+            tolerance=statistical_tolerance,
             grounds="an upper bound at this load; 4 standard errors of the blocks",
             trials=blocks,
             seed=seed,
@@ -96,12 +106,12 @@ def _stale_row(at: dict[str, float], measured: Spread, blocks: int, seed: int, l
         )
     return compare(
         "stale",
-        at,
+        point,
         measured.stale,
         interval,
         published=theory,
         closed_form=theory,
-        tolerance=sampling_tolerance + _UNEQUAL,
+        tolerance=statistical_tolerance + _UNEQUAL_DELAYS_TOLERANCE,
         grounds="4 standard errors of the blocks + 2 points for unequal delays",
         trials=blocks,
         seed=seed,
@@ -109,13 +119,13 @@ def _stale_row(at: dict[str, float], measured: Spread, blocks: int, seed: int, l
     )
 
 
-def _conflicts_row(at: dict[str, float], measured: Spread, blocks: int, seed: int) -> Row:
+def _conflicts_row(point: dict[str, float], measured: Propagation, blocks: int, seed: int) -> Row:
     expected = measured.expected_conflicts / blocks
     return compare(
         "fork rate",
-        at,
+        point,
         measured.conflicts / blocks,
-        wilson(measured.conflicts, blocks),
+        wilson_interval(measured.conflicts, blocks),
         published=expected,
         closed_form=expected,
         tolerance=binomial_tolerance(expected, blocks),
@@ -128,28 +138,34 @@ def _conflicts_row(at: dict[str, float], measured: Spread, blocks: int, seed: in
 
 def _bitcoin_2012(settings: Settings) -> list[Row]:
     """Simulate the paper's T and m with equal delays; compare with its predicted and its observed fork rate."""
-    blocks, at = settings.whole("model_blocks"), BITCOIN_2012
-    load = at["delay_s"] / at["interval_s"]
-    forks = grow(settings.seed, _STREAM, load, blocks, ghost=False).soon  # blocks within m of the previous one
+    blocks, point = settings.whole("model_blocks"), BITCOIN_2012
+    load = point["delay_s"] / point["interval_s"]
+    forks = mine_tree(settings.seed, _STREAM, load, blocks, ghost=False).soon  # blocks within m of the previous one
     rate, model = forks / (blocks - 1), 1 - exp(-load)
-    chance = binomial_tolerance(model, blocks - 1)
+    statistical_tolerance = binomial_tolerance(model, blocks - 1)
     rows = []
     for quantity, reference, closed_form, tolerance, grounds in (
-        ("fork rate, model of 2012", require("fork-rate-model", at), model, chance, "4 sigma of the blocks"),
+        (
+            "fork rate, model of 2012",
+            require_published("fork-rate-model", point),
+            model,
+            statistical_tolerance,
+            "4 sigma of the blocks",
+        ),
         (
             "fork rate, observed in 2012",
-            require("fork-rate-observed", {}),
+            require_published("fork-rate-observed", {}),
             None,
-            chance + _OBSERVED_TOLERANCE,
+            statistical_tolerance + _OBSERVED_TOLERANCE,
             "4 sigma of the blocks + what 10,000 observed blocks leave open",
         ),
     ):
         rows.append(
             compare(
                 quantity,
-                at,
+                point,
                 rate,
-                wilson(forks, blocks - 1),
+                wilson_interval(forks, blocks - 1),
                 published=reference,
                 closed_form=closed_form,
                 tolerance=tolerance,
@@ -162,8 +178,8 @@ def _bitcoin_2012(settings: Settings) -> list[Row]:
 
 
 def _figure(rows: list[Row]) -> Figure:
-    stale = having(rows, "stale")
-    forks = having(rows, "fork rate")
+    stale = select_rows(rows, "stale")
+    forks = select_rows(rows, "fork rate")
     intervals = [row.parameters["interval_s"] for row in stale]
     return Figure(
         "stale-rate",

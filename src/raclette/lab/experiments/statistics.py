@@ -2,7 +2,7 @@
 
 Every tolerance is stated before the comparison, and chance exceeds it once in 16,000 comparisons. That is four standard
 errors where theory gives the variance, and Student's quantile where runs or batches estimate it: 4.4 standard errors
-for 50 batches, 8.5 for 8 runs, 33 for 4. What the source rounded away is added. The intervals come from
+for 50 batches, 8.5 for 8 runs, 33 for 4. The source's rounding error is added. The intervals come from
 `raclette.lab.report.statistics`.
 
 A *point* is one combination of an experiment's parameters. A `Row` compares a simulated value with its reference, and
@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from math import erf, exp, fsum, inf, sqrt
 
 from raclette.lab.experiments.contract import FAIL, PASS, UNJUDGED, Number, Origin, Row
-from raclette.lab.experiments.published import Printed
+from raclette.lab.experiments.published import ReferenceValue
 from raclette.lab.report import statistics as estimators
 from raclette.lab.report.distributions import student
 from raclette.primitives.randomness import draw64
@@ -51,29 +51,29 @@ def _degrees(error: float) -> float:
     return error.degrees if isinstance(error, StandardError) else inf
 
 
-def around(value: float, error: float) -> tuple[float, float]:
-    """Return the 95 % interval of a value with that standard error; the value twice if it comes from one run."""
+def confidence_interval(value: float, error: float) -> tuple[float, float]:
+    """Return the 95 % interval of a value with that standard error. Its width is 0 if the error is 0."""
     half = student(_degrees(error)) * error if error else 0.0
     return value - half, value + half
 
 
-def around_share(value: float, error: float, trials: float) -> tuple[float, float]:
+def share_interval(value: float, error: float, trials: float) -> tuple[float, float]:
     """Return the 95 % interval of a share of dependent trials with that standard error; it holds for rare hits too."""
-    return ends(estimators.share_with_error(value, error, _degrees(error), trials))
+    return interval_ends(estimators.share_with_error(value, error, _degrees(error), trials))
 
 
-def ends(estimate: estimators.Estimate) -> tuple[float, float]:
+def interval_ends(estimate: estimators.Estimate) -> tuple[float, float]:
     """Return the ends of an estimate's interval."""
     return estimate.low, estimate.high
 
 
-def allowed(error: float) -> float:
+def sampling_tolerance(error: float) -> float:
     """Return the deviation that chance exceeds once in 16,000 comparisons. Raises ValueError for one run's error."""
     return student(_degrees(error), _LEVEL) * error
 
 
-def why_allowed(error: float, of: str) -> str:
-    """Describe `allowed(error)` for the grounds of a row; `of` names what the error was taken from."""
+def describe_tolerance(error: float, of: str) -> str:
+    """Describe `sampling_tolerance(error)` for a row's `grounds`; `of` names the sample, such as "50 batches"."""
     return f"{round(student(_degrees(error), _LEVEL), 1):,g} standard errors of {of}"
 
 
@@ -93,9 +93,9 @@ def binomial_tolerance(probability: float, trials: int) -> float:
     return (SIGMAS * sqrt(probability * (1 - probability) * trials) + SIGMAS) / trials
 
 
-def wilson(hits: int, trials: int) -> tuple[float, float]:
+def wilson_interval(hits: int, trials: int) -> tuple[float, float]:
     """Return the 95 % interval of the share of hits among independent trials."""
-    return ends(estimators.share(hits, trials))
+    return interval_ends(estimators.share(hits, trials))
 
 
 def mean_and_error(values: Sequence[float]) -> tuple[float, StandardError]:
@@ -138,7 +138,7 @@ def compare(
     simulated: float,
     interval: tuple[float, float],
     *,
-    published: float | Printed | None,
+    published: float | ReferenceValue | None,
     tolerance: float,
     grounds: str,
     trials: int,
@@ -152,7 +152,7 @@ def compare(
     A printed figure adds its own tolerance and half a unit of its last digit, and the closed form must round to it.
     """
     rounding, value = 0.0, published
-    if isinstance(published, Printed):
+    if isinstance(published, ReferenceValue):
         rounding, value = published.rounding, published.value
         origin, source = published.origin, published.source
         tolerance += published.tolerance + rounding
@@ -180,7 +180,7 @@ def compare(
     )
 
 
-def bound(
+def compare_to_bounds(
     quantity: str,
     parameters: Mapping[str, Number],
     simulated: float,

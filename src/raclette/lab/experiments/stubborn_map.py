@@ -17,12 +17,12 @@ from raclette.lab.experiments.selfish import EYAL_SIRER, revenue
 from raclette.lab.experiments.statistics import (
     BATCHES,
     StandardError,
-    allowed,
-    around,
-    bound,
     compare,
+    compare_to_bounds,
+    confidence_interval,
+    describe_tolerance,
     point_seed,
-    why_allowed,
+    sampling_tolerance,
 )
 from raclette.lab.figures import Axis, Figure, Heatmap, Points
 
@@ -54,8 +54,9 @@ def run(settings: Settings, progress: Progress) -> Result:
             for name, (lead, fork, trail) in STRATEGIES.items()
         }
         name = max(measured, key=lambda each: measured[each][0])
-        gain = (max(measured[name][0], alpha) - max(measured["selfish"][0], alpha)) / alpha
-        best[alpha, gamma] = name if measured[name][0] > alpha else "honest", 100 * gain
+        (best_revenue, _), (selfish_revenue, _) = measured[name], measured["selfish"]
+        gain = (max(best_revenue, alpha) - max(selfish_revenue, alpha)) / alpha
+        best[alpha, gamma] = name if best_revenue > alpha else "honest", 100 * gain
         rows += _rows(settings, {"alpha": alpha, "gamma": gamma}, measured, name, len(grid) <= _DETAILED_POINTS)
     note = (
         "L: lead stubborn; F: equal-fork stubborn; T1, T2: trail stubborn by 1 or 2 blocks. Gains are divided by alpha."
@@ -63,19 +64,19 @@ def run(settings: Settings, progress: Progress) -> Result:
     return Result(tuple(rows), _figures(settings, best), (note,))
 
 
-def _rows(settings: Settings, at: dict[str, float], measured: _Measured, best: str, is_detailed: bool) -> list[Row]:
+def _rows(settings: Settings, point: dict[str, float], measured: _Measured, best: str, is_detailed: bool) -> list[Row]:
     """Return the rows of the point `at`: single strategies, published gains, and bounds on the best revenue."""
     blocks, seed, rows = settings.whole("blocks"), settings.seed, []
-    alpha, gamma = at.values()
+    alpha, gamma = point.values()
     for name, (lead, fork, trail) in STRATEGIES.items():
         # The reference value from a separately written simulation loop, if there is one for this point.
-        loop = published("stubborn-revenue", at | {"lead": lead, "fork": fork, "trail": trail})
+        reference = published("stubborn-revenue", point | {"lead": lead, "fork": fork, "trail": trail})
         formula, source = (revenue(alpha, gamma), str(EYAL_SIRER)) if name == "selfish" else (None, "")
-        if is_detailed or (loop and formula is not None):
+        if is_detailed or (reference and formula is not None):
             rows.append(
                 measured_row(
                     f"revenue, {name}",
-                    at,
+                    point,
                     measured[name],
                     blocks,
                     seed,
@@ -83,43 +84,43 @@ def _rows(settings: Settings, at: dict[str, float], measured: _Measured, best: s
                     source=source,
                 )
             )
-        if loop:
+        if reference:
             rows.append(
                 measured_row(
-                    f"revenue, {name}, beside a separate loop", at, measured[name], blocks, seed, published=loop
+                    f"revenue, {name}, beside a separate loop", point, measured[name], blocks, seed, published=reference
                 )
             )
     share, error = measured[best]
-    grounds = why_allowed(error, f"{BATCHES} batches")
+    grounds = describe_tolerance(error, f"{BATCHES} batches")
     for other, base in (("honest", alpha), ("selfish", revenue(alpha, gamma))):
-        if printed := published(f"stubborn-gain-over-{other}", at):
-            gain, scaled = (share - base) / alpha, error.times(1 / alpha)
+        if printed := published(f"stubborn-gain-over-{other}", point):
+            gain, gain_error = (share - base) / alpha, error.times(1 / alpha)
             rows.append(
                 compare(
                     f"gain of the best over {other} mining",
-                    at,
+                    point,
                     gain,
-                    around(gain, scaled),
+                    confidence_interval(gain, gain_error),
                     published=printed,
-                    tolerance=allowed(scaled),
+                    tolerance=sampling_tolerance(gain_error),
                     grounds=grounds,
                     trials=blocks,
                     seed=seed,
                 )
             )
-    at_least = bound(
+    bounds_row = compare_to_bounds(
         f"revenue of the best, {best}",
-        at,
+        point,
         share,
-        around(share, error),
+        confidence_interval(share, error),
         at_least=revenue(alpha, gamma),
         at_most=alpha / (1 - alpha),
-        tolerance=allowed(error) + 4 / blocks,
+        tolerance=sampling_tolerance(error) + 4 / blocks,
         grounds=f"at least selfish mining by its formula, at most alpha / (1 - alpha); {grounds} + 4 blocks",
         trials=blocks,
         seed=seed,
     )
-    return [*rows, at_least]
+    return [*rows, bounds_row]
 
 
 def _figures(settings: Settings, best: dict[tuple[float, float], tuple[str, float]]) -> tuple[Figure, ...]:
@@ -150,7 +151,12 @@ EXPERIMENT = Experiment(
             quick=(0.4,),
         ),
         Parameter(
-            "gamma", "part of the honest who side with the attacker", tuple(i / 10 for i in range(10)), 0, 1, (0.1, 0.9)
+            "gamma",
+            "part of the honest who side with the attacker",
+            tuple(i / 10 for i in range(10)),
+            0,
+            1,
+            quick=(0.1, 0.9),
         ),
         Parameter(
             "blocks", "blocks found for each strategy and point", 300_000, 10_000, 10**8, quick=100_000, whole=True

@@ -9,7 +9,7 @@ from collections import deque
 from dataclasses import dataclass
 
 from raclette.chain.header import Header
-from raclette.lab.experiments.tree_race import Blocks
+from raclette.lab.experiments.tree_race import BlockFactory
 from raclette.primitives.randomness import draw64
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.forkchoice import WINDOW, BlockTree
@@ -19,10 +19,10 @@ DELAY_NS = SECOND  # the delay D
 
 
 @dataclass(frozen=True)
-class Grown:
+class MinedTree:
     """A tree of `found` honest blocks; `soon` of them were found within D of the previous one."""
 
-    blocks: Blocks  # creates headers (`on` a parent) and indexes them by hash (`known`)
+    blocks: BlockFactory  # creates headers (`on` a parent) and indexes them by hash (`known`)
     tree: BlockTree
     found: int
     soon: int
@@ -42,12 +42,12 @@ class Grown:
                 return tip.number
 
 
-def grow(seed: int, stream: int, load: float, found: int, *, ghost: bool, window: int = WINDOW) -> Grown:
+def mine_tree(seed: int, stream: int, load: float, found: int, *, ghost: bool, window: int = WINDOW) -> MinedTree:
     """Mine `found` blocks; `load` is the block rate times D.
 
     `seed` and `stream` select the random numbers. The fork choice is GHOST if `ghost` is set, else the longest chain.
     """
-    blocks = Blocks()
+    blocks = BlockFactory()
     tree = blocks.tree(ghost=ghost, window=window)
     mean_interval_ns = round(DELAY_NS / load)
     under_way: deque[tuple[int, Header]] = deque()  # (time of arrival, block)
@@ -61,4 +61,4 @@ def grow(seed: int, stream: int, load: float, found: int, *, ghost: bool, window
         under_way.append((now + DELAY_NS, blocks.on(tree.head)))
     for _, header in under_way:
         tree.add(header)
-    return Grown(blocks, tree, found, soon)
+    return MinedTree(blocks, tree, found, soon)

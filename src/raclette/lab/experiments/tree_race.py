@@ -1,4 +1,7 @@
-"""Double-spend races decided by the engine's fork choice. A counter replaces the headers' hashes."""
+"""Simulates double-spend races on the real fork choice (`BlockTree`), without nodes or a network.
+
+Other mining experiments also use `BlockFactory`. Its headers get a counter in place of a real hash.
+"""
 
 from collections.abc import Callable
 
@@ -7,7 +10,7 @@ from raclette.primitives.randomness import Random
 from raclette.protocols.nakamoto.forkchoice import WINDOW, BlockTree
 
 
-class Blocks:
+class BlockFactory:
     """Factory and index of one race's blocks."""
 
     def __init__(self) -> None:
@@ -47,7 +50,7 @@ def overtakes(seed: int, stream: int, q: float, confirmations: int, give_up: int
 
 
 def _overtakes(attacker_finds: Callable[[], bool], confirmations: int, give_up: int) -> bool:
-    blocks = Blocks()
+    blocks = BlockFactory()
     tree = blocks.tree()
     private = [blocks.on(blocks.genesis.hash)]
     public = blocks.genesis

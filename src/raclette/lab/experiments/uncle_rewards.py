@@ -4,7 +4,7 @@ As in the paper, the attacker's revenue is absolute: its rewards for each block 
 is a block of the chain or, with `uncles_count`, also an uncle. It is computed from the Markov chain of selfish mining
 that is derived from the rule.
 
-Deviation: a block references at most five uncles, the paper's any number. Only the threshold 0.163 was found in a
+Deviation: a block references at most five uncles, in the paper any number. Only the threshold 0.163 was found in a
 source; the other thresholds have no reference.
 
 Alpha is the attacker's share of the hash power, and gamma the share of honest miners on its branch in a tie. *Among
@@ -26,13 +26,13 @@ if TYPE_CHECKING:
 NIU_FENG = Paper("Niu and Feng 2019, Selfish mining in Ethereum", "thresholds")
 RULE = "uncle-rewards"
 # The share at which selfish mining also runs among engines.
-_SHARE = 0.25
+_SIMULATED_SHARE = 0.25
 
 
-def absolute_revenue(chain: "Solver", alpha: float, uncles_count: int) -> float:
+def absolute_revenue(markov_chain: "Solver", alpha: float, uncles_count: int) -> float:
     """Return the attacker's rewards for each block that the difficulty rule counts."""
-    # `chain` is the Markov chain. Each of its states has only one move, so `first_move` is the whole policy.
-    paid = chain.earnings(alpha, chain.process.first_move).paid
+    # Each state of the Markov chain has only one move, so `first_move` is the whole policy.
+    paid = markov_chain.earnings(alpha, markov_chain.process.first_move).paid
     return paid.attacker / (paid.blocks + uncles_count * paid.references)  # references are uncles
 
 
@@ -48,20 +48,27 @@ def run(settings: Settings, progress: Progress) -> Result:
     for done, (gamma, eighths) in enumerate(grid):
         progress(done / len(grid), f"gamma = {gamma:g}, flat_eighths = {eighths}")
         parameters, at = {"uncles_max": 5, "uncle_eighths": eighths}, {"gamma": gamma, "flat_eighths": eighths}
-        chain = Search(RULE, gamma, parameters).chain_of(Selfish(), settings.whole("depth"), NiuFengRaces)
-        for counted in settings.wholes("uncles_count"):
-            point = at | {"uncles_count": counted}
-            printed = published("uncle-threshold", point)
-            rows.append(computed_row("threshold", point, _threshold(chain, counted), printed, settings.seed))
+        markov_chain = Search(RULE, gamma, parameters).chain_of(Selfish(), settings.whole("depth"), NiuFengRaces)
+        for uncles_count in settings.wholes("uncles_count"):
+            point = at | {"uncles_count": uncles_count}
+            reference = published("uncle-threshold", point)
+            rows.append(
+                computed_row("threshold", point, _threshold(markov_chain, uncles_count), reference, settings.seed)
+            )
             alphas = [i / 40 for i in range(1, 17)]
             name = ", ".join(f"{key} {value:g}" for key, value in point.items())
-            layers.append(Line(name, alphas, [absolute_revenue(chain, alpha, counted) for alpha in alphas]))
+            layers.append(Line(name, alphas, [absolute_revenue(markov_chain, alpha, uncles_count) for alpha in alphas]))
         seed = point_seed(settings.seed, gamma, eighths)
-        measured = engines_revenue(Selfish(), RULE, parameters, _SHARE, gamma, blocks, seed)
-        computed = chain.earnings(_SHARE, chain.process.first_move).revenue
+        measured = engines_revenue(Selfish(), RULE, parameters, _SIMULATED_SHARE, gamma, blocks, seed)
+        computed = markov_chain.earnings(_SIMULATED_SHARE, markov_chain.process.first_move).revenue
         rows.append(
             measured_row(
-                "relative revenue among engines", at | {"alpha": _SHARE}, measured, blocks, seed, computed=computed
+                "relative revenue among engines",
+                at | {"alpha": _SIMULATED_SHARE},
+                measured,
+                blocks,
+                seed,
+                computed=computed,
             )
         )
     axes = Axis("attacker's share of the hash power"), Axis("attacker's rewards for each counted block")
@@ -70,11 +77,11 @@ def run(settings: Settings, progress: Progress) -> Result:
     return Result(tuple(rows), (figure,))
 
 
-def _threshold(chain: "Solver", uncles_count: int) -> float:
+def _threshold(markov_chain: "Solver", uncles_count: int) -> float:
     """Return the least share with which selfish mining pays, or 0.5 if none below that does."""
     from raclette.lab.attack.solver import least_share
 
-    return least_share(lambda alpha: absolute_revenue(chain, alpha, uncles_count) > alpha) or 0.5
+    return least_share(lambda alpha: absolute_revenue(markov_chain, alpha, uncles_count) > alpha) or 0.5
 
 
 EXPERIMENT = Experiment(

@@ -11,8 +11,8 @@ Both attacks run *among engines*: in a simulation of the real consensus code, wi
 from itertools import product
 
 from raclette.lab.experiments.contract import Experiment, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.optimal_selfish import ABOVE, RANDOM_TIES, threshold_row
-from raclette.lab.experiments.plots import having
+from raclette.lab.experiments.optimal_selfish import RANDOM_TIES, UPPER_BOUND_SOURCE, threshold_row
+from raclette.lab.experiments.plots import select_rows
 from raclette.lab.experiments.races import RACE_DEPARTURES, engines_revenue, executed_row, measured_row, revenue_figure
 from raclette.lab.experiments.selfish import EYAL_SIRER, revenue
 from raclette.lab.experiments.statistics import point_seed
@@ -40,7 +40,9 @@ def run(settings: Settings, progress: Progress) -> Result:
         progress(len(rows) / steps, f"best attack, alpha = {alpha:g}")
         best = search.attack(alpha, settings.whole("depth"), threshold=False)
         rows.append(executed_row(best, {}, {"alpha": alpha}, blocks, point_seed(settings.seed, alpha)))
-    series = {f"selfish, gamma = {gamma:g}": having(rows, _SELFISH, gamma=gamma) for gamma in settings.numbers("gamma")}
+    series = {
+        f"selfish, gamma = {gamma:g}": select_rows(rows, _SELFISH, gamma=gamma) for gamma in settings.numbers("gamma")
+    }
     series["best attack"] = rows[len(grid) :]
     figure = revenue_figure("uniform-tie-breaking", "Revenue if ties are broken at random", series, "95 % intervals.")
     return Result((*rows, threshold_row(settings, search, gamma=0.5)), (figure,))
@@ -50,7 +52,7 @@ EXPERIMENT = Experiment(
     id="uniform-tie-breaking",
     title="Selfish mining if ties are broken at random",
     claim="Random tie-breaking fixes gamma at 1/2 for selfish mining, but the best attack pays from 23.21 %.",
-    papers=(EYAL_SIRER, ABOVE),
+    papers=(EYAL_SIRER, UPPER_BOUND_SOURCE),
     parameters=(
         Parameter("alpha", "attacker's share", (0.25, 0.35, 0.4), 0.01, 0.475, quick=(0.35,)),
         Parameter("gamma", "part of the honest who receive the attacker's block first", (0, 1), 0, 1, quick=(0,)),

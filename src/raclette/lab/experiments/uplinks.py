@@ -8,8 +8,8 @@ from math import log
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.costs import declared_costs
-from raclette.lab.experiments.plots import having, points
-from raclette.lab.experiments.statistics import bound, slope
+from raclette.lab.experiments.plots import points, select_rows
+from raclette.lab.experiments.statistics import compare_to_bounds, slope
 from raclette.lab.figures import Axis, Figure
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -29,15 +29,15 @@ def run(settings: Settings, progress: Progress) -> Result:
     rows: list[Row] = []
     for number, protocol in enumerate(_COSTS):
         progress(number / len(_COSTS), protocol)
-        measured = [_point(settings, protocol, n) for n in sizes]
+        measured = [_throughput_row(settings, protocol, n) for n in sizes]
         rows += measured
         if len(sizes) > 1:
             log_slope = slope([log(n - 1) for n in sizes], [log(row.simulated) for row in measured])
-            rows.append(_slope(settings, protocol, log_slope))
+            rows.append(_slope_row(settings, protocol, log_slope))
     return Result(tuple(rows), (_figure(rows),))
 
 
-def _point(settings: Settings, protocol: str, n: int) -> Row:
+def _throughput_row(settings: Settings, protocol: str, n: int) -> Row:
     """Measure transactions per second among n replicas; the row passes if the uplinks can carry that many."""
     from raclette.sim.engines import run_engines
     from raclette.sim.engines.run import WORK_START
@@ -64,7 +64,7 @@ def _point(settings: Settings, protocol: str, n: int) -> Row:
     throughput = sum(decision.items for decision in report.decisions) * SECOND / (ended - WORK_START)
     # Each proposer's uplink must carry each of its transactions to n - 1 others.
     capacity = bits_per_s / 8 / ITEM_BYTES / (n - 1) * proposers
-    return bound(
+    return compare_to_bounds(
         f"transactions a second, {protocol}",
         {"n": n},
         throughput,
@@ -78,9 +78,9 @@ def _point(settings: Settings, protocol: str, n: int) -> Row:
     )
 
 
-def _slope(settings: Settings, protocol: str, measured: float) -> Row:
+def _slope_row(settings: Settings, protocol: str, measured: float) -> Row:
     expected, source = (0.0, BABEL) if _COSTS[protocol].all_propose else (-1.0, DANEZIS)
-    return bound(
+    return compare_to_bounds(
         f"slope over n - 1, {protocol}",
         {},
         measured,
@@ -102,7 +102,7 @@ def _figure(rows: list[Row]) -> Figure:
         Axis("replicas", scale="log"),
         Axis("transactions a second", scale="log"),
         [
-            points(protocol, having(rows, f"transactions a second, {protocol}"), "n", series=series)
+            points(protocol, select_rows(rows, f"transactions a second, {protocol}"), "n", series=series)
             for series, protocol in enumerate(_COSTS)
         ],
         caption="All uplinks are equal. With one leader at a time each further replica costs throughput.",

@@ -74,7 +74,7 @@ class Points:
 
 @dataclass(frozen=True)
 class Bars:
-    """One bar a label, with error bars if `low` and `high` are given. Several layers stand side by side.
+    """One bar for each label, with error bars if `low` and `high` are given. Several layers stand side by side.
 
     On a logarithmic axis a bar's length has no meaning, so the layer is drawn as `Dots`.
     """
@@ -115,7 +115,7 @@ class Graph:
 
 @dataclass(frozen=True)
 class Spans:
-    """Stretches of the x axis, shaded from top to bottom: when a fault lasted."""
+    """Ranges of the x axis that are shaded from top to bottom, such as the periods of faults."""
 
     name: str
     starts: Numbers
@@ -149,23 +149,25 @@ class Figure:
                 raise Misuse(f"figure {self.name}: the columns of {layer.name!r} have lengths {sorted(lengths)}")
 
 
-def told_apart(figure: Figure) -> list[Layer]:
+def merge_identical_lines(figure: Figure) -> list[Layer]:
     """Return the layers to draw, with identical lines merged under their joined names."""
-    alike: dict[tuple[object, ...], list[Line]] = {}
+    lines_by_points: dict[tuple[object, ...], list[Line]] = {}
     drawn: list[Layer] = []
     for layer in figure.layers:
         if isinstance(layer, Line):
-            same = alike.setdefault((tuple(layer.x), tuple(layer.y)), [])
+            same = lines_by_points.setdefault((tuple(layer.x), tuple(layer.y)), [])
             same.append(layer)
             if len(same) > 1:
                 continue
         drawn.append(layer)
     separator = "; " if any("," in layer.name for layer in figure.layers) else ", "
-    names = {id(same[0]): separator.join(line.name for line in same) for same in alike.values() if len(same) > 1}
+    names = {
+        id(same[0]): separator.join(line.name for line in same) for same in lines_by_points.values() if len(same) > 1
+    }
     return [replace(layer, name=f"{names[id(layer)]} (equal)") if id(layer) in names else layer for layer in drawn]
 
 
-def sideways(layers: Sequence[object]) -> dict[int, float]:
+def error_bar_shifts(layers: Sequence[object]) -> dict[int, float]:
     """Return a shift along x for each curve with error bars, so that the bars do not cover each other.
 
     The keys are `id(layer)`. The shifts are centred on 0, in steps whose size the renderer chooses.
@@ -174,7 +176,7 @@ def sideways(layers: Sequence[object]) -> dict[int, float]:
     return {id(layer): index - (len(marked) - 1) / 2 for index, layer in enumerate(marked)}
 
 
-def as_dots(figure: Figure) -> bool:
+def draws_bars_as_dots(figure: Figure) -> bool:
     """Return whether the figure's `Bars` are drawn as dots: on a logarithmic axis, or beside a layer of `Dots`."""
     return figure.y.scale == "log" or any(isinstance(layer, Dots) for layer in figure.layers)
 
@@ -184,7 +186,7 @@ def categories(layers: Sequence[Bars]) -> list[str]:
     return list(dict.fromkeys(label for layer in layers for label in layer.labels))
 
 
-def needs_key(figure: Figure) -> bool:
+def needs_legend(figure: Figure) -> bool:
     """Return whether the figure needs a legend."""
     layers = [layer for layer in figure.layers if not isinstance(layer, (Heatmap, Spans))]
     return len(layers) > 1 or any(isinstance(layer, Graph) and len(set(layer.group)) > 1 for layer in layers)

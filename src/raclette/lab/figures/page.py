@@ -3,7 +3,7 @@
 Shapes are drawn in a square of 1,000 units that stretches to the page. Strokes, dots and text keep their size.
 
 Bars and heat maps are plain HTML. The classes and CSS variables (such as `--to`) are interpreted by `report.css` of the
-block explorer, whose static files `text_of` reads. The *key* is the legend.
+block explorer, whose static files `text_of` reads. The CSS class "key" marks the legend.
 """
 
 from base64 import b64encode
@@ -23,13 +23,13 @@ from raclette.lab.figures.figure import (
     Number,
     Points,
     Spans,
-    as_dots,
     categories,
-    needs_key,
-    sideways,
-    told_apart,
+    draws_bars_as_dots,
+    error_bar_shifts,
+    merge_identical_lines,
+    needs_legend,
 )
-from raclette.lab.figures.style import NUMBERED_CELLS_MAX, Vertex, cell_text, tick_text, vertex
+from raclette.lab.figures.style import NUMBERED_CELLS_MAX, VertexStyle, cell_text, tick_text, vertex_style
 
 # Approximate number of ticks on an axis. A narrow page hides every second one, which has the class "odd".
 _TICKS = 7
@@ -38,7 +38,7 @@ _VERTEX_PX = 12
 # Pixels between two rows of a graph.
 _ROW_PX = 26
 # Units of the square between the error bars of two curves.
-_SIDEWAYS = 7
+_ERROR_BAR_GAP = 7
 
 
 def frame(title: str, body: str) -> str:
@@ -59,14 +59,14 @@ def frame(title: str, body: str) -> str:
 
 def div(figure: Figure) -> str:
     """Render the figure with title, caption and legend, for use in a `frame`."""
-    layers = told_apart(figure)  # merges identical lines
+    layers = merge_identical_lines(figure)
     bars = [layer for layer in layers if isinstance(layer, Bars)]
     heat = next((layer for layer in layers if isinstance(layer, Heatmap)), None)
-    drawn = _heat(figure, heat) if heat is not None else _bars(figure, bars) if bars else _plot(figure, layers)
+    drawn = _heat_map(figure, heat) if heat is not None else _bars(figure, bars) if bars else _plot(figure, layers)
     notes = "".join(f"<li>{escape(note)}</li>" for note in figure.footnotes)
     caption = f"<figcaption>{escape(figure.caption)}{f'<ul>{notes}</ul>' if notes else ''}</figcaption>"
-    if needs_key(figure):
-        drawn = f'<div class="keyed"><div>{drawn}</div><ul class="key">{"".join(_key(layers))}</ul></div>'
+    if needs_legend(figure):
+        drawn = f'<div class="keyed"><div>{drawn}</div><ul class="key">{"".join(_legend_items(layers))}</ul></div>'
     return f'<figure id="{escape(figure.name)}"><h3>{escape(figure.title)}</h3>{caption}{drawn}</figure>'
 
 
@@ -74,7 +74,7 @@ def div(figure: Figure) -> str:
 
 
 class _LegendEntry(NamedTuple):
-    """How the key shows a layer: its colour's number, and the classes of its mark."""
+    """How the legend shows a layer: its colour's number, and the classes of its mark."""
 
     name: str
     colour: int
@@ -95,11 +95,11 @@ def _legend_entries(layers: Iterable[object]) -> Iterator[_LegendEntry]:
             yield _LegendEntry(layer.name, next(numbers))
         elif isinstance(layer, Graph):
             for group in dict.fromkeys(layer.group):
-                style = vertex(group)
+                style = vertex_style(group)
                 yield _LegendEntry(group, style.colour, "faint" if style.faint else "")
 
 
-def _key(layers: Sequence[object]) -> Iterator[str]:
+def _legend_items(layers: Sequence[object]) -> Iterator[str]:
     for name, number, kind in _legend_entries(layers):
         yield f'<li style="{_colour(number)}"><i class="{kind}"></i>{escape(name)}</li>'
 
@@ -162,6 +162,7 @@ def _ticks(scale: _Scale, *, whole: bool) -> list[float]:
         ticks = [value for value in ticks if scale.low <= value <= scale.high]
         if len(ticks) > 1:
             return ticks
+    # Round the step up to 1, 2 or 5 times a power of ten. The 0.999 and 1e-9 absorb floating-point errors.
     rough = (scale.high - scale.low) / _TICKS
     power = 10.0 ** floor(log10(rough))
     step = next(power * factor for factor in (1, 2, 5, 10) if power * factor >= rough * 0.999)
@@ -170,7 +171,7 @@ def _ticks(scale: _Scale, *, whole: bool) -> list[float]:
     return [number * step for number in range(first, floor(scale.high / step + 1e-9) + 1)]
 
 
-def _tick(value: float) -> str:
+def _tick_label(value: float) -> str:
     return f"{value:,.0f}" if not value % 1 else f"{value:.4g}"
 
 
@@ -194,35 +195,38 @@ def _plot(figure: Figure, layers: Sequence[object]) -> str:
     x_ticks = _ticks(x, whole=figure.x.whole) if figure.x.ticks else []
     y_ticks = _ticks(y, whole=figure.y.whole) if figure.y.ticks else []
     grid = "".join(f"M0 {at_y(value):.1f}H1000" for value in y_ticks)
-    drawn = [f'<path class="grid" d="{grid}"/>' if grid else ""]
-    drawn += [piece for layer in layers if isinstance(layer, Spans) for piece in _spans(layer, at_x)]
-    # `sideways` shifts curves along x, so that their error bars do not cover each other.
-    colours, shifts = count(), sideways(layers)
+    shapes = [f'<path class="grid" d="{grid}"/>' if grid else ""]
+    shapes += [piece for layer in layers if isinstance(layer, Spans) for piece in _spans(layer, at_x)]
+    # Curves are shifted along x, so that their error bars do not cover each other.
+    colours, shifts = count(), error_bar_shifts(layers)
     for layer in layers:
         if isinstance(layer, (Line, Points)):
             number = layer.series if layer.series >= 0 else next(colours)
-            drawn += _curve(layer, number, at_x, at_y, _SIDEWAYS * shifts.get(id(layer), 0))
+            shapes += _curve(layer, number, at_x, at_y, _ERROR_BAR_GAP * shifts.get(id(layer), 0))
     if graph is not None:
-        drawn += _graph(graph, at_x, at_y)
-    texts = [f'<span class="y" style="bottom:{100 * y.at(value):.2f}%">{_tick(value)}</span>' for value in y_ticks]
+        shapes += _graph(graph, at_x, at_y)
+    texts = [
+        f'<span class="y" style="bottom:{100 * y.at(value):.2f}%">{_tick_label(value)}</span>' for value in y_ticks
+    ]
     texts += [
-        f'<span class="x{" odd" if index % 2 else ""}" style="left:{100 * x.at(value):.2f}%">{_tick(value)}</span>'
+        f'<span class="x{" odd" if index % 2 else ""}" style="left:{100 * x.at(value):.2f}%">'
+        f"{_tick_label(value)}</span>"
         for index, value in enumerate(x_ticks)
     ]
     texts += [piece for layer in layers if isinstance(layer, Spans) for piece in _span_labels(layer, x)]
     texts.append(f'<b class="under">{escape(figure.x.shown)}</b>')
     texts.append(f'<b class="over">{escape(figure.y.shown)}</b>')
-    left = max((len(_tick(value)) for value in y_ticks), default=0) + 1
-    style, kind = f"--left:{left}ch", ""
+    margin_chars = max((len(_tick_label(value)) for value in y_ticks), default=0) + 1
+    style, css_class = f"--left:{margin_chars}ch", ""
     if graph is not None:
         rows = len(set(graph.y))
         style += f";--height:{rows * _ROW_PX}px;min-width:{int((x.high - x.low) * _VERTEX_PX)}px"
-        kind = " low"
+        css_class = " low"
     picture = (
         f'<svg viewBox="0 0 1000 1000" preserveAspectRatio="none" role="img" aria-label="{escape(figure.title)}">'
-        f"{''.join(drawn)}</svg>"
+        f"{''.join(shapes)}</svg>"
     )
-    plot = f'<div class="plot{kind}" style="{style}">{picture}{"".join(texts)}</div>'
+    plot = f'<div class="plot{css_class}" style="{style}">{picture}{"".join(texts)}</div>'
     return f'<div class="wide">{plot}</div>' if graph is not None else plot
 
 
@@ -237,13 +241,13 @@ def _axis_values(layer: object, name: str) -> Iterator[Number]:
 
 
 # Maps a value to its coordinate in the square.
-Place = Callable[[Number], float]
+ToCoordinate = Callable[[Number], float]
 
 
-def _curve(layer: Line | Points, number: int, at_x: Place, at_y: Place, shift: float) -> Iterator[str]:
-    """Yield the SVG paths of a layer in colour `number`. A dot is a stroke of length zero ("h0")."""
+def _curve(layer: Line | Points, series: int, at_x: ToCoordinate, at_y: ToCoordinate, shift: float) -> Iterator[str]:
+    """Yield the SVG paths of a layer in colour `series`. A dot is a stroke of length zero ("h0")."""
     points = [(at_x(x) + shift, at_y(y)) for x, y in zip(layer.x, layer.y, strict=True)]
-    colour = _colour(number)
+    colour = _colour(series)
     intervals = [(at_y(low), at_y(high)) for low, high in zip(layer.low, layer.high, strict=True)]
     if isinstance(layer, Line) and layer.marked:
         yield f'<path style="{colour}" d="{_path(points)}"/>'
@@ -281,33 +285,36 @@ def _path(points: Sequence[tuple[float, float]], *, steps: bool = False) -> str:
     return drawn
 
 
-def _spans(layer: Spans, at_x: Place) -> Iterator[str]:
+def _spans(layer: Spans, at_x: ToCoordinate) -> Iterator[str]:
     for start, end in zip(layer.starts, layer.ends, strict=True):
         yield f'<path class="span" d="M{at_x(start):.1f} 0H{at_x(end):.1f}V1000H{at_x(start):.1f}Z"/>'
 
 
 def _span_labels(layer: Spans, x: _Scale) -> Iterator[str]:
     """Label the spans, skipping repeated and overlapping labels."""
-    last, until = "", 0.0
+    last_note, occupied_until = "", 0.0
     for start, end, note in sorted(zip(layer.starts, layer.ends, layer.notes, strict=True)):
         left, right = x.at(start), x.at(end)
-        if note != last and left >= until:
-            room = max(right - left, 0.18)
-            yield f'<span class="what" style="left:{100 * left:.1f}%;max-width:{100 * room:.1f}%">{escape(note)}</span>'
-            last, until = note, left + room
+        if note != last_note and left >= occupied_until:
+            width = max(
+                right - left, 0.18
+            )  # as a fraction of the plot's width; a short span still needs space for text
+            style = f"left:{100 * left:.1f}%;max-width:{100 * width:.1f}%"
+            yield f'<span class="what" style="{style}">{escape(note)}</span>'
+            last_note, occupied_until = note, left + width
 
 
-def _graph(layer: Graph, at_x: Place, at_y: Place) -> Iterator[str]:
+def _graph(layer: Graph, at_x: ToCoordinate, at_y: ToCoordinate) -> Iterator[str]:
     edges = "".join(
         f"M{at_x(layer.x[a]):.1f} {at_y(layer.y[a]):.1f}L{at_x(layer.x[b]):.1f} {at_y(layer.y[b]):.1f}"
         for a, b in layer.edges
     )
     yield f'<path class="edge" d="{edges}"/>'
     for index, (x, y) in enumerate(zip(layer.x, layer.y, strict=True)):
-        look = vertex(layer.group[index]) if layer.group else Vertex(0)
+        style = vertex_style(layer.group[index]) if layer.group else VertexStyle(0)
         note = f"<title>{escape(layer.notes[index])}</title>" if layer.notes else ""
-        kind = "block faint" if look.faint else "block"
-        yield f'<path class="{kind}" style="{_colour(look.colour)}" d="M{at_x(x):.1f} {at_y(y):.1f}h0">{note}</path>'
+        kind = "block faint" if style.faint else "block"
+        yield f'<path class="{kind}" style="{_colour(style.colour)}" d="M{at_x(x):.1f} {at_y(y):.1f}h0">{note}</path>'
 
 
 # Bars and maps of cells
@@ -317,20 +324,20 @@ def _bars(figure: Figure, layers: Sequence[Bars]) -> str:
     """Draw a row for each label, and in it a bar or a dot for each layer. Negative numbers need dots."""
     labels = categories(layers)
     values = [value for layer in layers for value in (*layer.values, *layer.low, *layer.high)]
-    dots = as_dots(figure) or min(values, default=0) < 0
+    dots = draws_bars_as_dots(figure) or min(values, default=0) < 0
     scale = _scale(figure.y, values) if dots else _Scale(0, float(max(values, default=0)) or 1.0)
     rows = []
     for label in labels:
         bars = [
-            _bar(figure.y, scale, layer, number, list(layer.labels).index(label), dot=dots)
-            for number, layer in enumerate(layers)
+            _bar(figure.y, scale, layer, series, list(layer.labels).index(label), dot=dots)
+            for series, layer in enumerate(layers)
             if label in layer.labels
         ]
         rows.append(f"<div>{escape(label)}</div><div>{''.join(bars)}</div>")
     if dots:
         ticks = "".join(
-            f'<span class="{"odd" if place % 2 else ""}" style="--to:{scale.at(value):.4f}">{_tick(value)}</span>'
-            for place, value in enumerate(_ticks(scale, whole=figure.y.whole))
+            f'<span class="{"odd" if index % 2 else ""}" style="--to:{scale.at(value):.4f}">{_tick_label(value)}</span>'
+            for index, value in enumerate(_ticks(scale, whole=figure.y.whole))
         )
         name = escape(figure.y.shown) + (", logarithmic" if scale.is_log else "")
         rows.append(f'<div></div><div class="ruler"><div>{ticks}</div>{name}</div>')
@@ -338,20 +345,20 @@ def _bars(figure: Figure, layers: Sequence[Bars]) -> str:
     return f'{head}<div class="bars{" dots" if dots else ""}">{"".join(rows)}</div>'
 
 
-def _bar(axis: Axis, scale: _Scale, layer: Bars, number: int, index: int, *, dot: bool) -> str:
-    """Render the layer's value at `index` in colour `number`: <i> is the bar, <u> its error bar and <b> its text."""
+def _bar(axis: Axis, scale: _Scale, layer: Bars, series: int, index: int, *, dot: bool) -> str:
+    """Render the layer's value at `index` in colour `series`: <i> is the bar, <u> its error bar and <b> its text."""
     value = layer.values[index]
     error_bar, end = "", max(0.0, scale.at(value))
     if layer.low and layer.low[index] != layer.high[index]:
         low, high = (max(0.0, scale.at(each[index])) for each in (layer.low, layer.high))
         error_bar, end = f'<u style="--low:{low:.4f};--high:{high:.4f}"></u>', max(end, high)
-    style = f"{_colour(number)};--to:{max(0.0, scale.at(value)):.4f}"
+    style = f"{_colour(series)};--to:{max(0.0, scale.at(value)):.4f}"
     mark = f'<i class="dot" style="{style}"></i>' if dot else f'<i style="{style}"></i>'
     text = f'<b style="--end:{end:.4f}">{escape(axis.say(value))}</b>'
     return f'<div class="bar" title="{escape(layer.name)}">{mark}{error_bar}{text}</div>'
 
 
-def _heat(figure: Figure, layer: Heatmap) -> str:
+def _heat_map(figure: Figure, layer: Heatmap) -> str:
     """Render a table whose cells are darker for larger values."""
     values = [value for row in layer.z for value in row if value is not None]
     low, high = min(values, default=0), max(values, default=0)
@@ -364,9 +371,11 @@ def _heat(figure: Figure, layer: Heatmap) -> str:
             if value is None:
                 cells += "<td></td>"
                 continue
-            part = (value - low) / (high - low) if high > low else 0.0
+            intensity = (value - low) / (high - low) if high > low else 0.0
             text = cell_text(value) if numbered else ""
-            cells += f'<td class="{"full" if part > 0.55 else ""}" style="--part:{100 * part:.0f}%">{text}</td>'
+            cells += (
+                f'<td class="{"full" if intensity > 0.55 else ""}" style="--part:{100 * intensity:.0f}%">{text}</td>'
+            )
         rows.append(f"<tr><th>{escape(tick_text(name))}</th>{cells}</tr>")
     corner = f"{escape(figure.y.shown)} ↓ {escape(figure.x.shown)} →"
     return f'<div class="wide"><table class="heat"><tr><th>{corner}</th>{head}</tr>{"".join(rows)}</table></div>'

@@ -1,7 +1,7 @@
 """Figures in print: the same layers as PNG, SVG and PDF, drawn by matplotlib without a screen.
 
 The *layers* (lines, bars and so on) are the plain data of `figure.py`; `page.py` draws them for web pages. Here
-`figure` is that data, `canvas` is matplotlib's figure, and a layer's `number` selects its colour and marker.
+`figure` is that data, `canvas` is matplotlib's figure, and a layer's `series` selects its colour and marker.
 """
 
 from collections.abc import Sequence
@@ -22,11 +22,11 @@ from raclette.lab.figures.figure import (
     Number,
     Points,
     Spans,
-    as_dots,
     categories,
-    needs_key,
-    sideways,
-    told_apart,
+    draws_bars_as_dots,
+    error_bar_shifts,
+    merge_identical_lines,
+    needs_legend,
 )
 from raclette.lab.figures.style import (
     COLOUR_SCALE,
@@ -41,7 +41,7 @@ from raclette.lab.figures.style import (
     cell_text,
     colour,
     tick_text,
-    vertex,
+    vertex_style,
 )
 
 # Without dates, and with a fixed salt for the SVG's identifiers, equal figures give equal files.
@@ -57,7 +57,7 @@ _ENTRY_CHARS, _TITLE_CHARS_PER_INCH, _LABEL_CHARS_PER_INCH = 32, 9, 11
 # Inches around the legend.
 _LEGEND_MARGIN = 0.3
 # Inches between the error bars of two curves.
-_SIDEWAYS = 0.05
+_ERROR_BAR_GAP_INCHES = 0.05
 
 
 def write_pictures(figure: Figure, directory: Path) -> None:
@@ -91,23 +91,25 @@ def draw(figure: Figure) -> Any:
     FigureCanvasAgg(canvas)
     axes = canvas.add_subplot()
     axes.set_title(fill(figure.title, int(width * _TITLE_CHARS_PER_INCH)), fontsize=12, color=INK)
-    numbers, bar_indexes = count(), count()
+    series_numbers, bar_indexes = count(), count()
     bars = [layer for layer in figure.layers if isinstance(layer, Bars)]
     labels = categories(bars)
     _prepare(axes, figure)
-    layers = told_apart(figure)  # merges identical lines
-    shifts = sideways(layers)  # along x, so that the error bars of curves do not cover each other
+    layers = merge_identical_lines(figure)
+    shifts = error_bar_shifts(layers)  # along x, so that the error bars of curves do not cover each other
     for layer in layers:
         if isinstance(layer, Bars):
             # Dots of one category stand closer together than its bars.
-            step = (0.5 if as_dots(figure) else 0.8) / len(bars)
+            step = (0.5 if draws_bars_as_dots(figure) else 0.8) / len(bars)
             shift = (next(bar_indexes) - (len(bars) - 1) / 2) * step
             x = [labels.index(label) + shift for label in layer.labels]
-            if as_dots(figure):
-                _dots(axes, layer, next(numbers), x)
+            if draws_bars_as_dots(figure):
+                _dots(axes, layer, next(series_numbers), x)
             else:
                 errors = _errors(layer.values, layer.low, layer.high)
-                axes.bar(x, layer.values, step, yerr=errors, capsize=3, color=colour(next(numbers)), label=layer.name)
+                axes.bar(
+                    x, layer.values, step, yerr=errors, capsize=3, color=colour(next(series_numbers)), label=layer.name
+                )
         elif isinstance(layer, Heatmap):
             _heatmap(canvas, axes, layer)
         elif isinstance(layer, Graph):
@@ -115,13 +117,13 @@ def draw(figure: Figure) -> Any:
         elif isinstance(layer, Spans):
             _spans(axes, layer)
         else:
-            _curve(axes, layer, layer.series if layer.series >= 0 else next(numbers), shifts.get(id(layer), 0))
+            _curve(axes, layer, layer.series if layer.series >= 0 else next(series_numbers), shifts.get(id(layer), 0))
     if labels:
         _name_categories(axes, labels)
     for axis, drawn in ((figure.x, axes.xaxis), (figure.y, axes.yaxis)):
         if axis.scale == "log" and axis.ticks:
             _log_ticks(drawn)
-    if needs_key(figure):
+    if needs_legend(figure):
         _legend(canvas, axes, [layer.name for layer in layers])
     engine: Any = canvas.get_layout_engine()
     engine.execute(canvas)
@@ -154,7 +156,7 @@ def _log_ticks(axis: Any) -> None:
 
 def _prepare(axes: Any, figure: Figure) -> None:
     for axis, name in ((figure.x, "x"), (figure.y, "y")):
-        _scale(axes, axis, name)
+        _configure_axis(axes, axis, name)
     axes.spines[["top", "right"]].set_visible(False)
     axes.tick_params(labelsize=9, colors=INK)
     if not any(isinstance(layer, Heatmap) for layer in figure.layers):
@@ -162,7 +164,7 @@ def _prepare(axes: Any, figure: Figure) -> None:
         axes.set_axisbelow(True)
 
 
-def _scale(axes: Any, axis: Axis, name: str) -> None:
+def _configure_axis(axes: Any, axis: Axis, name: str) -> None:
     """Set the label, scale, ticks and limits of the axis `name`, which is "x" or "y"."""
     inches = SIZE[0] if name == "x" else SIZE[1]
     getattr(axes, f"set_{name}label")(fill(axis.shown, int(inches * _LABEL_CHARS_PER_INCH)), fontsize=10, color=INK)
@@ -177,28 +179,28 @@ def _scale(axes: Any, axis: Axis, name: str) -> None:
         getattr(axes, f"set_{name}lim")(*axis.limits)
 
 
-def _curve(axes: Any, layer: Line | Points, number: int, shift: float = 0) -> None:
-    """Draw a line or points. Markers and their error bars move along x by `shift` times `_SIDEWAYS`."""
-    hexadecimal = colour(number)
+def _curve(axes: Any, layer: Line | Points, series: int, shift: float = 0) -> None:
+    """Draw a line or points. Markers and error bars move along x by `shift` times `_ERROR_BAR_GAP_INCHES`."""
+    hex_colour = colour(series)
     if isinstance(layer, Points) or layer.marked:
         errors = _errors(layer.y, layer.low, layer.high)
-        marker = MARKERS[number % len(MARKERS)] + ("-" if isinstance(layer, Line) else "")
+        marker = MARKERS[series % len(MARKERS)] + ("-" if isinstance(layer, Line) else "")
         drawn = axes.errorbar(
-            layer.x, layer.y, yerr=errors, fmt=marker, color=hexadecimal, markersize=5, capsize=3, label=layer.name
+            layer.x, layer.y, yerr=errors, fmt=marker, color=hex_colour, markersize=5, capsize=3, label=layer.name
         )
         if shift:
             from matplotlib.transforms import offset_copy
 
             for part in drawn.get_children():
-                part.set_transform(offset_copy(axes.transData, axes.figure, x=_SIDEWAYS * shift))
+                part.set_transform(offset_copy(axes.transData, axes.figure, x=_ERROR_BAR_GAP_INCHES * shift))
         return
     step = "post" if layer.steps else None
     if layer.low:
-        axes.fill_between(layer.x, layer.low, layer.high, color=hexadecimal, alpha=0.18, linewidth=0, step=step)
+        axes.fill_between(layer.x, layer.low, layer.high, color=hex_colour, alpha=0.18, linewidth=0, step=step)
     axes.plot(
         layer.x,
         layer.y,
-        color=hexadecimal,
+        color=hex_colour,
         linewidth=1.7,
         linestyle="--" if layer.dashed else ":" if layer.dotted else "-",
         drawstyle="steps-post" if layer.steps else "default",
@@ -214,15 +216,15 @@ def _errors(middle: Sequence[Number], low: Sequence[Number], high: Sequence[Numb
     return [below, [max(0, top - value) for top, value in zip(high, middle, strict=True)]]
 
 
-def _dots(axes: Any, layer: Bars, number: int, x: Sequence[float]) -> None:
+def _dots(axes: Any, layer: Bars, series: int, x: Sequence[float]) -> None:
     """Draw a dot for each value; write values that a logarithmic axis cannot show at its lower edge."""
     shown = [i for i, value in enumerate(layer.values) if value > 0 or axes.get_yscale() != "log"]
     columns = ([column[i] for i in shown] if column else [] for column in (x, layer.values, layer.low, layer.high))
     at, values, low, high = columns
-    _curve(axes, Points(layer.name, at, values, low, high), number)
+    _curve(axes, Points(layer.name, at, values, low, high), series)
     for i in sorted(set(range(len(x))) - set(shown)):
         text = cell_text(layer.values[i])
-        axes.text(x[i], 0.01, text, color=colour(number), ha="center", transform=axes.get_xaxis_transform())
+        axes.text(x[i], 0.01, text, color=colour(series), ha="center", transform=axes.get_xaxis_transform())
 
 
 def _name_categories(axes: Any, labels: Sequence[str]) -> None:
@@ -275,7 +277,7 @@ def _graph(axes: Any, layer: Graph) -> None:
     for group in list(dict.fromkeys(layer.group)) or [layer.name]:
         chosen = [i for i in range(len(layer.x)) if not layer.group or layer.group[i] == group]
         x, y = [layer.x[i] for i in chosen], [layer.y[i] for i in chosen]
-        style = vertex(group)
+        style = vertex_style(group)
         axes.scatter(
             x, y, s=22, marker="s", color=colour(style.colour), alpha=0.4 if style.faint else 1, label=group, zorder=2
         )

@@ -21,29 +21,29 @@ NUMBERED_CELLS_MAX = 150
 # Indexes into the palette, for the blocks of honest nodes and of liars (Byzantine nodes).
 _HONEST, _LIAR = 0, 3
 # Matches the stylesheet's variables --s0 to --s7, the eight colours of layers.
-_LAYER = re.compile(r"--s\d: (#\w{6})")
+_LAYER_COLOUR = re.compile(r"--s\d: (#\w{6})")
 
 
-class Vertex(NamedTuple):
+class VertexStyle(NamedTuple):
     """The style of a block in a drawn block tree: its index into the palette, and whether it is translucent."""
 
     colour: int
     faint: bool = False
 
 
-def vertex(group: str) -> Vertex:
+def vertex_style(group: str) -> VertexStyle:
     """Return a block's style: liars have their own colour, and stale blocks are faint.
 
     `group` is a label from `report.chain_figures.block_tree`, such as "on the chain" or "lost, by a liar".
     """
-    return Vertex(_LIAR if group.endswith("liar") else _HONEST, group.startswith("lost"))
+    return VertexStyle(_LIAR if group.endswith("liar") else _HONEST, group.startswith("lost"))
 
 
 @lru_cache(maxsize=1)
 def _palette() -> list[str]:
     from raclette.explorer.rendering import text_of
 
-    return _LAYER.findall(text_of("report.css"))[:8]
+    return _LAYER_COLOUR.findall(text_of("report.css"))[:8]
 
 
 def colour(number: int) -> str:

@@ -8,7 +8,7 @@ Byzantine node, and a wait is *censored* if it had not ended when the run did.
 from collections.abc import Iterator, Sequence
 
 from raclette.lab.figures import Axis, Figure, Graph, Layer, Line, Points, Spans
-from raclette.lab.report.fault_texts import short_name
+from raclette.lab.report.fault_texts import fault_label
 from raclette.lab.report.statistics import quantile
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim import measures
@@ -28,8 +28,8 @@ def block_tree(record: RunRecord) -> Figure | None:
     stale_count = len(record.stale())
     if not stale_count:
         return None
-    chosen = _window(record)
-    lanes = _lanes(record, chosen)
+    chosen = _most_forked_window(record)
+    lanes = _assign_lanes(record, chosen)
     index = {block: i for i, block in enumerate(chosen)}
     edges = [(index[record.blocks[b].parent], index[b]) for b in chosen if record.blocks[b].parent in index]
     groups, notes = [], []
@@ -50,7 +50,7 @@ def block_tree(record: RunRecord) -> Figure | None:
     return Figure("block-tree", "Main chain and stale blocks", x_axis, y_axis, [graph], caption, wide=True)
 
 
-def _window(record: RunRecord) -> list[int]:
+def _most_forked_window(record: RunRecord) -> list[int]:
     """Return the `TREE_BLOCKS_MAX` consecutive blocks with the most forks."""
     order = sorted(range(len(record.blocks)), key=lambda b: (record.blocks[b].born, b))
     if len(order) <= TREE_BLOCKS_MAX:
@@ -65,7 +65,7 @@ def _window(record: RunRecord) -> list[int]:
     return order[start : start + TREE_BLOCKS_MAX]
 
 
-def _lanes(record: RunRecord, chosen: Sequence[int]) -> dict[int, int]:
+def _assign_lanes(record: RunRecord, chosen: Sequence[int]) -> dict[int, int]:
     """Assign rows: 0 for the main chain; a stale block continues its parent's row or takes the first free one."""
     lanes: dict[int, int] = {}
     # By row: the height of its last block. A new branch reuses a row only after a gap of at least one height.
@@ -86,15 +86,15 @@ def _lanes(record: RunRecord, chosen: Sequence[int]) -> dict[int, int]:
     return lanes
 
 
-def _faults(record: RunRecord) -> Iterator[Spans]:
+def _fault_spans(record: RunRecord) -> Iterator[Spans]:
     """Yield the faults as shaded spans, in seconds."""
     if record.faults:
         starts = [fault.start / SECOND for fault in record.faults]
         ends = [(record.end if fault.end == NEVER else fault.end) / SECOND for fault in record.faults]
-        yield Spans("troubles", starts, ends, [short_name(fault.what, fault.detail) for fault in record.faults])
+        yield Spans("troubles", starts, ends, [fault_label(fault.what, fault.detail) for fault in record.faults])
 
 
-def growth(record: RunRecord) -> Figure | None:
+def growth_figure(record: RunRecord) -> Figure | None:
     """Draw honest heads, finality and faults over time; return None without blocks."""
     if len(record.blocks) < 2:
         return None
@@ -102,7 +102,7 @@ def growth(record: RunRecord) -> Figure | None:
     curve = record.heights()
     times = [time / SECOND for time, *_ in curve]
     lowest, highest = [low for _, low, _, _ in curve], [high for _, _, high, _ in curve]
-    layers: list[Layer] = [*_faults(record), Line("the node that was ahead", times, highest, steps=True)]
+    layers: list[Layer] = [*_fault_spans(record), Line("the node that was ahead", times, highest, steps=True)]
     if lowest != highest:
         layers.append(Line("the node that was behind", times, lowest, steps=True, dashed=True))
     caption = "The newest block of the honest nodes."
@@ -119,7 +119,7 @@ def height_axis(layers: Sequence[Layer]) -> Axis:
     return Axis("blocks", limits=(0, max(1, top * 1.15)), whole=True)
 
 
-def waits(record: RunRecord) -> Figure | None:
+def latency_scatter_figure(record: RunRecord) -> Figure | None:
     """Draw each transaction's latency by submission time; return None if all are similar."""
     samples = [(each.submitted, each.executed - each.submitted) for each in record.orders if each.executed != NEVER]
     if not samples or _are_alike(sorted(wait for _, wait in samples)):
@@ -137,11 +137,11 @@ def waits(record: RunRecord) -> Figure | None:
     caption += f" {unfinished:,} were never executed and have no dot." if unfinished else ""
     caption += " Shaded: faults." if record.faults else ""
     title = "How long transactions waited"
-    layers: list[Layer] = [*_faults(record), dots]
+    layers: list[Layer] = [*_fault_spans(record), dots]
     return Figure("waits", title, Axis("sent at (s)"), Axis(f"waited ({unit})"), layers, caption, wide=True)
 
 
-def waiting(records: Sequence[RunRecord]) -> Figure | None:
+def wait_distributions_figure(records: Sequence[RunRecord]) -> Figure | None:
     """Draw the distributions of finality and latency, or return None if nothing ended or all waits were alike.
 
     A curve stays below 100 % if some of its waits are censored.

@@ -1,8 +1,8 @@
 """Figures of a run's committees: stake against blocks led, and seats by day.
 
 In the protocol `senate`, a lottery by stake picks the node that *makes* a block, and a committee member *leads* the
-vote on it. A *holder* is a node with stake. In `hybrid`, mining elects a committee for each *day*, which is the period
-of one committee and no length of time. *Seats* are voting weight.
+vote on it. A *holder* is a node with stake. In `hybrid`, mining elects a committee for each *day*, which is one
+committee's term and has no fixed duration. *Seats* are voting weight.
 """
 
 from raclette.lab.figures import Axis, Bars, Figure, Heatmap
@@ -11,7 +11,7 @@ from raclette.lab.report.names import counted
 from raclette.lab.report.traffic_figures import NODES_MAX
 from raclette.sim.record import RunRecord
 
-# Most days in one picture.
+# The maximum number of days in one picture.
 DAYS_MAX = 40
 
 

@@ -56,12 +56,12 @@ def largest_holders(holders: Sequence[Json]) -> dict[str, Json]:
 def committee_tables(found: Json, seed: int) -> Iterator[Table]:
     """Yield the tables for the result of `committees_of`."""
     if "holders" in found:
-        yield _holders(found["holders"], seed)
+        yield _holders_table(found["holders"], seed)
     if "committees" in found:
-        yield _days(found["committees"], seed)
+        yield _days_table(found["committees"], seed)
 
 
-def _holders(holders: Sequence[Json], seed: int) -> Table:
+def _holders_table(holders: Sequence[Json], seed: int) -> Table:
     blocks = sum(holder["made"] for holder in holders)
     rows = [
         (
@@ -81,7 +81,7 @@ def _holders(holders: Sequence[Json], seed: int) -> Table:
     return Table(f"Stake and leaders of {counted(blocks, 'block')}, seed {seed}", ("holder", *NUMBERS), rows, note)
 
 
-def _days(days: Sequence[Json], seed: int) -> Table:
+def _days_table(days: Sequence[Json], seed: int) -> Table:
     """Tabulate the last committees, each a `DayRecord` as a dictionary.
 
     `mined` (the blocks that elected it) and `ordered` (those that it decided) are [first height, last height] or empty.

@@ -1,7 +1,10 @@
 """The sentence about double spends, for summaries and the balance audit.
 
-Each run's report counts the sets of conflicting transactions as `attempted`. If honest nodes executed two of one set,
-it also counts as `both_stayed` if both are still on their chains, and otherwise as `replaced`.
+A double spend is a set of conflicting transactions. Each run's report has three counts of such sets:
+
+- `attempted`: all sets.
+- `both_stayed`: honest nodes executed two transactions of the set, and both are still on their chains.
+- `replaced`: honest nodes executed two, but they are no longer both on their chains.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

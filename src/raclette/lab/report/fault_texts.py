@@ -1,6 +1,6 @@
 """Sentences that describe faults and their effects.
 
-A *course* is the `RunAnalysis` of one run, and its `troubles` are its faults with their effects. A fault has a kind
+A `RunAnalysis` summarises one run, and its `troubles` are its faults with their effects. A fault has a kind
 (`what`) and parameters (`detail`). A *standstill* is a period in which a transaction waited and none was executed; a
 fault's `still` is the longest one that overlaps it. Times are in ns.
 """
@@ -45,7 +45,7 @@ _NODE_FAULTS = {
 _SLOWING = frozenset({"slow-disk", "slow-processor", "slow-link", "impair", "churn", "skew-clock", "drift-clock"})
 
 
-def them(nodes: Iterable[int]) -> str:
+def format_nodes(nodes: Iterable[int]) -> str:
     """Format as "node 3", "nodes 0 and 4" or "7 nodes"."""
     ordered = sorted(nodes)
     if len(ordered) == 1:
@@ -57,7 +57,7 @@ def them(nodes: Iterable[int]) -> str:
     return f"{len(ordered)} nodes"
 
 
-def details(text: str) -> dict[str, Any]:
+def parse_details(text: str) -> dict[str, Any]:
     """Parse the `key=value` details of a recorded fault."""
     parameters = {}
     for name, value in _DETAIL.findall(text):
@@ -68,82 +68,88 @@ def details(text: str) -> dict[str, Any]:
     return parameters
 
 
-def what_happened(what: str, parts: Sequence[dict[str, Any]]) -> str:
+def what_happened(kind: str, faults: Sequence[dict[str, Any]]) -> str:
     """Describe simultaneous faults of one kind in a clause: "node 2 lost power".
 
-    `parts` has the parsed `details` of each fault.
+    `faults` has each fault's parameters, from `parse_details`.
     """
-    first = parts[0]
-    if what in _NODE_FAULTS:
-        return f"{them({part['node'] for part in parts})} {_NODE_FAULTS[what]}"
-    if what == "partition":
+    first = faults[0]
+    if kind in _NODE_FAULTS:
+        return f"{format_nodes({fault['node'] for fault in faults})} {_NODE_FAULTS[kind]}"
+    if kind == "partition":
         number = _NUMBERS.get(len(first["groups"]), str(len(first["groups"])))
         way = " in one direction" if first.get("one_way") else ""
-        return f"the network was in {number} parts{way} ({' | '.join(them(side) for side in first['groups'])})"
-    if what in ("cut-link", "slow-link"):
-        if len(parts) > 1:
-            return f"{len(parts)} links were {'slow' if what == 'slow-link' else 'cut'}"
-        return f"nodes {first['a']} and {first['b']} {'had a slow link' if what == 'slow-link' else 'lost their link'}"
-    if what == "skip-time":
-        return f"the clocks jumped ahead, with {them(first['nodes']) if first['nodes'] else 'all nodes'} down"
-    return {"impair": "links were impaired", "churn": "nodes went offline in turn"}.get(what, what)
+        return f"the network was in {number} parts{way} ({' | '.join(format_nodes(side) for side in first['groups'])})"
+    if kind in ("cut-link", "slow-link"):
+        if len(faults) > 1:
+            return f"{len(faults)} links were {'slow' if kind == 'slow-link' else 'cut'}"
+        return f"nodes {first['a']} and {first['b']} {'had a slow link' if kind == 'slow-link' else 'lost their link'}"
+    if kind == "skip-time":
+        return f"the clocks jumped ahead, with {format_nodes(first['nodes']) if first['nodes'] else 'all nodes'} down"
+    return {"impair": "links were impaired", "churn": "nodes went offline in turn"}.get(kind, kind)
 
 
-def short_name(what: str, detail: str) -> str:
+def fault_label(kind: str, detail: str) -> str:
     """Return a fault's label for a figure."""
-    found = details(detail)
-    return " | ".join(them(side) for side in found["groups"]) if what == "partition" else what_happened(what, [found])
+    parameters = parse_details(detail)
+    return (
+        " | ".join(format_nodes(side) for side in parameters["groups"])
+        if kind == "partition"
+        else what_happened(kind, [parameters])
+    )
 
 
-def of_seed(sentence: str, course: RunAnalysis, courses: Sequence[RunAnalysis]) -> str:
-    """Begin a sentence about one run, with its seed if there are several `courses`."""
-    return f"With seed {course.seed}, {sentence}" if len(courses) > 1 else capital(sentence)
+def prefix_seed(sentence: str, analysis: RunAnalysis, analyses: Sequence[RunAnalysis]) -> str:
+    """Prefix a sentence about one run with its seed if there are several runs; otherwise only capitalise it."""
+    return f"With seed {analysis.seed}, {sentence}" if len(analyses) > 1 else capital(sentence)
 
 
-def say_troubles(courses: Sequence[RunAnalysis], *, mined: bool) -> Iterator[str]:
+def describe_faults(analyses: Sequence[RunAnalysis], *, mined: bool) -> Iterator[str]:
     """Describe the faults of the run with the longest standstill at a fault.
 
     The effects are omitted for `mined` (proof-of-work) chains, where each side of a partition continues.
     """
-    if not any(course.troubles for course in courses):
+    if not any(analysis.troubles for analysis in analyses):
         return
-    worst = max(courses, key=lambda course: max((trouble.still for trouble in course.troubles), default=-1))
+    worst = max(analyses, key=lambda analysis: max((fault.still for fault in analysis.troubles), default=-1))
     simultaneous: dict[tuple[str, int, int], list[FaultEffect]] = {}
-    for trouble in worst.troubles:
-        kind = _NODE_FAULTS.get(trouble.what, trouble.what)
-        simultaneous.setdefault((kind, trouble.start, trouble.end), []).append(trouble)
+    for fault in worst.troubles:
+        kind = _NODE_FAULTS.get(fault.what, fault.what)
+        simultaneous.setdefault((kind, fault.start, fault.end), []).append(fault)
     if len(simultaneous) > _DESCRIBED_MAX:
-        yield of_seed(_many_faults(worst, mined=mined), worst, courses)
+        yield prefix_seed(_summarise_faults(worst, mined=mined), worst, analyses)
         return
     for (_, start, end), group in simultaneous.items():
-        clause = what_happened(group[0].what, [details(each.detail) for each in group])
-        effect = "" if mined else _effect(group[0], worst)
-        yield of_seed(f"{clause} for {say_time((end - start) / MILLISECOND)}{effect}.", worst, courses)
+        clause = what_happened(group[0].what, [parse_details(each.detail) for each in group])
+        effect = "" if mined else _describe_effect(group[0], worst)
+        yield prefix_seed(f"{clause} for {say_time((end - start) / MILLISECOND)}{effect}.", worst, analyses)
 
 
-def _many_faults(course: RunAnalysis, *, mined: bool) -> str:
+def _summarise_faults(analysis: RunAnalysis, *, mined: bool) -> str:
     """Count the faults by kind, and state the longest standstill that overlaps one."""
-    kinds = ", ".join(f"{kind}: {count}" for kind, count in Counter(each.what for each in course.troubles).items())
-    still = 0 if mined else max(each.still for each in course.troubles)
-    effect = f", at which transactions stood still for at most {say_time(still / MILLISECOND)}" if still else ""
-    return f"there were {len(course.troubles)} faults ({kinds}){effect}."
+    kinds = ", ".join(f"{kind}: {count}" for kind, count in Counter(each.what for each in analysis.troubles).items())
+    standstill = 0 if mined else max(each.still for each in analysis.troubles)
+    effect = (
+        f", at which transactions stood still for at most {say_time(standstill / MILLISECOND)}" if standstill else ""
+    )
+    return f"there were {len(analysis.troubles)} faults ({kinds}){effect}."
 
 
-def _effect(trouble: FaultEffect, course: RunAnalysis) -> str:
+def _describe_effect(fault: FaultEffect, analysis: RunAnalysis) -> str:
     """Describe what became of the workload during the fault, or return "" if no transaction waited."""
-    wait, usual, still = (say_time(each / MILLISECOND) for each in (trouble.wait, course.usual, trouble.still))
-    if not trouble.still:
+    wait, baseline, standstill = (say_time(each / MILLISECOND) for each in (fault.wait, analysis.usual, fault.still))
+    if not fault.still:
         return ""
-    if trouble.what in _SLOWING:
+    if fault.what in _SLOWING:
         # Compare the median latency during the fault with that outside all faults.
-        if trouble.wait <= 1.5 * course.usual:
+        if fault.wait <= 1.5 * analysis.usual:
             return ""
-        instead = f" instead of {usual}" if course.usual else ""
+        instead = f" instead of {baseline}" if analysis.usual else ""
         return f"; half of the transactions sent in that time waited at least {wait}{instead}"
-    if not trouble.executed:
+    if not fault.executed:
         return ", and none of the workload was executed in that time"
-    others = "the others" if trouble.what in _NODE_FAULTS else "transactions"
+    subject = "the others" if fault.what in _NODE_FAULTS else "transactions"
     # `went_on`: the longest standstill ended before the fault did. `pace` is the run's median standstill.
-    if trouble.went_on or trouble.still < _STALL_FACTOR * course.pace:
-        return f", and {others} went on with pauses of at most {still}"
-    return f", and for {still} none of the workload was executed"
+    if fault.went_on or fault.still < _STALL_FACTOR * analysis.pace:
+        return f", and {subject} went on with pauses of at most {standstill}"
+    return f", and for {standstill} none of the workload was executed"

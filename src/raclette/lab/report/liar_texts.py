@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from raclette.lab.figures.amounts import say
-from raclette.lab.report.fault_texts import them
+from raclette.lab.report.fault_texts import format_nodes
 from raclette.lab.report.names import capital
 
 if TYPE_CHECKING:
@@ -30,11 +30,10 @@ def say_shares(shares: Sequence[float]) -> str:
 
 def say_role(reports: Sequence[Report], role: str) -> str:
     """Name the nodes that had a role, or their number if the seed chose them."""
-    chosen = [[int(name[1:]) for name, lie in run["liars"].items() if lie.split()[0] == role] for run in reports]
-    if all(nodes == chosen[0] for nodes in chosen):
-        # `them` formats node numbers, as in "nodes 0 and 4".
-        return f"{capital(them(chosen[0]))} had the role '{role}'."
-    fewest, most = min(map(len, chosen)), max(map(len, chosen))
+    nodes_by_run = [[int(name[1:]) for name, lie in run["liars"].items() if lie.split()[0] == role] for run in reports]
+    if all(nodes == nodes_by_run[0] for nodes in nodes_by_run):
+        return f"{capital(format_nodes(nodes_by_run[0]))} had the role '{role}'."
+    fewest, most = min(map(len, nodes_by_run)), max(map(len, nodes_by_run))
     number = f"{most}" if fewest == most else f"{fewest} to {most}"
     return f"{number} of the nodes, chosen by the seed, had the role '{role}'."
 
@@ -46,16 +45,16 @@ def say_power(reports: Sequence[Report], plans: "Sequence[Resolved]") -> Iterato
         yield f"Liars held {shares} of the {plans[0].votes.unit} at the start."
     # A report has `beyond` set if the run deliberately had more liars than the protocol tolerates.
     if beyond := sum(bool(report.get("beyond")) for report in reports):
-        yield f"The liars exceeded what {reports[0]['protocol']} tolerates{_in_some(beyond, len(reports))}."
+        yield f"The liars exceeded what {reports[0]['protocol']} tolerates{_in_some_runs_text(beyond, len(reports))}."
 
 
 def say_empty_shares(plans: "Sequence[Resolved]") -> Iterator[str]:
     """Name each setting that gave liars or faults a share of the voting power, but selected no node with it."""
     # `empty_shares` maps the setting's key to its share in parts per million.
     for key, ppm in {key: ppm for plan in plans for key, ppm in plan.empty_shares.items()}.items():
-        runs = _in_some(sum(key in plan.empty_shares for plan in plans), len(plans))
+        runs = _in_some_runs_text(sum(key in plan.empty_shares for plan in plans), len(plans))
         yield f"{say(ppm / 1_000_000, '0 to 1')} of the {plans[0].votes.unit} ({key}) selected no node{runs}."
 
 
-def _in_some(some: int, runs: int) -> str:
+def _in_some_runs_text(some: int, runs: int) -> str:
     return f" in {some} of {runs} runs" if some < runs else ""

@@ -5,9 +5,9 @@ A *scenario key* is the dotted path of a simulation's setting, and a *column* th
 """
 
 # Columns of results that are metrics under another name.
-_METRICS = {"p50_ms": "latency-p50", "p99_ms": "latency-p99"}
+_METRIC_BY_COLUMN = {"p50_ms": "latency-p50", "p99_ms": "latency-p99"}
 # (display name, unit) of the columns that are not in `scenario.metrics.METRICS`.
-_OTHERS = {
+_OTHER_COLUMNS = {
     "virtual_ms": ("time that passed in the run", "ms"),
     "events": ("events of the simulation", ""),
     "crashes": ("power cuts", ""),
@@ -17,9 +17,9 @@ _OTHERS = {
     "events_per_virtual_s": ("events in a second of the run", ""),
 }
 # Ends of other columns' names, and the units that they mean; the longest come first.
-_UNITS = {"_per_s": "1/s", "_percent": "%", "_ms": "ms", "_s": "s"}
+_UNIT_BY_SUFFIX = {"_per_s": "1/s", "_percent": "%", "_ms": "ms", "_s": "s"}
 # The units of metrics that labels show. Other units add nothing to the metric's display name (`called`).
-_SHOWN = frozenset({"ms", "s", "%", "1/s", "0 to 1", "bytes"})
+_SHOWN_UNITS = frozenset({"ms", "s", "%", "1/s", "0 to 1", "bytes"})
 # Labels and units of scenario keys whose names are not self-explanatory.
 _KEYS = {
     "attacker.share": ("attacker's share", "0 to 1"),
@@ -39,7 +39,7 @@ def key_and_unit(key: str) -> tuple[str, str]:
     """Return a scenario key in words, and its unit: `protocol.block_interval_s` gives "block interval" and "s"."""
     if key in _KEYS:
         return _KEYS[key]
-    units = _UNITS | {"_bytes": "bytes"}
+    units = _UNIT_BY_SUFFIX | {"_bytes": "bytes"}
     ending = next((ending for ending in units if key.endswith(ending)), "")
     words = key.removesuffix(ending).removeprefix("protocol.").removeprefix("attacker.")
     return words.replace(".", " ").replace("_", " "), units.get(ending, "")
@@ -56,13 +56,13 @@ def name_and_unit(column: str) -> tuple[str, str]:
     # Imported late: `metrics` imports this package.
     from raclette.lab.scenario.metrics import METRICS
 
-    metric = METRICS.get(_METRICS.get(column, column))
+    metric = METRICS.get(_METRIC_BY_COLUMN.get(column, column))
     if metric is not None:
-        return metric.called, metric.unit if metric.unit in _SHOWN else ""
-    if column in _OTHERS:
-        return _OTHERS[column]
-    ending = next((ending for ending in _UNITS if column.endswith(ending)), "")
-    return column.removesuffix(ending).replace("_", " "), _UNITS.get(ending, "")
+        return metric.called, metric.unit if metric.unit in _SHOWN_UNITS else ""
+    if column in _OTHER_COLUMNS:
+        return _OTHER_COLUMNS[column]
+    ending = next((ending for ending in _UNIT_BY_SUFFIX if column.endswith(ending)), "")
+    return column.removesuffix(ending).replace("_", " "), _UNIT_BY_SUFFIX.get(ending, "")
 
 
 def named(column: str) -> str:

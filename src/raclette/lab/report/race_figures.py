@@ -29,6 +29,8 @@ THEORY = {
         "The formula is equation (1) of Rosenfeld 2014, for an attacker that never gives up.",
     ),
 }
+# The colours of reference lines, after the `CURVES_MAX` colours of the runs.
+_THEORY_SERIES, _HONEST_SERIES = 6, 7
 _ATTACKER = 0  # the attacker's miner number
 
 
@@ -49,18 +51,18 @@ def _attacker(report: Mapping[str, Any]) -> Mapping[str, Any]:
     return found
 
 
-def _spends(reports: Sequence[Mapping[str, Any]]) -> tuple[int, int]:
+def _count_double_spends(reports: Sequence[Mapping[str, Any]]) -> tuple[int, int]:
     """Return the successful and the finished double spends of all runs."""
     won = sum(_attacker(report).get("successes", 0) for report in reports)
     return won, won + sum(_attacker(report).get("failures", 0) for report in reports)
 
 
-def earnings(runs: Sequence[RecordedRun]) -> Figure | None:
+def earnings_figure(runs: Sequence[RecordedRun]) -> Figure | None:
     """Draw the attacker's share of the growing chain for each run; return None for an empty chain."""
     layers: list[Layer] = []
     longest = 0
     for run in runs[:CURVES_MAX]:
-        line = _earned(run.record, f"run {run.record.seed}" if len(runs) > 1 else "the attacker's share")
+        line = _chain_share_line(run.record, f"run {run.record.seed}" if len(runs) > 1 else "the attacker's share")
         if line is not None:
             layers.append(line)
             longest = max(longest, int(line.x[-1]))
@@ -68,19 +70,19 @@ def earnings(runs: Sequence[RecordedRun]) -> Figure | None:
         return None
     attack = runs[0].report["attack"]
     power = _attacker(runs[0].report)["hash_share"]
-    layers.append(Line("its share of the hash power", (0, longest), (power, power), dashed=True, series=7))
+    layers.append(Line("its share of the hash power", (0, longest), (power, power), dashed=True, series=_HONEST_SERIES))
     caption = "The curve converges to the attack's long-run revenue as the chain grows."
     if "revenue" in attack["published"]:
         predicted = attack["published"]["revenue"]
         name, citation = THEORY["revenue"]
         if predicted != power:
-            layers.append(Line(name, (0, longest), (predicted, predicted), dashed=True, series=6))
+            layers.append(Line(name, (0, longest), (predicted, predicted), dashed=True, series=_THEORY_SERIES))
             caption += f" {citation}"
     title, y = "The attacker's share of the chain, by height", Axis("share of the chain", limits=(0, 1))
     return Figure("race-revenue", title, Axis("blocks"), y, layers, caption)
 
 
-def _earned(record: RunRecord, name: str) -> Line | None:
+def _chain_share_line(record: RunRecord, name: str) -> Line | None:
     """Return the attacker's share of the main chain up to each height, or None for an empty chain."""
     main = sorted((block.height, block.miner) for block in record.blocks if block.canonical and block.height)
     if not main:
@@ -95,15 +97,15 @@ def _earned(record: RunRecord, name: str) -> Line | None:
     return Line(name, heights, shares)
 
 
-def successes(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
+def double_spend_figure(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
     """Draw the success rate of double spends per run and in total; return None if no attempt ended."""
-    won, ended = _spends(reports)
+    won, ended = _count_double_spends(reports)
     if not ended:
         return None
-    hits, trials = zip(*(_spends([report]) for report in reports), strict=True)
+    hits, trials = zip(*(_count_double_spends([report]) for report in reports), strict=True)
     names, rates = ["all runs"], [pooled_share(hits, trials, independent=True)]
     for report in reports[:BARS_MAX] if len(reports) > 1 else ():
-        run_won, run_ended = _spends([report])
+        run_won, run_ended = _count_double_spends([report])
         if run_ended:
             names.append(f"run {report['seed']}")
             rates.append(pooled_share([run_won], [run_ended], independent=True))
@@ -125,7 +127,7 @@ def _bars(name: str, labels: Sequence[str], rates: Sequence[Estimate]) -> Bars:
     return Bars(name, labels, [e.value for e in rates], [e.low for e in rates], [e.high for e in rates])
 
 
-def depths(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
+def reorg_depths_figure(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
     """Draw reorganisations by depth, per 1,000 mined blocks; return None without any."""
     occurring = sorted({int(depth) for report in reports for depth in report["attack"]["reorganisations"]})
     if not occurring:
@@ -146,34 +148,36 @@ def depths(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
 
 
 def theory_curve(
-    rows: Sequence[Row], metric: str, first: SweepAxis, others: Sequence[SweepAxis], rest: Sequence[Value], series: int
+    rows: Sequence[Row], metric: str, x_axis: SweepAxis, others: Sequence[SweepAxis], rest: Sequence[Value], series: int
 ) -> Line | None:
-    """Return the theoretical `metric` along the first axis, or None with fewer than two values.
+    """Return the theoretical `metric` along `x_axis`, or None with fewer than two values.
 
-    Only the rows count in which the axes `others` have the values `rest`.
+    A row is used only if its values on the axes `others` equal `rest`.
     """
     predictions: dict[float, float] = {}
     for row in rows:
-        at, predicted = row.get(first.key), row.get(f"{PUBLISHED}{metric}")
+        x_value, predicted = row.get(x_axis.key), row.get(f"{PUBLISHED}{metric}")
         is_on_curve = all(row.get(axis.key) == value for axis, value in zip(others, rest, strict=True))
-        if is_on_curve and isinstance(at, (int, float)) and predicted is not None:
-            predictions[at] = float(predicted)
+        if is_on_curve and isinstance(x_value, (int, float)) and predicted is not None:
+            predictions[x_value] = float(predicted)
     if len(predictions) < 2:
         return None
     where = ", ".join(f"{axis.key} = {value}" for axis, value in zip(others, rest, strict=True))
     name = THEORY[metric][0] if metric in THEORY else "theory"
     x = sorted(predictions)
-    return Line(f"{name}, {where}" if where else name, x, [predictions[at] for at in x], dashed=True, series=series)
+    return Line(
+        f"{name}, {where}" if where else name, x, [predictions[x_value] for x_value in x], dashed=True, series=series
+    )
 
 
-def honest_line(rows: Sequence[Row], metric: str, first: SweepAxis) -> Line | None:
+def honest_line(rows: Sequence[Row], metric: str, x_axis: SweepAxis) -> Line | None:
     """Return the revenue of honest mining, or None unless the axis changes the attacker's share."""
     shares = {
-        row[first.key]: float(row["share"])
+        row[x_axis.key]: float(row["share"])
         for row in rows
-        if metric == "revenue" and "share" in row and isinstance(row.get(first.key), (int, float))
+        if metric == "revenue" and "share" in row and isinstance(row.get(x_axis.key), (int, float))
     }
     if len(set(shares.values())) < 2:
         return None
     x = sorted(shares)
-    return Line("honest mining", x, [shares[at] for at in x], dashed=True, series=7)
+    return Line("honest mining", x, [shares[x_value] for x_value in x], dashed=True, series=_HONEST_SERIES)

@@ -15,17 +15,27 @@ from typing import Any
 from raclette.explorer.film.texts import what_broke
 from raclette.lab.figures import Figure
 from raclette.lab.figures.amounts import say, say_time
-from raclette.lab.report.chain_figures import block_tree, growth, waiting, waits
+from raclette.lab.report.chain_figures import (
+    block_tree,
+    growth_figure,
+    latency_scatter_figure,
+    wait_distributions_figure,
+)
 from raclette.lab.report.committee_figures import seats_by_day, stake_and_leaders
 from raclette.lab.report.committees import committee_tables, committees_of
 from raclette.lab.report.document import Document, Fact
 from raclette.lab.report.names import capital
-from raclette.lab.report.race_figures import depths, earnings, successes
-from raclette.lab.report.run_analysis import follow
-from raclette.lab.report.run_summary import answer as answer_of
-from raclette.lab.report.spread_figures import propagation, region_map
-from raclette.lab.report.traffic_figures import messages, node_map, revenue, volume
-from raclette.lab.report.violations import first_of_each
+from raclette.lab.report.race_figures import double_spend_figure, earnings_figure, reorg_depths_figure
+from raclette.lab.report.run_analysis import analyse_run
+from raclette.lab.report.run_summary import summarise_runs
+from raclette.lab.report.spread_figures import delay_by_region_figure, propagation_figure
+from raclette.lab.report.traffic_figures import (
+    attack_revenue_figure,
+    bytes_figure,
+    messages_by_node_figure,
+    messages_figure,
+)
+from raclette.lab.report.violations import first_violations_per_checker
 from raclette.protocols import declaration_of
 from raclette.sim.record import RunRecord
 
@@ -73,29 +83,28 @@ def write_run_report(
     """
     if not runs:
         raise ValueError("a report needs at least one run")
-    drawn = _record_to_draw(runs)
+    shown_record = _record_to_draw(runs)
     document = Document(title)
-    # `follow` analyses a record, and `answer_of` turns the results into the summary's sentences.
-    document.answer(answer or answer_of([run.report for run in runs], [follow(run.record) for run in runs]))
+    document.answer(answer or summarise_runs([run.report for run in runs], [analyse_run(run.record) for run in runs]))
     for note in notes:
         document.text(note)
-    numbers = _measure(runs)
-    document.facts(list(_facts(runs, numbers, metrics)))
-    _violations(document, runs)
+    summaries = _summarise_metrics(runs)
+    document.facts(list(_cards(runs, summaries, metrics)))
+    _add_violations(document, runs)
     if replay_of is not None:
-        document.command("See it happen, step by step:", f"{replay_of(drawn.seed)} --explore")
-    first, more = _figures(runs, drawn)
-    for figure in first:
+        document.command("See it happen, step by step:", f"{replay_of(shown_record.seed)} --explore")
+    main, collapsed = _figures(runs, shown_record)
+    for figure in main:
         document.figure(figure)
-    for table in committee_tables(committees_of(drawn), drawn.seed):
+    for table in committee_tables(committees_of(shown_record), shown_record.seed):
         document.section(table.title)
         document.text(table.note)
         document.table(table.head, table.rows)
     with document.folded("More figures"):
-        for figure in more:
+        for figure in collapsed:
             document.figure(figure)
     with document.folded("All numbers"):
-        document.table(("quantity", "value", "", "theory", "name in files"), list(_rows(numbers)))
+        document.table(("quantity", "value", "", "theory", "name in files"), list(_metric_rows(summaries)))
     with document.folded("Settings, and how to run it again"):
         document.pairs(_settings(runs))
         if replay:
@@ -112,7 +121,7 @@ def write_run_report(
 # Numbers
 
 
-def _measure(runs: Sequence[Run]) -> dict[str, dict[str, Any]]:
+def _summarise_metrics(runs: Sequence[Run]) -> dict[str, dict[str, Any]]:
     """Summarise all metrics over the runs, with their theoretical values.
 
     Each entry has `mean`, `unit`, the 95 % interval `low` to `high`, the number of `runs` that measured it, the number
@@ -133,21 +142,21 @@ def _measure(runs: Sequence[Run]) -> dict[str, dict[str, Any]]:
     return summaries
 
 
-def _facts(runs: Sequence[Run], numbers: Mapping[str, Mapping[str, Any]], metrics: Sequence[str]) -> Iterator[Fact]:
+def _cards(runs: Sequence[Run], summaries: Mapping[str, Mapping[str, Any]], metrics: Sequence[str]) -> Iterator[Fact]:
     """Yield cards for the scenario's metrics, or for the defaults of its kind."""
     from raclette.lab.scenario.metrics import METRICS
 
     record = runs[0].record
     kind = "mined" if declaration_of(record.protocol).final_by_work else "voted"
     if record.fidelity == "instant":
-        kind = "double spends" if "success-rate" in numbers else "race"
-    usual = [name for name in _DEFAULT_CARDS[kind] if name != "evidence" or record.liars]
-    chosen = [name for name in metrics or usual if name in numbers]
+        kind = "double spends" if "success-rate" in summaries else "race"
+    defaults = [name for name in _DEFAULT_CARDS[kind] if name != "evidence" or record.liars]
+    chosen = [name for name in metrics or defaults if name in summaries]
     for name in chosen if metrics else chosen[:CARDS_MAX]:
-        entry = numbers[name]
+        entry = summaries[name]
         remark = f"theory: {say(entry['published'], entry['unit'])}" if "published" in entry else ""
-        if spread := _interval_text(entry):
-            remark = f"{spread}{f'; {remark}' if remark else ''}"
+        if interval := _interval_text(entry):
+            remark = f"{interval}{f'; {remark}' if remark else ''}"
         yield Fact(capital(METRICS[name].called), say(entry["mean"], entry["unit"]), remark)
 
 
@@ -162,15 +171,15 @@ def _interval_text(entry: Mapping[str, Any]) -> str:
     return "; ".join(parts)
 
 
-def _rows(numbers: Mapping[str, Mapping[str, Any]]) -> Iterator[tuple[str, ...]]:
+def _metric_rows(summaries: Mapping[str, Mapping[str, Any]]) -> Iterator[tuple[str, ...]]:
     from raclette.lab.scenario.metrics import METRICS
 
-    for name, entry in numbers.items():
+    for name, entry in summaries.items():
         theory = say(entry["published"], entry["unit"]) if "published" in entry else ""
         yield capital(METRICS[name].called), say(entry["mean"], entry["unit"]), _interval_text(entry), theory, name
 
 
-def _violations(document: Document, runs: Sequence[Run]) -> None:
+def _add_violations(document: Document, runs: Sequence[Run]) -> None:
     """Add a table of each checker's first violations. A negative time or node means that a violation has none."""
     broken = [run for run in runs if not run.report["agreed"]]  # "agreed": no checker found a violation
     rows = [
@@ -182,7 +191,7 @@ def _violations(document: Document, runs: Sequence[Run]) -> None:
             violation["detail"],
         )
         for run in broken[:RUNS_SHOWN]
-        for violation in first_of_each(run.report["violations"])[0]
+        for violation in first_violations_per_checker(run.report["violations"])[0]
     ]
     with document.folded("What broke, when and where"):
         document.table(("seed", "what broke", "at", "where", "how"), rows)
@@ -207,8 +216,8 @@ def _settings(runs: Sequence[Run]) -> dict[str, Any]:
 
 def main_figures(*runs: Run) -> list[Figure]:
     """Return the figures that the report of these runs shows first."""
-    first, more = _figures(runs, _record_to_draw(runs))
-    return first or more
+    main, collapsed = _figures(runs, _record_to_draw(runs))
+    return main or collapsed
 
 
 def _record_to_draw(runs: Sequence[Run]) -> RunRecord:
@@ -216,36 +225,55 @@ def _record_to_draw(runs: Sequence[Run]) -> RunRecord:
     return min((run.record for run in runs), key=lambda record: (-len(record.stale()), record.seed))
 
 
-def _figures(runs: Sequence[Run], drawn: RunRecord) -> tuple[list[Figure], list[Figure]]:
-    """Return the main figures and the collapsed ones."""
+def _figures(runs: Sequence[Run], shown_record: RunRecord) -> tuple[list[Figure], list[Figure]]:
+    """Return the main figures and the collapsed ones, which differ for races, mining and voting.
+
+    Figures of a single run use `shown_record`. A figure function returns None if it has nothing to show.
+    """
     records = [run.record for run in runs]
     reports = [run.report for run in runs]
 
-    def alone(figure: Figure | None) -> Figure | None:
+    def with_seed(figure: Figure | None) -> Figure | None:
         """Name the seed in the caption if there are several runs."""
         if figure is None or len(runs) == 1:
             return figure
-        return replace(figure, caption=f"{figure.caption} This is seed {drawn.seed}.")
+        return replace(figure, caption=f"{figure.caption} This is seed {shown_record.seed}.")
 
-    first: list[Figure | None]
-    more: list[Figure | None] = []
-    tree = alone(block_tree(drawn))
-    if drawn.fidelity == "instant":
-        won = successes(reports)
-        first, more = [won or earnings(runs), depths(reports)], [tree]
-    elif declaration_of(drawn.protocol).final_by_work:
-        spread = [propagation(records), region_map(records)] if drawn.fidelity == "engine" else []
-        first = [*spread, revenue(records), tree, alone(growth(drawn)) if drawn.faults else None]
-        more = [messages(records), volume(records), waiting(records)]
+    main: list[Figure | None]
+    collapsed: list[Figure | None] = []
+    tree = with_seed(block_tree(shown_record))
+    if shown_record.fidelity == "instant":
+        double_spends = double_spend_figure(reports)
+        main, collapsed = [double_spends or earnings_figure(runs), reorg_depths_figure(reports)], [tree]
+    elif declaration_of(shown_record.protocol).final_by_work:
+        spread = (
+            [propagation_figure(records), delay_by_region_figure(records)] if shown_record.fidelity == "engine" else []
+        )
+        main = [
+            *spread,
+            attack_revenue_figure(records),
+            tree,
+            with_seed(growth_figure(shown_record)) if shown_record.faults else None,
+        ]
+        collapsed = [messages_figure(records), bytes_figure(records), wait_distributions_figure(records)]
     else:
-        cost, grown = [messages(records), volume(records)], alone(growth(drawn))
-        if drawn.faults or drawn.liars:
-            first, more = [alone(waits(drawn))], [waiting(records), *cost]
-            (first if drawn.faults else more).append(grown)
+        traffic, chain_growth = (
+            [messages_figure(records), bytes_figure(records)],
+            with_seed(growth_figure(shown_record)),
+        )
+        if shown_record.faults or shown_record.liars:
+            main, collapsed = (
+                [with_seed(latency_scatter_figure(shown_record))],
+                [wait_distributions_figure(records), *traffic],
+            )
+            (main if shown_record.faults else collapsed).append(chain_growth)
         else:
-            first, more = [waiting(records), *cost], [grown]
+            main, collapsed = [wait_distributions_figure(records), *traffic], [chain_growth]
         # Show the tree only after a reorganisation, not for proposals that merely got no votes.
-        reorganised = any(change.removed and drawn.honest[change.node] for change in drawn.heads)
-        committees = alone(stake_and_leaders(drawn) or seats_by_day(drawn))
-        first, more = [*first, tree if reorganised else None, committees], [*more, alone(node_map(drawn))]
-    return [figure for figure in first if figure is not None], [figure for figure in more if figure is not None]
+        reorganised = any(change.removed and shown_record.honest[change.node] for change in shown_record.heads)
+        committees = with_seed(stake_and_leaders(shown_record) or seats_by_day(shown_record))
+        main, collapsed = (
+            [*main, tree if reorganised else None, committees],
+            [*collapsed, with_seed(messages_by_node_figure(shown_record))],
+        )
+    return [figure for figure in main if figure is not None], [figure for figure in collapsed if figure is not None]

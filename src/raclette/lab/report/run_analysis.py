@@ -15,20 +15,16 @@ from raclette.sim.record import NEVER, UNKNOWN, FaultPeriod, RunRecord, Transact
 
 
 class FaultEffect(NamedTuple):
-    """The effect of one fault; times in ns, 0 if none.
+    """The effect of one fault. Times are in ns, and a duration is 0 if there was nothing to measure."""
 
-    `still` is the longest standstill that overlaps it, and `went_on` whether that ended before the fault did. `wait` is
-    the median latency of the transactions sent during it, and `executed` the number of those executed during it.
-    """
-
-    what: str
-    detail: str
+    what: str  # the kind of fault, such as "crash"
+    detail: str  # its parameters, as "key=value" pairs
     start: int
     end: int
-    still: int = 0
-    went_on: bool = True
-    wait: int = 0
-    executed: int = 0
+    still: int = 0  # the length of the longest standstill that overlaps the fault
+    went_on: bool = True  # whether that standstill ended before the fault did
+    wait: int = 0  # the median latency of the transactions sent during the fault
+    executed: int = 0  # the number of transactions executed during the fault
 
 
 class RunAnalysis(NamedTuple):
@@ -38,7 +34,7 @@ class RunAnalysis(NamedTuple):
     troubles: tuple[FaultEffect, ...] = ()
     # Median latency of the transactions that were sent outside all faults.
     usual: int = 0
-    # The median standstill (see `_pace`), and the longest.
+    # The median standstill (see `_median_standstill`), and the longest.
     pace: int = 0
     still: int = 0
     # Median time to finality.
@@ -51,7 +47,8 @@ class RunAnalysis(NamedTuple):
     made: int = 0
     # The largest miner's shares (of the hash power, of the main chain).
     largest: tuple[float, float] = (0.0, 0.0)
-    # Mean time for a block to reach (50 %, 90 %) of the miners. Measured only if engines mine without whole nodes.
+    # Mean time for a block to reach (50 %, 90 %) of the miners. Measured only for proof of work at the fidelity
+    # "engine", which simulates the consensus code without the rest of the node.
     spread: tuple[int, int] = (0, 0)
     # The metrics `latency-p50` and `latency-p99` (ms), and `messages-per-block`.
     waits: tuple[float | None, float | None] | None = None
@@ -68,7 +65,7 @@ class RunAnalysis(NamedTuple):
     has_final: bool = False
 
 
-def follow(record: RunRecord) -> RunAnalysis:
+def analyse_run(record: RunRecord) -> RunAnalysis:
     """Summarise the record."""
     standstills = measures.standstills(record.orders, record.end)
     # An unfinished transaction counts with the time that it had waited, so that medians are lower bounds.
@@ -78,22 +75,23 @@ def follow(record: RunRecord) -> RunAnalysis:
         for fault in record.faults
         if fault.start <= record.end
     ]
-    calm = [wait for sent, wait in waits if not any(fault.start <= sent < fault.end for fault in faults)]
+    outside_faults = [wait for sent, wait in waits if not any(fault.start <= sent < fault.end for fault in faults)]
+    # Each change of a node's head records how many blocks it `removed` from that node's chain.
     changes = [change for change in record.heads if record.honest[change.node]]
     deepest = max((change.removed for change in changes), default=0)
     decided, latencies = measures.decided_blocks(record), measures.latencies(record)
     return RunAnalysis(
         troubles=tuple(_effect_of(fault, standstills, waits, record.orders) for fault in faults),
-        usual=median_low(calm) if calm else 0,
-        pace=_pace(standstills, faults),
+        usual=median_low(outside_faults) if outside_faults else 0,
+        pace=_median_standstill(standstills, faults),
         still=measures.longest_pause(record.orders, record.end),
         final=measures.finalities(record).percentile(50) or 0,
         given_up=deepest,
         by=tuple(sorted({change.node for change in changes if change.removed == deepest})) if deepest else (),
         lost=len(measures.stale_blocks(record)),
         made=len(decided),
-        largest=_largest(record),
-        spread=_spread(record)
+        largest=_largest_miner_shares(record),
+        spread=_propagation_times(record)
         if record.fidelity == "engine" and declaration_of(record.protocol).final_by_work
         else (0, 0),
         waits=(latencies.percentile_ms(50), latencies.percentile_ms(99)),
@@ -110,7 +108,7 @@ def follow(record: RunRecord) -> RunAnalysis:
 
 def border_pause(record: RunRecord) -> int | None:
     """Return the longest standstill (ns) at a border; None if no transaction waited at one."""
-    stands, pauses = measures.standstills(record.orders, record.end), list[int]()
+    standstills, pauses = measures.standstills(record.orders, record.end), list[int]()
     chain = [block for block in record.blocks if block.canonical]
     for term in record.terms[1:]:
         # `term.above` is the border's height. The handover lasts from the border to the next block with transactions.
@@ -118,18 +116,20 @@ def border_pause(record: RunRecord) -> int | None:
         end = min(
             (block.born for block in chain if block.height > term.above and block.transactions), default=record.end
         )
-        pauses += [done - since for since, done in stands if since <= end and done >= begin]
+        pauses += [done - since for since, done in standstills if since <= end and done >= begin]
     return max(pauses, default=None)
 
 
-def _pace(stands: Sequence[tuple[int, int]], faults: Sequence[FaultPeriod]) -> int:
+def _median_standstill(standstills: Sequence[tuple[int, int]], faults: Sequence[FaultPeriod]) -> int:
     """Return the median of the standstills outside the faults, or 0 if there are too few standstills.
 
     If all overlap a fault, take all but the longest. Reports compare the longest with this value to decide whether it
     was unusual, so it must not be its own reference.
     """
-    calm = [end - start for start, end in stands if not any(start < f.end and end > f.start for f in faults)]
-    usual = calm or sorted(end - start for start, end in stands)[:-1]
+    outside_faults = [
+        end - start for start, end in standstills if not any(start < f.end and end > f.start for f in faults)
+    ]
+    usual = outside_faults or sorted(end - start for start, end in standstills)[:-1]
     return median_low(usual) if usual else 0
 
 
@@ -137,23 +137,23 @@ def _effect_of(
     fault: FaultPeriod,
     standstills: Sequence[tuple[int, int]],
     waits: Sequence[tuple[int, int]],
-    orders: Sequence[TransactionTimes],
+    transactions: Sequence[TransactionTimes],
 ) -> FaultEffect:
     """Measure one fault's effect from the run's standstills and its `waits`, which are (submission time, latency)."""
     overlapping = [(done - begin, done) for begin, done in standstills if begin < fault.end and done > fault.start]
-    still, done = max(overlapping, default=(0, 0))
-    meanwhile = [wait for sent, wait in waits if fault.start <= sent < fault.end]
-    wait = median_low(meanwhile) if meanwhile else 0
-    executed = sum(fault.start <= order.executed < fault.end for order in orders)
-    return FaultEffect(fault.what, fault.detail, fault.start, fault.end, still, done < fault.end, wait, executed)
+    longest, done = max(overlapping, default=(0, 0))
+    waits_during = [wait for sent, wait in waits if fault.start <= sent < fault.end]
+    wait = median_low(waits_during) if waits_during else 0
+    executed = sum(fault.start <= transaction.executed < fault.end for transaction in transactions)
+    return FaultEffect(fault.what, fault.detail, fault.start, fault.end, longest, done < fault.end, wait, executed)
 
 
-def _spread(record: RunRecord) -> tuple[int, int]:
-    half, most = (int(measures.propagation(record, percent) or 0) for percent in (50, 90))
-    return half, most
+def _propagation_times(record: RunRecord) -> tuple[int, int]:
+    p50, p90 = (int(measures.propagation(record, percent) or 0) for percent in (50, 90))
+    return p50, p90
 
 
-def _largest(record: RunRecord) -> tuple[float, float]:
+def _largest_miner_shares(record: RunRecord) -> tuple[float, float]:
     """Return the largest miner's shares of hash power and chain; zeros without mining."""
     chain = [block.miner for block in record.blocks if block.canonical and block.miner != UNKNOWN]
     if not chain or not sum(record.hash_power):

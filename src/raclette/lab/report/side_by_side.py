@@ -2,7 +2,7 @@
 
 Each `Run` has a `report` with its totals, in which "agreed" means that no check failed, and a `record` of its events
 with times in ns. The *wires* are the network between the processes, such as loopback. A wait is *censored* if it had
-not ended when the run did. `both` is a list of (label, record); the simulated run may be missing.
+not ended when the run did. The simulated run may be missing.
 """
 
 import json
@@ -15,7 +15,7 @@ from raclette.lab.figures import Axis, Bars, Figure, Layer, Line, Spans
 from raclette.lab.figures.amounts import say, say_time
 from raclette.lab.report.chain_figures import cumulative, height_axis
 from raclette.lab.report.document import Document
-from raclette.lab.report.fault_texts import short_name
+from raclette.lab.report.fault_texts import fault_label
 from raclette.lab.report.names import capital, name_and_unit
 from raclette.lab.report.run import Run
 from raclette.primitives.units import SECOND
@@ -109,18 +109,22 @@ def _violation_text(violation: Mapping[str, Any]) -> str:
 def figures(simulated: RunRecord | None, real: RunRecord) -> list[Figure]:
     """Draw growth, waits and messages of both runs."""
     pairs = [(SIMULATED, simulated)] if simulated is not None else []
-    both = [*pairs, (REAL, real)]
-    found = [_growth(both, real), *_waiting(both), _messages(both)]
+    labelled_records = [*pairs, (REAL, real)]
+    found = [
+        _growth_figure(labelled_records, real),
+        *_wait_figures(labelled_records),
+        _messages_figure(labelled_records),
+    ]
     return [figure for figure in found if figure is not None]
 
 
-def _growth(both: Sequence[tuple[str, RunRecord]], real: RunRecord) -> Figure:
+def _growth_figure(labelled_records: Sequence[tuple[str, RunRecord]], real: RunRecord) -> Figure:
     layers: list[Layer] = []
     if real.faults:
         ends = [(real.end if f.end == NEVER else f.end) / SECOND for f in real.faults]
-        starts, names = [f.start / SECOND for f in real.faults], [short_name(f.what, f.detail) for f in real.faults]
+        starts, names = [f.start / SECOND for f in real.faults], [fault_label(f.what, f.detail) for f in real.faults]
         layers.append(Spans("troubles", starts, ends, names))
-    for series, (name, record) in enumerate(both):
+    for series, (name, record) in enumerate(labelled_records):
         # Samples of (time, lowest head, highest head, highest final height).
         curve = record.heights()
         times = [time / SECOND for time, *_ in curve]
@@ -135,21 +139,21 @@ def _growth(both: Sequence[tuple[str, RunRecord]], real: RunRecord) -> Figure:
     return Figure("growth", "How the chain grew", Axis("time (s)"), height_axis(layers), layers, caption, wide=True)
 
 
-def _waiting(both: Sequence[tuple[str, RunRecord]]) -> list[Figure | None]:
+def _wait_figures(labelled_records: Sequence[tuple[str, RunRecord]]) -> list[Figure | None]:
     """Draw the distributions of latency and finality, leaving out the same warm-up in both runs."""
-    warm_up = max(record.warm_up for _, record in both)  # only the simulator's record has one
-    both = [(name, replace(record, warm_up=warm_up)) for name, record in both]
-    latencies = {name: measures.latencies(record) for name, record in both}
-    finalities = {name: measures.finalities(record) for name, record in both}
+    warm_up = max(record.warm_up for _, record in labelled_records)  # only the simulator's record has one
+    labelled_records = [(name, replace(record, warm_up=warm_up)) for name, record in labelled_records]
+    latencies = {name: measures.latencies(record) for name, record in labelled_records}
+    finalities = {name: measures.finalities(record) for name, record in labelled_records}
     return [
-        _curves("latency", "How long transactions waited", latencies),
-        _curves("finality", "How long blocks took to be final", finalities),
+        _distributions_figure("latency", "How long transactions waited", latencies),
+        _distributions_figure("finality", "How long blocks took to be final", finalities),
     ]
 
 
-def _curves(name: str, title: str, waits: Mapping[str, Waits]) -> Figure | None:
-    layers = [_distribution(who, each) for who, each in waits.items() if each.ended]
-    counts = "; ".join(f"{who}: {_counted(each)}" for who, each in waits.items())
+def _distributions_figure(name: str, title: str, waits: Mapping[str, Waits]) -> Figure | None:
+    layers = [_distribution(label, each) for label, each in waits.items() if each.ended]
+    counts = "; ".join(f"{label}: {_sample_size_text(each)}" for label, each in waits.items())
     caption = f"The share that is done after each time ({counts})."
     y = Axis("share (%)", limits=(0, 101))
     return Figure(name, title, Axis("time (ms)"), y, layers, caption) if layers else None
@@ -163,14 +167,14 @@ def _distribution(name: str, waits: Waits) -> Line:
     return Line(name, [time for time, _ in points], [percent for _, percent in points], steps=True)
 
 
-def _counted(waits: Waits) -> str:
+def _sample_size_text(waits: Waits) -> str:
     if waits.censored:
         return f"{len(waits.ended):,}, and {len(waits.censored):,} unfinished"
     return f"{len(waits.ended):,}" if waits.ended else "not measured"
 
 
-def _messages(both: Sequence[tuple[str, RunRecord]]) -> Figure | None:
-    totals = [(name, {kind: sum(row) for kind, row in record.sent.items()}) for name, record in both]
+def _messages_figure(labelled_records: Sequence[tuple[str, RunRecord]]) -> Figure | None:
+    totals = [(name, {kind: sum(row) for kind, row in record.sent.items()}) for name, record in labelled_records]
     kinds = sorted(
         {kind for _, total in totals for kind in total}, key=lambda k: (-max(t.get(k, 0) for _, t in totals), k)
     )

@@ -11,21 +11,20 @@ from raclette.lab.report.statistics import quantile
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.record import RunRecord
 
-# From this time on, values are shown in seconds.
-LONG = 3 * SECOND
+SHOW_SECONDS_FROM_NS = 3 * SECOND
 # Points of a propagation curve, in per mille of the nodes.
-_STEPS = range(0, 1001, 10)
+_PERMILLE_STEPS = range(0, 1001, 10)
 
 
-def propagation(records: Sequence[RunRecord]) -> Figure | None:
+def propagation_figure(records: Sequence[RunRecord]) -> Figure | None:
     """Draw the share of nodes that have a block by its age; return None if no block reached a second node."""
     per_block = [delays for record in records for delays in _complete_delays(record)]
     if not per_block:
         return None
-    shares = [step / 10 for step in _STEPS]
+    shares = [step / 10 for step in _PERMILLE_STEPS]
     # For each share of the nodes: the sorted times that the blocks took to reach it.
-    columns = [sorted(quantile(delays, step) for delays in per_block) for step in _STEPS]
-    unit, unit_ns = ("s", SECOND) if columns[-1][-1] >= LONG else ("ms", MILLISECOND)
+    columns = [sorted(quantile(delays, step) for delays in per_block) for step in _PERMILLE_STEPS]
+    unit, unit_ns = ("s", SECOND) if columns[-1][-1] >= SHOW_SECONDS_FROM_NS else ("ms", MILLISECOND)
     means = [sum(column) / len(column) / unit_ns for column in columns]
     low, high = ([quantile(column, permille) / unit_ns for column in columns] for permille in (100, 900))
     layers: list[Layer] = [
@@ -51,9 +50,9 @@ def _ms(nanoseconds: float) -> float:
 def _complete_delays(record: RunRecord) -> list[list[int]]:
     """Return the delays of honest blocks that reached all honest nodes; liars may withhold theirs."""
     # Without `by_node` the record does not say which node had which delay, so the delays cover all nodes.
-    honest = sum(record.honest) if record.by_node else record.nodes
-    found = [record.delays(block) for block in _honest_blocks(record)]
-    return [delays for delays in found if len(delays) == honest > 1]
+    honest_count = sum(record.honest) if record.by_node else record.nodes
+    per_block = [record.delays(block) for block in _honest_blocks(record)]
+    return [delays for delays in per_block if len(delays) == honest_count > 1]
 
 
 def _honest_blocks(record: RunRecord) -> list[int]:
@@ -71,7 +70,7 @@ def _by_region(records: Sequence[RunRecord]) -> dict[str, list[list[int]]]:
     return by_region
 
 
-def region_map(records: Sequence[RunRecord]) -> Figure | None:
+def delay_by_region_figure(records: Sequence[RunRecord]) -> Figure | None:
     """Draw each region's median block delay; return None with fewer than two regions."""
     regions = _by_region(records)
     if len(regions) < 2:

@@ -12,7 +12,7 @@ from raclette.lab.report.distributions import beta_cdf, beta_quantile, student
 
 # The normal quantile of a 95 % interval, and the probability beyond each of its ends.
 _Z95, _TAIL = 1.96, 0.025
-_FEW = 3  # hits up to which a share's lower end is exact
+_FEW_HITS = 3  # with at most this many hits (or misses), `share` uses the exact bound on that side
 # `batched_share` uses few batches, so that each is much longer than a burst of hits, such as a selfish miner's blocks.
 # It uses more than the minimum only if each still has `_BATCH_LENGTH` values.
 _BATCHES_MIN, _BATCHES_MAX, _BATCH_LENGTH = 6, 20, 500
@@ -32,7 +32,7 @@ class Estimate(NamedTuple):
     @property
     def has_interval(self) -> bool:
         """Return False if the data give no interval, as with one run; `low` and `high` then equal the value."""
-        return not isinstance(self, _Single)
+        return not isinstance(self, _PointEstimate)
 
     def scaled(self, factor: float, offset: float = 0.0) -> "Estimate":
         """Return the estimate times a positive factor, plus an offset."""
@@ -46,7 +46,7 @@ class Estimate(NamedTuple):
         return f"{self.value:.4g} [{self.low:.4g}, {self.high:.4g}]" if self.has_interval else f"{self.value:.4g}"
 
 
-class _Single(Estimate):
+class _PointEstimate(Estimate):
     """An estimate without an interval. A subclass, so that every estimate unpacks into three numbers."""
 
     __slots__ = ()
@@ -54,13 +54,13 @@ class _Single(Estimate):
 
 def single(value: float) -> Estimate:
     """Return an estimate without an interval."""
-    return _Single(value, value, value)
+    return _PointEstimate(value, value, value)
 
 
-def _around(value: float, error: float, degrees: float) -> Estimate:
+def _student_interval(value: float, error: float, degrees: float) -> Estimate:
     """Return Student's interval for a value with this standard error and these degrees of freedom."""
-    half = student(degrees) * error
-    return Estimate(value, value - half, value + half)
+    half_width = student(degrees) * error
+    return Estimate(value, value - half_width, value + half_width)
 
 
 def _moments(values: Sequence[float]) -> tuple[float, float]:
@@ -70,14 +70,14 @@ def _moments(values: Sequence[float]) -> tuple[float, float]:
     count = len(values)
     if min(values) == max(values):
         return float(values[0]), 0.0
-    middle = fsum(values) / count
-    return middle, fsum((value - middle) ** 2 for value in values) / (count - 1) / count
+    average = fsum(values) / count
+    return average, fsum((value - average) ** 2 for value in values) / (count - 1) / count
 
 
 def mean(values: Sequence[float]) -> Estimate:
     """Estimate the mean of independent values by Student's t. One value has no interval; none raises ValueError."""
-    middle, variance = _moments(values)
-    return _around(middle, sqrt(variance), len(values) - 1) if len(values) > 1 else single(middle)
+    average, variance = _moments(values)
+    return _student_interval(average, sqrt(variance), len(values) - 1) if len(values) > 1 else single(average)
 
 
 def difference(a_values: Sequence[float], b_values: Sequence[float], paired: bool = False) -> Estimate:
@@ -96,9 +96,9 @@ def difference(a_values: Sequence[float], b_values: Sequence[float], paired: boo
     variance = a_variance + b_variance
     if not variance:
         return Estimate(a - b, a - b, a - b)
-    part = a_variance / variance
-    degrees = 1 / (part**2 / (len(a_values) - 1) + (1 - part) ** 2 / (len(b_values) - 1))
-    return _around(a - b, sqrt(variance), degrees)
+    a_weight = a_variance / variance
+    degrees = 1 / (a_weight**2 / (len(a_values) - 1) + (1 - a_weight) ** 2 / (len(b_values) - 1))
+    return _student_interval(a - b, sqrt(variance), degrees)
 
 
 def _hull(first: Estimate, second: Estimate) -> Estimate:
@@ -106,7 +106,7 @@ def _hull(first: Estimate, second: Estimate) -> Estimate:
     return Estimate(first.value, min(first.low, second.low), max(first.high, second.high))
 
 
-def _exact(observed: float, trials: float) -> Estimate:
+def _clopper_pearson(observed: float, trials: float) -> Estimate:
     """Return the interval of Clopper and Pearson for a share; the number of trials may be fractional."""
     hits, misses = observed * trials, (1 - observed) * trials
     low = beta_quantile(_TAIL, hits, misses + 1) if hits > _NEGLIGIBLE else 0.0
@@ -124,10 +124,10 @@ def share(hits: int, trials: int) -> Estimate:
     observed = hits / trials
     z2 = _Z95 * _Z95
     middle = (observed + z2 / (2 * trials)) / (1 + z2 / trials)
-    half = _Z95 / (1 + z2 / trials) * sqrt(observed * (1 - observed) / trials + z2 / (4 * trials * trials))
-    few = min(_FEW, (trials + 1) // 2)
-    low = _exact(observed, trials).low if hits <= few else middle - half
-    high = _exact(observed, trials).high if trials - hits <= few else middle + half
+    half_width = _Z95 / (1 + z2 / trials) * sqrt(observed * (1 - observed) / trials + z2 / (4 * trials * trials))
+    few = min(_FEW_HITS, (trials + 1) // 2)
+    low = _clopper_pearson(observed, trials).low if hits <= few else middle - half_width
+    high = _clopper_pearson(observed, trials).high if trials - hits <= few else middle + half_width
     return Estimate(observed, low, high)
 
 
@@ -141,8 +141,8 @@ def _check_counts(hits: Sequence[float], trials: Sequence[float]) -> None:
 
 def mean_and_error(values: Sequence[float]) -> tuple[float, float]:
     """Return the mean of independent values and its standard error (0 for one value)."""
-    middle, variance = _moments(values)
-    return middle, sqrt(variance)
+    average, variance = _moments(values)
+    return average, sqrt(variance)
 
 
 def ratio_and_error(tops: Sequence[float], bottoms: Sequence[float]) -> tuple[float, float]:
@@ -153,8 +153,8 @@ def ratio_and_error(tops: Sequence[float], bottoms: Sequence[float]) -> tuple[fl
     """
     total, count = fsum(bottoms), len(tops)
     value = fsum(tops) / total
-    spread = fsum((top - value * bottom) ** 2 for top, bottom in zip(tops, bottoms, strict=True))
-    return value, sqrt(spread * count / max(1, count - 1)) / total
+    squared_residuals = fsum((top - value * bottom) ** 2 for top, bottom in zip(tops, bottoms, strict=True))
+    return value, sqrt(squared_residuals * count / max(1, count - 1)) / total
 
 
 def share_with_error(value: float, error: float, degrees: float, trials: float) -> Estimate:
@@ -166,7 +166,9 @@ def share_with_error(value: float, error: float, degrees: float, trials: float) 
     """
     if error > _NEGLIGIBLE and 0 < value < 1:
         trials = min(trials, value * (1 - value) / error**2)
-    return _hull(_around(value, error, degrees), _exact(value, min(trials, _TRIALS_MAX))).within(0.0, 1.0)
+    return _hull(_student_interval(value, error, degrees), _clopper_pearson(value, min(trials, _TRIALS_MAX))).within(
+        0.0, 1.0
+    )
 
 
 def pooled_share(hits: Sequence[float], trials: Sequence[float], *, independent: bool = False) -> Estimate:
@@ -187,8 +189,8 @@ def pooled_share(hits: Sequence[float], trials: Sequence[float], *, independent:
 def mean_share(shares: Sequence[float], trials: Sequence[float] | None = None) -> Estimate:
     """Estimate the mean of the shares (0 to 1) of independent runs, each with the same weight.
 
-    `trials` are the positive numbers of trials in the runs. Without them the spread between the runs decides, and
-    equal shares count as the fewest trials that can give them. One run has no interval; none raises ValueError.
+    `trials` are the positive numbers of trials in the runs. Without them, the interval comes from the variance between
+    the runs. One run gives no interval, and no runs raise ValueError.
     """
     value, error = mean_and_error(shares)
     count = len(shares)
@@ -206,15 +208,16 @@ def mean_share(shares: Sequence[float], trials: Sequence[float] | None = None) -
 def batched_share(runs: Sequence[Sequence[float]], trials_each: int = 1) -> Estimate:
     """Estimate a share from series in which neighbours depend on each other, such as the blocks of a chain.
 
-    Each run is a series of hits among `trials_each` trials, in order. Few runs are cut into consecutive batches (batch
-    means), which must be longer than a typical burst of hits. Raises ValueError if all series are empty.
+    Each run is a series of hits among `trials_each` trials, in order. If there are few runs, each is cut into
+    consecutive batches (the method of batch means), which must be longer than a typical burst of hits.
+    Raises ValueError if all series are empty.
     """
     runs = [run for run in runs if run]
-    wanted = min(_BATCHES_MAX, max(_BATCHES_MIN, sum(map(len, runs)) // _BATCH_LENGTH))
+    target_batches = min(_BATCHES_MAX, max(_BATCHES_MIN, sum(map(len, runs)) // _BATCH_LENGTH))
     batches = []
     for run in runs:
-        cuts = min(len(run), ceil(wanted / len(runs)))
-        batches += [run[len(run) * i // cuts : len(run) * (i + 1) // cuts] for i in range(cuts)]
+        batch_count = min(len(run), ceil(target_batches / len(runs)))
+        batches += [run[len(run) * i // batch_count : len(run) * (i + 1) // batch_count] for i in range(batch_count)]
     return pooled_share([fsum(batch) for batch in batches], [len(batch) * trials_each for batch in batches])
 
 
@@ -227,7 +230,9 @@ def mean_count(counts: Sequence[float]) -> Estimate:
     if not estimate.has_interval:
         return estimate
     trials = _POISSON_TRIALS * (fsum(counts) + 1)
-    return _hull(estimate, _exact(fsum(counts) / trials, trials).scaled(trials / len(counts))).within(0.0, inf)
+    return _hull(estimate, _clopper_pearson(fsum(counts) / trials, trials).scaled(trials / len(counts))).within(
+        0.0, inf
+    )
 
 
 def median(values: Sequence[float]) -> Estimate:

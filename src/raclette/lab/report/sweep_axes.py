@@ -16,25 +16,25 @@ from raclette.lab.sweep.axes import Value
 from raclette.lab.sweep.results import Row
 
 # One value for each axis of a sweep, or for each key of one axis.
-Place: TypeAlias = tuple[Value, ...]
+Coordinates: TypeAlias = tuple[Value, ...]
 # A numeric axis is logarithmic if its ends differ by this factor and half of its values lie in its first tenth.
 _LOG_SPAN = 100
 
 
-def say_value(value: Value) -> str:
+def format_value(value: Value) -> str:
     """Return an axis value as sentences and legends write it."""
     if isinstance(value, bool):
         return "yes" if value else "no"
     return f"{value:.6g}" if isinstance(value, float) else str(value)
 
 
-def value_in(axis: SweepAxis, row: Mapping[str, Any]) -> Value:
+def position_on(axis: SweepAxis, row: Mapping[str, Any]) -> Value:
     """Return the row's position on the axis, which is the value of the axis' first key.
 
     If that key has the same value at several positions, return a text with the values of all its keys.
     """
     if axis.repeats:
-        return ", ".join(say_value(row[key]) for key in axis.keys)
+        return ", ".join(format_value(row[key]) for key in axis.keys)
     value: Value = row[axis.key]
     return value
 
@@ -43,37 +43,39 @@ def value_in(axis: SweepAxis, row: Mapping[str, Any]) -> Value:
 class Dimension:
     """One axis of a sweep, with a name and a unit for each of its keys.
 
-    `settings` maps each position (see `value_in`) to the values of the keys, in ascending order if it is numeric.
+    `settings` maps each position (see `position_on`) to the values of the keys, in ascending order if it is numeric.
     """
 
     axis: SweepAxis
     names: Sequence[tuple[str, str]]
-    settings: Mapping[Value, Place]
+    settings: Mapping[Value, Coordinates]
 
     @property
     def name(self) -> str:
-        """The names of its keys."""
+        """The display names of the axis' keys, joined into one phrase."""
         return listed([name for name, _ in self.names])
 
     @property
     def values(self) -> list[Value]:
-        """The positions on it."""
+        """The positions on the axis, in order."""
         return list(self.settings)
 
     @property
     def numeric(self) -> bool:
-        """Whether its positions are numbers; yes and no are not."""
+        """Whether its positions are numbers; Booleans do not count as numbers."""
         return all(type(value) in (int, float) for value in self.settings)
 
     def drawn(self) -> Axis:
-        """Return it as the axis of a figure."""
+        """Return a figure's axis for this dimension. If it is numeric, the label gives the range of each linked key."""
         first, *others = (f"{name} ({unit})" if unit else name for name, unit in self.names)
         if not self.numeric or not others:
             label = ", ".join([first, *others])
         else:
             low, high = self.settings[self.values[0]], self.settings[self.values[-1]]
             ranges = zip(others, low[1:], high[1:], strict=True)
-            label = f"{first}, with {listed([f'{name} {say_value(a)} to {say_value(b)}' for name, a, b in ranges])}"
+            label = (
+                f"{first}, with {listed([f'{name} {format_value(a)} to {format_value(b)}' for name, a, b in ranges])}"
+            )
         if not self.numeric:
             return Axis(label)
         numbers = [float(value) for value in self.settings]
@@ -88,12 +90,12 @@ class Dimension:
     def short(self, value: Value) -> str:
         """Format a key's value. A long fraction gets three digits, or more if it would look like another value."""
         if not isinstance(value, float) or float(f"{value:.5g}") == value:
-            return say_value(value)
+            return format_value(value)
         others = {part for place in self.settings.values() for part in place if isinstance(part, float)} - {value}
         for digits in range(max(3, len(str(int(abs(value))))), 6):
             if (text := f"{value:.{digits}g}") not in {f"{other:.{digits}g}" for other in others}:
                 return text
-        return say_value(value)
+        return format_value(value)
 
     def say(self, value: Value) -> str:
         """Return a position with its names: "block interval = 10 s"."""
@@ -110,7 +112,7 @@ def with_numeric_durations(
     rows: Sequence[Row], axes: Sequence[SweepAxis], labels: Mapping[str, str]
 ) -> tuple[Sequence[Row], list[SweepAxis], dict[str, str]]:
     """Return copies of the arguments in which durations such as "500ms" are numbers, with the unit in the label."""
-    converted, named = list(axes), dict(labels)
+    converted, new_labels = list(axes), dict(labels)
     for position, axis in enumerate(axes):
         try:
             numbers, unit = in_common_unit(axis.values)
@@ -121,8 +123,8 @@ def with_numeric_durations(
         number_of = dict(zip(axis.values, numbers, strict=True))
         rows = [row | {axis.key: number_of[row[axis.key]]} for row in rows]
         converted[position] = replace(axis, values=tuple(numbers))
-        named[axis.key] = f"{_name_and_unit(axis.key, labels)[0]} ({unit})"
-    return rows, converted, named
+        new_labels[axis.key] = f"{_name_and_unit(axis.key, labels)[0]} ({unit})"
+    return rows, converted, new_labels
 
 
 def _name_and_unit(key: str, labels: Mapping[str, str]) -> tuple[str, str]:
@@ -135,23 +137,23 @@ def dimensions(axes: Sequence[SweepAxis], labels: Mapping[str, str]) -> list[Dim
     The first axis with several values is x if it is numeric. Otherwise x is the numeric axis with the most values, if
     there is one; the last wins a tie.
     """
-    found = [_dimension(axis, labels) for axis in axes]
-    varied = [each for each in found if len(each.settings) > 1]
+    all_axes = [_dimension(axis, labels) for axis in axes]
+    varied = [each for each in all_axes if len(each.settings) > 1]
     if not varied:
-        return found
+        return all_axes
     numeric = [each for each in reversed(varied) if each.numeric]
     x = varied[0] if varied[0].numeric or not numeric else max(numeric, key=lambda each: len(each.settings))
-    return [x, *(each for each in found if each is not x)]
+    return [x, *(each for each in all_axes if each is not x)]
 
 
 def _dimension(axis: SweepAxis, labels: Mapping[str, str]) -> Dimension:
     names = [_name_and_unit(key, labels) for key in axis.keys]
-    settings = {value_in(axis, dict(pairs)): tuple(value for _, value in pairs) for pairs in axis.settings()}
+    settings = {position_on(axis, dict(pairs)): tuple(value for _, value in pairs) for pairs in axis.settings()}
     if Dimension(axis, names, settings).numeric:
         settings = {value: settings[value] for value in sorted(settings, key=float)}
     return Dimension(axis, names, settings)
 
 
-def say_place(along: Sequence[Dimension], place: Place) -> str:
+def format_coordinates(axes: Sequence[Dimension], coordinates: Coordinates) -> str:
     """Return a combination of positions with their names."""
-    return ", ".join(each.say(value) for each, value in zip(along, place, strict=True))
+    return ", ".join(each.say(value) for each, value in zip(axes, coordinates, strict=True))

@@ -27,45 +27,50 @@ _PAYS, _LOSES, _UNDECIDED = "pays", "does not pay", "is undecided"
 _ROUNDING = 1e-5
 # Up to this many pairs of points are compared without widening their intervals: if all true values are equal, the
 # chance that some pair has disjoint 95 % intervals is still below 5 %.
-_PLAIN_PAIRS = 6
+_UNCORRECTED_PAIRS = 6
 
 
-def trend(curve: Curve, x: Dimension, say: Callable[[float], str], runs: int = 0) -> str:
-    """Describe a curve of at least two points, each estimated from `runs` runs (0: many).
+def describe_trend(curve: Curve, x: Dimension, say: Callable[[float], str], runs: int = 0) -> str:
+    """Describe a curve of at least two points, with `say` formatting its values.
+
+    `runs` is the number of runs behind each point; 0 means so many that the normal distribution applies.
 
     Two points differ only if their intervals do not overlap. Except for the two ends of a numeric axis, the intervals
     are first widened for the number of pairs compared.
     """
 
-    def at(value: Value) -> str:
+    def point_text(value: Value) -> str:
         return f"{say(curve[value].value)} at {x.say(value)}"
 
     points = list(curve)
     lowest, highest = min(points, key=lambda p: curve[p].value), max(points, key=lambda p: curve[p].value)
     ends = (points[0], points[-1]) if x.numeric or lowest == highest else (lowest, highest)
-    ends_text = f"{at(ends[0])}, {at(ends[1])}"
+    ends_text = f"{point_text(ends[0])}, {point_text(ends[1])}"
     if not any(estimate.has_interval for estimate in curve.values()):
         return f"{ends_text}; undecided, since {_NO_INTERVAL}"
     if len({tuple(estimate) for estimate in curve.values()}) == 1 and curve[lowest].low == curve[lowest].high:
         return f"{say(curve[lowest].value)} in every run"
     pairs = [(a, b) for index, a in enumerate(points) for b in points[index + 1 :]]
-    wide, first, last = _widened(curve, len(pairs), runs), curve[ends[0]], curve[ends[1]]
-    rises = any(_below(wide[a], wide[b]) for a, b in pairs) or (x.numeric and _below(first, last))
-    falls = any(_below(wide[b], wide[a]) for a, b in pairs) or (x.numeric and _below(last, first))
+    widened, first, last = _widened(curve, len(pairs), runs), curve[ends[0]], curve[ends[1]]
+    rises = any(_below(widened[a], widened[b]) for a, b in pairs) or (x.numeric and _below(first, last))
+    falls = any(_below(widened[b], widened[a]) for a, b in pairs) or (x.numeric and _below(last, first))
     if not (rises or falls):
         if any(_below(curve[a], curve[b]) for a in points for b in points):
             return f"{ends_text}; undecided, since among {len(points)} points such differences occur by chance"
         return f"{ends_text}; undecided, since the intervals overlap"
     if not x.numeric:
-        low = [x.tick(p) for p in points if p != lowest and not _below(wide[lowest], wide[p])]
-        high = [x.tick(p) for p in points if p != highest and not _below(wide[p], wide[highest])]
-        least, most = (f" (undecided against {listed(rivals)})" if rivals else "" for rivals in (low, high))
-        return f"lowest {at(lowest)}{least}, highest {at(highest)}{most}"
+        # Name the extremes, each with the points whose intervals overlap with its own.
+        near_lowest = [x.tick(p) for p in points if p != lowest and not _below(widened[lowest], widened[p])]
+        near_highest = [x.tick(p) for p in points if p != highest and not _below(widened[p], widened[highest])]
+        low_caveat, high_caveat = (
+            f" (undecided against {listed(rivals)})" if rivals else "" for rivals in (near_lowest, near_highest)
+        )
+        return f"lowest {point_text(lowest)}{low_caveat}, highest {point_text(highest)}{high_caveat}"
     if rises and falls:
-        return f"not monotone; lowest {at(lowest)}, highest {at(highest)}"
+        return f"not monotone; lowest {point_text(lowest)}, highest {point_text(highest)}"
     if not (_below(first, last) if rises else _below(last, first)):
         return f"{ends_text}; it {'rises' if rises else 'falls'} in part of the range, and the ends are undecided"
-    return f"{'rises' if rises else 'falls'} from {at(ends[0])} to {at(ends[1])}"
+    return f"{'rises' if rises else 'falls'} from {point_text(ends[0])} to {point_text(ends[1])}"
 
 
 def _widened(curve: Curve, pairs: int, runs: int) -> Curve:
@@ -73,10 +78,10 @@ def _widened(curve: Curve, pairs: int, runs: int) -> Curve:
 
     Two intervals are disjoint with a probability of about the square of their tails, hence the square root.
     """
-    if pairs <= _PLAIN_PAIRS:
+    if pairs <= _UNCORRECTED_PAIRS:
         return curve
     degrees = runs - 1 if runs > 1 else inf
-    factor = student(degrees, 1 - 0.05 * sqrt(_PLAIN_PAIRS / pairs)) / student(degrees)
+    factor = student(degrees, 1 - 0.05 * sqrt(_UNCORRECTED_PAIRS / pairs)) / student(degrees)
     # The offset keeps the value in place while its interval stretches.
     return {x: each.scaled(factor, (1 - factor) * each.value) for x, each in curve.items()}
 
@@ -86,7 +91,7 @@ def _below(a: Estimate, b: Estimate) -> bool:
     return a.has_interval and b.has_interval and a.high < b.low
 
 
-def payoff(gains: Curve, x: Dimension) -> str:
+def describe_payoff(gains: Curve, x: Dimension) -> str:
     """Say where an attack's gain is above zero. Only a numeric axis with one change of sign has a threshold."""
     if not any(gain.has_interval for gain in gains.values()):
         return f"whether the attack pays is undecided, since {_NO_INTERVAL}"
@@ -99,13 +104,13 @@ def payoff(gains: Curve, x: Dimension) -> str:
     # Stretches of consecutive x with the same verdict, as (verdict, values of x).
     spans = [(kind, list(values)) for kind, values in groupby(verdicts, key=verdicts.__getitem__)]
     if len(spans) == 1:
-        return f"the attack {spans[0][0]} at any {x.name} tried ({_span(spans[0][1], x)})"
+        return f"the attack {spans[0][0]} at any {x.name} tried ({_range_text(spans[0][1], x)})"
     decided = [kind for kind, _ in spans if kind != _UNDECIDED]
     sign_changes = sum(a != b for a, b in pairwise(decided))
     # There is a threshold if the attack pays in a single stretch, at one end of the axis.
     if sign_changes <= 1 and decided.count(_PAYS) == 1 and _PAYS in (spans[0][0], spans[-1][0]):
-        return _threshold(verdicts, x, upward=spans[-1][0] == _PAYS)
-    text = "; it ".join(f"{kind} at {_span(values, x)}" for kind, values in spans)
+        return _describe_threshold(verdicts, x, upward=spans[-1][0] == _PAYS)
+    text = "; it ".join(f"{kind} at {_range_text(values, x)}" for kind, values in spans)
     return f"{'the gain is not monotone: ' if sign_changes > 1 else ''}by {x.name}, the attack {text}"
 
 
@@ -115,19 +120,21 @@ def _verdict(gain: Estimate) -> str:
     return _PAYS if gain.low > 0 else _LOSES if gain.high <= 0 else _UNDECIDED
 
 
-def _span(values: Sequence[Value], x: Dimension) -> str:
+def _range_text(values: Sequence[Value], x: Dimension) -> str:
     return x.short(values[0]) if len(values) == 1 else f"{x.short(values[0])} to {x.short(values[-1])}"
 
 
-def _threshold(verdicts: Mapping[Value, str], x: Dimension, *, upward: bool) -> str:
+def _describe_threshold(verdicts: Mapping[Value, str], x: Dimension, *, upward: bool) -> str:
     """Name the first value that pays, and the range before it in which the gain may cross zero."""
     values = list(verdicts) if upward else list(verdicts)[::-1]
-    pays = next(value for value in values if verdicts[value] == _PAYS)
-    loses = [value for value in values if verdicts[value] == _LOSES]
-    text = f"the attack pays from {x.say(pays)} on" if upward else f"the attack pays up to {x.say(pays)}"
-    if not loses:
+    first_paying = next(value for value in values if verdicts[value] == _PAYS)
+    losing_values = [value for value in values if verdicts[value] == _LOSES]
+    text = (
+        f"the attack pays from {x.say(first_paying)} on" if upward else f"the attack pays up to {x.say(first_paying)}"
+    )
+    if not losing_values:
         return f"{text}; {'below' if upward else 'above'} that these runs do not decide"
-    low, high = (loses[-1], pays) if upward else (pays, loses[-1])
+    low, high = (losing_values[-1], first_paying) if upward else (first_paying, losing_values[-1])
     return f"{text}; between {x.short(low)} and {x.short(high)} these runs do not decide"
 
 
@@ -146,14 +153,14 @@ def formula_threshold(rows: Sequence[Row], x: Dimension) -> float | None:
     if not (rows and selfish and x.numeric and all({"share", "attack.gamma"} <= row.keys() for row in rows)):
         return None
 
-    def follows(column: str) -> bool:
+    def is_swept(column: str) -> bool:
         """Return whether this result equals the swept value in every row."""
         return all(isclose(results_of(row)[column], row[x.axis.key], abs_tol=_ROUNDING) for row in rows)
 
     shares, gammas = {results_of(row)["share"] for row in rows}, {row["attack.gamma"] for row in rows}
-    if follows("share") and len(gammas) == 1:
+    if is_swept("share") and len(gammas) == 1:
         return threshold_share(gammas.pop())
-    if follows("attack.gamma") and len(shares) == 1:
+    if is_swept("attack.gamma") and len(shares) == 1:
         share: float = shares.pop()
         # Selfish mining pays if share > (1 - gamma) / (3 - 2 * gamma). This solves that condition for gamma.
         return (1 - 3 * share) / (1 - 2 * share) if 3 * share < 1 else 0.0

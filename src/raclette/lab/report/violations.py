@@ -8,12 +8,14 @@ from typing import Any
 SHOWN_MAX = 3
 
 
-def first_of_each(found: Iterable[Mapping[str, Any]]) -> tuple[list[Mapping[str, Any]], dict[str, int]]:
+def first_violations_per_checker(
+    violations: Iterable[Mapping[str, Any]],
+) -> tuple[list[Mapping[str, Any]], dict[str, int]]:
     """Return the first `SHOWN_MAX` violations of each checker, and how many were omitted for each."""
-    counted: Counter[str] = Counter()
+    counts: Counter[str] = Counter()
     shown = []
-    for each in found:
-        counted[each["checker"]] += 1
-        if counted[each["checker"]] <= SHOWN_MAX:
-            shown.append(each)
-    return shown, {checker: count - SHOWN_MAX for checker, count in counted.items() if count > SHOWN_MAX}
+    for violation in violations:
+        counts[violation["checker"]] += 1
+        if counts[violation["checker"]] <= SHOWN_MAX:
+            shown.append(violation)
+    return shown, {checker: count - SHOWN_MAX for checker, count in counts.items() if count > SHOWN_MAX}

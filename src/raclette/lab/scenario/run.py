@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 
 from raclette.lab.measured_runs import each_run
 from raclette.lab.report.committees import committees_of
-from raclette.lab.report.run_analysis import RunAnalysis, follow
-from raclette.lab.report.run_summary import answer
+from raclette.lab.report.run_analysis import RunAnalysis, analyse_run
+from raclette.lab.report.run_summary import summarise_runs
 from raclette.lab.scenario.engine import prepare_engines, run_engines
 from raclette.lab.scenario.idle_settings import seed_notes
 from raclette.lab.scenario.instant import run_instant
@@ -115,7 +115,7 @@ def run_seed(
         run_record.conditions.caveats.append(resolved.beyond)
     is_race = scenario.fidelity == "instant"
     metrics = measure(scenario.metrics, report, run_record, race=is_race) if run_record is not None else {}
-    analysis = follow(run_record) if run_record is not None and not is_race else RunAnalysis()
+    analysis = analyse_run(run_record) if run_record is not None and not is_race else RunAnalysis()
     committees = committees_of(run_record) if run_record is not None else {}
     return Outcome(seed, report, metrics, run_record if record else None, analysis, committees)
 
@@ -206,7 +206,9 @@ def verdict(name: str, scenario: Scenario, outcomes: Sequence[Outcome]) -> dict[
     return single_run | {
         "scenario": name,
         "title": scenario.title,
-        "answer": answer([o.report for o in outcomes], [o.course for o in outcomes], scenario),  # summary sentences
+        "answer": summarise_runs(
+            [o.report for o in outcomes], [o.course for o in outcomes], scenario
+        ),  # summary sentences
         "notes": [*setting_notes, *notes(scenario, metrics, len(outcomes))],
         "protocol": scenario.protocol.name,
         "ledger": first_report["ledger"] if is_race else scenario.ledger,

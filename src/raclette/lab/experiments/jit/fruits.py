@@ -24,37 +24,48 @@ from raclette.lab.experiments.jit.draws import draw
 _ONE = np.uint64(1)
 # Where a fruit hangs: below the fork, on the public or the private branch above it, or on a branch that has lost.
 COMMON, PUBLIC, PRIVATE, DEAD = 0, 1, 2, 3
-# Indices into `World.tally`. HEIGHT: of the common chain. *_END and *_NEXT: the end of a queue, and its first waiting
-# fruit. EXPIRED and LOST: counts of honest fruits that expired, or hung from a losing branch. FORKED: the first honest
-# fruit of this race. HOARDED: the first own fruit that may be withheld. ABOVE and HIDDEN: the lengths of the public and
-# the private branch. TIED: 1 while both are published and equally long.
-HEIGHT, HONEST_END, HONEST_NEXT, OWN_END, OWN_NEXT, EXPIRED, LOST, FORKED, HOARDED, ABOVE, HIDDEN, TIED = range(12)
+# Indices into `World.tally`.
+(
+    HEIGHT,  # the height of the common chain
+    HONEST_END,  # the end of the queue of honest fruits
+    HONEST_NEXT,  # the first waiting fruit in that queue
+    OWN_END,  # the end of the queue of the attacker's fruits
+    OWN_NEXT,  # the first waiting fruit in that queue
+    EXPIRED,  # the number of honest fruits that expired
+    LOST,  # the number of honest fruits that hung from a losing branch
+    RACE_START,  # the index of the first honest fruit of the current race
+    HOARD_START,  # the index of the attacker's first fruit that may still be withheld
+    PUBLIC_LENGTH,  # the blocks of the public branch above the fork
+    PRIVATE_LENGTH,  # the blocks of the private branch above the fork
+    TIED,  # 1 while both branches are published and equally long
+) = range(12)
 TALLY = 12  # the length of `World.tally`
 # The publication time of a fruit that is still withheld.
 NEVER = 2**31 - 1
 
 
 class Chances(NamedTuple):
-    """Draw thresholds: a find is the attacker's; an honest find joins its branch in a tie; a find is a block."""
+    """The probabilities of three events, as thresholds."""
 
-    alpha: np.uint64
-    gamma: np.uint64
-    block: np.uint64
+    alpha: np.uint64  # a find is the attacker's
+    gamma: np.uint64  # in a tie, an honest find is on the attacker's branch
+    block: np.uint64  # a find is also a block
 
 
 class Rules(NamedTuple):
-    """Depth of an honest fruit's pointer and the window, in blocks; the maximum of fruits per block."""
+    """The protocol's parameters."""
 
-    depth: int
-    window: int
-    limit: int
+    depth: int  # an honest fruit hangs from the block this far below the head
+    window: int  # a fruit expires when its block is more than this many blocks behind
+    limit: int  # the maximum number of fruits in a block
 
 
 class Plan(NamedTuple):
-    """The attack: SM1 and censorship (0 or 1), and cycles of `hoard` blocks withholding fruits and `harvest` not."""
+    """The attacker's strategy."""
 
-    selfish: int
-    censors: int
+    selfish: int  # 1 if it withholds blocks, following SM1
+    censors: int  # 1 if its blocks omit honest fruits
+    # It alternates between withholding its fruits for `hoard` blocks and publishing them for `harvest` blocks.
     hoard: int
     harvest: int
 
@@ -69,7 +80,7 @@ class World(NamedTuple):
     chain: np.ndarray
 
 
-def _include(rules: Rules, plan: Plan, world: World, time: int, by_attacker: int) -> None:
+def _append_block(rules: Rules, plan: Plan, world: World, time: int, by_attacker: int) -> None:
     """Append a common block with the fruits that expire first; the attacker prefers its own, or takes only those."""
     tally, honest, own, chain = world.tally, world.honest, world.own, world.chain
     height = tally[HEIGHT] + 1
@@ -77,6 +88,7 @@ def _include(rules: Rules, plan: Plan, world: World, time: int, by_attacker: int
     next_honest, next_own = tally[HONEST_NEXT], tally[OWN_NEXT]
     honest_count = own_count = 0
     while honest_count + own_count < rules.limit:
+        # Skip lost and expired fruits. Column 0 is a fruit's time, 1 the height it hangs from, and 2 that branch.
         while next_honest < tally[HONEST_END] and (
             honest[next_honest, 2] == DEAD or height - honest[next_honest, 1] > rules.window
         ):
@@ -99,19 +111,22 @@ def _include(rules: Rules, plan: Plan, world: World, time: int, by_attacker: int
     chain[height, 0], chain[height, 1], chain[height, 2] = by_attacker, honest_count, own_count
 
 
-def _decide(rules: Rules, plan: Plan, world: World, side: int, blocks: int, hidden: int) -> None:
-    """End a race that `side` won with `blocks`, the first `hidden` the attacker's; the loser's fruits are lost."""
+def _end_race(rules: Rules, plan: Plan, world: World, winner: int, blocks: int, attacker_blocks: int) -> None:
+    """Append the `blocks` blocks of the winning branch to the common chain.
+
+    The first `attacker_blocks` of them are the attacker's. Honest fruits that hang from the other branch are lost.
+    """
     tally, honest, branches = world.tally, world.honest, world.branches
-    for index in range(tally[FORKED], tally[HONEST_END]):
+    for index in range(tally[RACE_START], tally[HONEST_END]):
         if honest[index, 2] != COMMON:
-            honest[index, 2] = COMMON if honest[index, 2] == side else DEAD
-    tally[FORKED] = tally[HONEST_END]
-    tally[ABOVE] = tally[HIDDEN] = tally[TIED] = 0
-    for index in range(blocks):  # the last argument of `_include` is 1 for an attacker's block
-        if index < hidden:
-            _include(rules, plan, world, branches[index, 0], 1)
+            honest[index, 2] = COMMON if honest[index, 2] == winner else DEAD
+    tally[RACE_START] = tally[HONEST_END]
+    tally[PUBLIC_LENGTH] = tally[PRIVATE_LENGTH] = tally[TIED] = 0
+    for index in range(blocks):  # the last argument of `_append_block` is 1 for an attacker's block
+        if index < attacker_blocks:
+            _append_block(rules, plan, world, branches[index, 0], 1)
         else:
-            _include(rules, plan, world, branches[index, 1], 0)
+            _append_block(rules, plan, world, branches[index, 1], 0)
 
 
 def _attacker_finds(rules: Rules, plan: Plan, world: World, time: int, is_block: bool) -> None:
@@ -124,30 +139,35 @@ def _attacker_finds(rules: Rules, plan: Plan, world: World, time: int, is_block:
     tally[OWN_END] = index + 1
     if not is_block:
         return
-    branches[tally[HIDDEN], 0] = time
-    tally[HIDDEN] += 1
+    branches[tally[PRIVATE_LENGTH], 0] = time
+    tally[PRIVATE_LENGTH] += 1
     if tally[TIED] or not plan.selfish:
-        _decide(rules, plan, world, PRIVATE, tally[HIDDEN], tally[HIDDEN])
+        _end_race(rules, plan, world, PRIVATE, tally[PRIVATE_LENGTH], tally[PRIVATE_LENGTH])
 
 
 def _honest_finds(rules: Rules, plan: Plan, world: World, time: int, is_block: bool, side: int) -> None:
     """Process an honest find on the branch `side`, and SM1's response if it is a block."""
     tally, honest, branches = world.tally, world.honest, world.branches
-    base, above, hidden, index = tally[HEIGHT], tally[ABOVE], tally[HIDDEN], tally[HONEST_END]
-    pointer = max(base + above - rules.depth, 0)
-    honest[index, 0], honest[index, 1], honest[index, 2] = time, pointer, (side if pointer > base else COMMON)
+    fork_height, public_length, private_length, index = (
+        tally[HEIGHT],
+        tally[PUBLIC_LENGTH],
+        tally[PRIVATE_LENGTH],
+        tally[HONEST_END],
+    )
+    pointer = max(fork_height + public_length - rules.depth, 0)
+    honest[index, 0], honest[index, 1], honest[index, 2] = time, pointer, (side if pointer > fork_height else COMMON)
     tally[HONEST_END] = index + 1
     if not is_block:
         return
-    branches[above, 1] = time
-    above += 1
-    tally[ABOVE] = above
-    if hidden == 0 or tally[TIED]:
-        _decide(rules, plan, world, side, above, hidden if side == PRIVATE else 0)
-    elif hidden == above:  # the lead was one: publish and tie
+    branches[public_length, 1] = time
+    public_length += 1
+    tally[PUBLIC_LENGTH] = public_length
+    if private_length == 0 or tally[TIED]:
+        _end_race(rules, plan, world, side, public_length, private_length if side == PRIVATE else 0)
+    elif private_length == public_length:  # the lead was one: publish and tie
         tally[TIED] = 1
-    elif hidden == above + 1:  # the lead was two: publish everything and win
-        _decide(rules, plan, world, PRIVATE, hidden, hidden)
+    elif private_length == public_length + 1:  # the lead was two: publish everything and win
+        _end_race(rules, plan, world, PRIVATE, private_length, private_length)
 
 
 def _publish_hoard(plan: Plan, world: World, time: int) -> None:
@@ -155,10 +175,10 @@ def _publish_hoard(plan: Plan, world: World, time: int) -> None:
     tally, own = world.tally, world.own
     cycle = plan.hoard + plan.harvest
     if not cycle or tally[HEIGHT] % cycle >= plan.hoard:
-        for index in range(tally[HOARDED], tally[OWN_END]):
+        for index in range(tally[HOARD_START], tally[OWN_END]):
             if own[index, 0] == NEVER:
                 own[index, 0] = time
-        tally[HOARDED] = tally[OWN_END]
+        tally[HOARD_START] = tally[OWN_END]
 
 
 @compiled

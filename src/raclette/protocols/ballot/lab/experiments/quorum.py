@@ -6,16 +6,16 @@ parameter `faults` is raised to that, but a split vote can then stall it. BAL-n 
 
 `spenders` simulates full nodes with a partition every minute and liars that vote and pay twice, and returns one
 `RunResult` for each run. Each chain is then audited by re-execution from genesis. A `Row` of the result is one
-measurement with its verdict: `bound` and `compare` take its name, parameters, value and 95 % interval, and `grounds`
-explains the verdict.
+measurement with its verdict: `compare_to_bounds` and `compare` take its name, parameters, value and 95 % interval, and
+`grounds` explains the verdict.
 """
 
 from collections.abc import Sequence
 from fractions import Fraction
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.plots import having, points
-from raclette.lab.experiments.statistics import bound, compare, ends, point_seed
+from raclette.lab.experiments.plots import points, select_rows
+from raclette.lab.experiments.statistics import compare, compare_to_bounds, interval_ends, point_seed
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.lab.report.statistics import pooled_share
 from raclette.primitives.errors import ConfigError
@@ -115,7 +115,7 @@ def _rows_of_quorum(settings: Settings, quorum: Fraction, results: Sequence[RunR
     violations = sum(len(result.broken) for result in results)
     details = "; ".join(detail for result in results for detail in result.broken[:1])
     rows.append(
-        bound(
+        compare_to_bounds(
             AUDIT,
             at,
             float(violations),
@@ -134,7 +134,7 @@ def _rows_of_quorum(settings: Settings, quorum: Fraction, results: Sequence[RunR
 def _low_quorum_row(settings: Settings, results: Sequence[RunResult]) -> Row:
     """Return the row that requires a reverted block in these runs, whose quorums are below one half."""
     stale = sum(result.stale for result in results)
-    return bound(
+    return compare_to_bounds(
         LOW_FORKS,
         {},
         float(stale),
@@ -161,10 +161,10 @@ def _rate_row(
     Both lists have one count for each run. Hits come in bursts during partitions, so an interval needs several runs.
     """
     trials = sum(attempts)
-    share, interval = sum(hits) / max(1, trials), ends(pooled_share(hits, attempts)) if trials else (0.0, 1.0)
+    share, interval = sum(hits) / max(1, trials), interval_ends(pooled_share(hits, attempts)) if trials else (0.0, 1.0)
     if quorum >= safe_quorum(settings, settings.whole("voting_version")):
         grounds = "the liars are within what this quorum tolerates"
-        return bound(
+        return compare_to_bounds(
             quantity,
             at,
             share,
@@ -194,7 +194,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
     spend_points = [
         points(
             f"paid twice after {confirmations}",
-            having(rows, double_spend_label(confirmations)),
+            select_rows(rows, double_spend_label(confirmations)),
             "quorum",
             series=1 + index,
         )
@@ -207,7 +207,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
         Axis("quorum"),
         Axis("part of blocks, or of double spends", limits=(0, 0.5)),
         [
-            points("blocks given up", having(rows, FORKS), "quorum", series=0),
+            points("blocks given up", select_rows(rows, FORKS), "quorum", series=0),
             *spend_points,
             # A vertical line at each version's safe quorum. `series` selects the colour.
             *(

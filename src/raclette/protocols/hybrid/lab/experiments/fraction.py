@@ -10,28 +10,28 @@ fruits. No protocol that confirms at the network's speed tolerates a third (Pass
   drawn from its best *segment* of ten windows, and the chance of failure is computed exactly.
 - Simulated full nodes confirm that a committee of four tolerates one equivocating member and forks with two.
 
-A `Row` is one measurement with its verdict. `bound` and `compare` take its name, parameters, value and interval;
-`grounds` explains its tolerance. A `stream` selects an independent sequence of random numbers.
+A `Row` is one measurement with its verdict. `compare_to_bounds` and `compare` take its name, parameters, value and
+interval; `grounds` explains its tolerance. A `stream` selects an independent sequence of random numbers.
 """
 
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from raclette.lab.experiments.chain_quality import BACKBONE
-from raclette.lab.experiments.committee import at_least
+from raclette.lab.experiments.committee import tail_probability
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.plots import having
+from raclette.lab.experiments.plots import select_rows
 from raclette.lab.experiments.statistics import (
     BATCHES,
     SIGMAS,
-    allowed,
-    around,
-    bound,
     compare,
-    ends,
+    compare_to_bounds,
+    confidence_interval,
+    describe_tolerance,
+    interval_ends,
     mean_and_error,
-    why_allowed,
-    wilson,
+    sampling_tolerance,
+    wilson_interval,
 )
 from raclette.lab.figures import Axis, Figure, Layer, Line, Points
 from raclette.lab.report.statistics import batched_share
@@ -103,7 +103,9 @@ def draw_blocks(seed: int, stream: int, rho: float, seats: int, committees: int)
     batches = [float(part.mean()) / seats for part in np.array_split(attacker_seats, BATCHES)]
     # Withheld blocks carry over, so neighbouring committees depend on each other; hence the interval uses batches.
     bad = attacker_seats >= too_many(seats)
-    return CommitteeStats(*mean_and_error(batches), int(bad.sum()), committees, ends(batched_share([bad.tolist()])))
+    return CommitteeStats(
+        *mean_and_error(batches), int(bad.sum()), committees, interval_ends(batched_share([bad.tolist()]))
+    )
 
 
 def best_segment(seed: int, stream: int, rho: float, segments: int) -> float:
@@ -141,7 +143,7 @@ def _rows_for_share(settings: Settings, number: int, rho: float, sizes: tuple[in
     segments = settings.whole("segments")
     best = best_segment(seed, number, rho, segments)
     rows.append(
-        bound(
+        compare_to_bounds(
             "fruits: share of the best segment",
             {"rho": rho},
             best,
@@ -155,8 +157,8 @@ def _rows_for_share(settings: Settings, number: int, rho: float, sizes: tuple[in
         )
     )
     rows += [
-        # `at_least` is the binomial chance of that many seats or more.
-        _chance_row(settings, "fruits: P(a third)", rho, seats, float(at_least(best, seats, too_many(seats))))
+        # `tail_probability` is the binomial chance of that many seats or more.
+        _chance_row(settings, "fruits: P(a third)", rho, seats, float(tail_probability(best, seats, too_many(seats))))
         for seats in sizes
     ]
     return rows
@@ -167,11 +169,11 @@ def _share_of_blocks(settings: Settings, rho: float, seats: int, drawn: Committe
         "blocks: share of the seats",
         {"rho": rho},
         drawn.share,
-        around(drawn.share, drawn.error),
+        confidence_interval(drawn.share, drawn.error),
         published=by_blocks(rho),
         closed_form=by_blocks(rho),
-        tolerance=allowed(drawn.error),
-        grounds=why_allowed(drawn.error, f"{BATCHES} batches"),
+        tolerance=sampling_tolerance(drawn.error),
+        grounds=describe_tolerance(drawn.error, f"{BATCHES} batches"),
         trials=seats * drawn.committees,
         seed=settings.seed,
         source=str(BACKBONE),
@@ -216,7 +218,7 @@ def _threshold_rows(settings: Settings, progress: Callable[[float], None]) -> li
 
     def chance_by_fruits(step: int, rho: float) -> float:
         best = best_segment(seed, first_stream + step, rho, settings.whole("segments"))
-        return float(at_least(best, seats, too_many(seats)))
+        return float(tail_probability(best, seats, too_many(seats)))
 
     fruits = crossing(chance_by_fruits)
     # The rho at which the formula with hoarding gives a third of the fruits.
@@ -229,8 +231,10 @@ def _threshold_rows(settings: Settings, progress: Callable[[float], None]) -> li
     hoard = "segments' chance; the bound is 1/3 less a hoard in ten windows"
     return [
         compare("blocks: breaks at", *at_blocks, published=BY_BLOCKS, grounds=chance, source=str(HYBRID), **common),
-        bound("fruits: breaks at", *at_fruits, at_least=fruits_bound, grounds=hoard, source=str(HYBRID), **common),
-        bound(
+        compare_to_bounds(
+            "fruits: breaks at", *at_fruits, at_least=fruits_bound, grounds=hoard, source=str(HYBRID), **common
+        ),
+        compare_to_bounds(
             "fruits: breaks at, at most",
             *at_fruits,
             at_most=BY_FRUITS,
@@ -249,11 +253,11 @@ def _full_node_rows(settings: Settings) -> list[Row]:
     )
     common: dict[str, Any] = {"trials": runs, "seed": settings.seed, "source": str(HYBRID), "tolerance": 0.0}
     quantity, tolerated = "whole nodes: runs that fork", "below a third of the seats nothing is allowed"
-    one = {"seats": 4, "liars": 1}, forks_with_one / runs, wilson(forks_with_one, runs)
-    two = {"seats": 4, "liars": 2}, forks_with_two / runs, wilson(forks_with_two, runs)
+    one = {"seats": 4, "liars": 1}, forks_with_one / runs, wilson_interval(forks_with_one, runs)
+    two = {"seats": 4, "liars": 2}, forks_with_two / runs, wilson_interval(forks_with_two, runs)
     return [
-        bound(quantity, *one, at_most=0.0, grounds=tolerated, **common),
-        bound(quantity, *two, at_least=1 / runs, grounds="one fork shows that the bound is met", **common),
+        compare_to_bounds(quantity, *one, at_most=0.0, grounds=tolerated, **common),
+        compare_to_bounds(quantity, *two, at_least=1 / runs, grounds="one fork shows that the bound is met", **common),
     ]
 
 
@@ -284,7 +288,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
     sizes = sorted(settings.wholes("seats"))
     for series, kind in enumerate(("blocks", "fruits")):
         for seats in (sizes[0], sizes[-1]):
-            curve = sorted(having(rows, f"{kind}: P(a third)", seats=seats), key=lambda row: row.parameters["rho"])
+            curve = sorted(select_rows(rows, f"{kind}: P(a third)", seats=seats), key=lambda row: row.parameters["rho"])
             layers.append(
                 Line(
                     f"{kind}, {seats} seats",

@@ -17,16 +17,16 @@ from math import ceil, sqrt
 from typing import TYPE_CHECKING, NamedTuple
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.plots import having, points
+from raclette.lab.experiments.plots import points, select_rows
 from raclette.lab.experiments.selfish import EYAL_SIRER, revenue
 from raclette.lab.experiments.statistics import (
     BATCHES,
-    allowed,
-    around,
-    bound,
     compare,
+    compare_to_bounds,
+    confidence_interval,
+    describe_tolerance,
     ratio_and_error,
-    why_allowed,
+    sampling_tolerance,
 )
 from raclette.lab.figures import Axis, Figure, Layer, Line
 from raclette.protocols.hybrid.fruits import FRUITS_MAX, FRUITS_PER_BLOCK_MAX, RECENCY
@@ -163,11 +163,11 @@ class _Grid:
                 "share of blocks, blocks withheld",
                 at,
                 share,
-                around(share, error),
+                confidence_interval(share, error),
                 published=theory,
                 closed_form=theory,
-                tolerance=allowed(error) + 1 / trials,
-                grounds=why_allowed(error, f"{BATCHES} batches"),
+                tolerance=sampling_tolerance(error) + 1 / trials,
+                grounds=describe_tolerance(error, f"{BATCHES} batches"),
                 trials=trials,
                 seed=self.seed,
                 source=str(EYAL_SIRER),
@@ -201,11 +201,11 @@ class _Grid:
         """Add a row that checks `share` against a bound. The bound includes delta, so there is no further tolerance."""
         fair = at_least is None
         self.rows.append(
-            bound(
+            compare_to_bounds(
                 quantity,
                 at,
                 share,
-                around(share, error),
+                confidence_interval(share, error),
                 at_most=at_most,
                 at_least=at_least,
                 tolerance=0.0,
@@ -262,11 +262,11 @@ def _figure(grid: _Grid) -> Figure:
         layers.append(
             Line(f"equation 8, gamma = {gamma:g}", curve, [revenue(alpha, gamma) for alpha in curve], series=series)
         )
-        block_rows = having(grid.rows, "share of blocks, blocks withheld", gamma=gamma)
+        block_rows = select_rows(grid.rows, "share of blocks, blocks withheld", gamma=gamma)
         layers.append(points(f"blocks, gamma = {gamma:g}", block_rows, "alpha", series=series))
-    worst = having(grid.rows, "worst segment, all withheld", gamma=max(grid.gammas))
+    worst = select_rows(grid.rows, "worst segment, all withheld", gamma=max(grid.gammas))
     layers.append(points("fruits of the worst segment, all withheld", worst, "alpha", series=1))
-    fruits = having(grid.rows, "share of fruits, blocks withheld", gamma=max(grid.gammas))
+    fruits = select_rows(grid.rows, "share of fruits, blocks withheld", gamma=max(grid.gammas))
     layers.append(points("fruits, blocks withheld", fruits, "alpha", series=0))
     return Figure(
         "fruits",

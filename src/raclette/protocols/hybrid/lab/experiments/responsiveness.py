@@ -6,8 +6,8 @@ miners of proof-of-work *snail blocks* win the *seats* (votes) of a PBFT committ
 that form the block's *proof* (HYB-22 in spec/hybrid.md). Members with many seats wait for fewer others, so `delays`
 predicts the number for each transaction.
 
-A `Row` is one measurement with its verdict. `bound` and `compare` take its name, parameters, value and 95 % interval;
-`grounds` explains its tolerance.
+A `Row` is one measurement with its verdict. `compare_to_bounds` and `compare` take its name, parameters, value and
+95 % interval; `grounds` explains its tolerance.
 """
 
 from collections.abc import Mapping, Sequence
@@ -15,18 +15,18 @@ from math import ceil, expm1, hypot, sqrt
 from typing import TYPE_CHECKING, NamedTuple
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.plots import having, points
+from raclette.lab.experiments.plots import points, select_rows
 from raclette.lab.experiments.statistics import (
     SIGMAS,
     StandardError,
-    allowed,
-    around,
-    bound,
     compare,
-    ends,
+    compare_to_bounds,
+    confidence_interval,
+    describe_tolerance,
+    interval_ends,
     point_seed,
+    sampling_tolerance,
     slope,
-    why_allowed,
 )
 from raclette.lab.figures import Axis, Figure, Layer, Line, Points
 from raclette.lab.report.statistics import median
@@ -209,7 +209,7 @@ def _hybrid_rows(settings: Settings, delay: int, interval: int, waits: list[Wait
             "delays to finality, median",
             at,
             measured.value,
-            ends(measured),
+            interval_ends(measured),
             published=theory,
             closed_form=theory,
             tolerance=_WRITES * FSYNC_MS / delay + step,
@@ -218,7 +218,7 @@ def _hybrid_rows(settings: Settings, delay: int, interval: int, waits: list[Wait
             trials=len(waits),
             seed=settings.seed,
         ),
-        bound(
+        compare_to_bounds(
             "part that takes exactly so many delays",
             at,
             exact,
@@ -241,10 +241,10 @@ def _slope_row(settings: Settings, samples: list[tuple[float, float]]) -> Row:
         "slope of delays to finality over the interval (1/s)",
         {},
         fitted,
-        around(fitted, error),
+        confidence_interval(fitted, error),
         published=0.0,
-        tolerance=allowed(error),
-        grounds=why_allowed(error, "the regression"),
+        tolerance=sampling_tolerance(error),
+        grounds=describe_tolerance(error, "the regression"),
         trials=len(samples),
         seed=settings.seed,
         source=str(RESPONSIVE),
@@ -290,7 +290,7 @@ def _nakamoto_row(settings: Settings, delay: int, interval: int, waits: list[flo
         "seconds to finality of nakamoto, mean",
         {"delay_ms": delay, "interval_s": interval},
         mean,
-        around(mean, theory * _relative_error(len(waits))),
+        confidence_interval(mean, theory * _relative_error(len(waits))),
         published=theory,
         tolerance=above if mean > theory else below,
         grounds=f"the skewed mean of {len(waits)} waits, and a delay a block: {below:.3g} s less to {above:.3g} s more",
@@ -313,7 +313,7 @@ def _nakamoto_slope(settings: Settings, means: Sequence[Row]) -> Row:
         "slope of nakamoto's time to finality over the interval",
         {},
         fitted,
-        around(fitted, error),
+        confidence_interval(fitted, error),
         published=float(DEPTH + 1),
         # With more points the skew fades, so the tolerance on the short side must not be below the normal one.
         tolerance=max(skewed, SIGMAS * error),
@@ -328,7 +328,7 @@ def _figure_by_delay(settings: Settings, rows: list[Row]) -> Figure:
     delays_ms, intervals_s = settings.wholes("delay_ms"), settings.wholes("interval_s")
     layers: list[Layer] = [Line("5 delays", (0, max(delays_ms)), (0, 5 * max(delays_ms)), dashed=True)]
     for series, interval in enumerate(intervals_s, start=1):
-        medians = having(rows, "delays to finality, median", interval_s=interval)
+        medians = select_rows(rows, "delays to finality, median", interval_s=interval)
         x = [float(row.parameters["delay_ms"]) for row in medians]
         layers.append(
             Points(
@@ -351,7 +351,7 @@ def _figure_by_delay(settings: Settings, rows: list[Row]) -> Figure:
 
 def _figure_by_interval(settings: Settings, rows: list[Row]) -> Figure:
     delays_ms, intervals_s = settings.wholes("delay_ms"), settings.wholes("interval_s")
-    means = having(rows, "seconds to finality of nakamoto, mean")
+    means = select_rows(rows, "seconds to finality of nakamoto, mean")
     layers: list[Layer] = [
         Line(
             f"{DEPTH + 1} intervals",
@@ -363,7 +363,7 @@ def _figure_by_interval(settings: Settings, rows: list[Row]) -> Figure:
         points(f"nakamoto, {DEPTH} blocks deep", means, "interval_s", series=0),
     ]
     for series, delay in enumerate(delays_ms, start=1):
-        medians = having(rows, "delays to finality, median", delay_ms=delay)
+        medians = select_rows(rows, "delays to finality, median", delay_ms=delay)
         x = [float(row.parameters["interval_s"]) for row in medians]
         layers.append(
             Points(f"hybrid, {delay} ms", x, [row.simulated * delay / 1000 for row in medians], series=series)

@@ -11,8 +11,8 @@ Unlike in the paper, there is no client's request and no reply: only engines run
 from math import log
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.plots import having, points
-from raclette.lab.experiments.statistics import bound, compare, slope
+from raclette.lab.experiments.plots import points, select_rows
+from raclette.lab.experiments.statistics import compare, compare_to_bounds, slope
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -45,7 +45,7 @@ def run(settings: Settings, progress: Progress) -> Result:
     for number, n in enumerate(sizes):
         progress(sum(size**2 for size in sizes[:number]) / sum(size**2 for size in sizes), f"n = {n}")
         rows += _measure_committee(settings, n)
-    counts = having(rows, "messages a decision")  # the rows of this quantity
+    counts = select_rows(rows, "messages a decision")  # the rows of this quantity
     if len(counts) > 2 and max(sizes) >= _SLOPE_SPAN * min(sizes):
         rows.append(_slope_row(settings, counts))
     return Result(tuple(rows), (_figure(settings, rows),))
@@ -98,7 +98,7 @@ def _measure_committee(settings: Settings, n: int) -> list[Row]:
 
 def _slope_row(settings: Settings, counts: list[Row]) -> Row:
     exponent = slope([log(row.parameters["n"]) for row in counts], [log(row.simulated) for row in counts])
-    return bound(
+    return compare_to_bounds(
         "slope of log messages over log n",
         {},
         exponent,
@@ -122,7 +122,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
         Axis("messages a decision", scale="log"),
         [
             Line(COSTS.formula, sizes, [COSTS.messages(n) for n in sizes], series=0),
-            points("counted", having(rows, "messages a decision"), "n", series=0),
+            points("counted", select_rows(rows, "messages a decision"), "n", series=0),
         ],
         caption="Points: messages that the real engines sent for a decision. Line: Castro and Liskov's normal case.",
     )

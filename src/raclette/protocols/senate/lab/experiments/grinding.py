@@ -11,7 +11,7 @@ The random functions are ideal; all else is the protocol's code.
 At each height a *seed* determines the voting *seats* and each holder's lottery *ticket*. The best ticket's holder, the
 *director*, writes the block and draws the next seed. A *lot* is a verifiable random output for an input `alpha`. A
 *name* is a node id. Each `Row` of the result compares a measured share with a prediction (`compare`) or a limit
-(`bound`).
+(`compare_to_bounds`).
 """
 
 from collections.abc import Callable
@@ -20,7 +20,7 @@ from math import log, sqrt
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.statistics import SIGMAS, bound, compare, ends
+from raclette.lab.experiments.statistics import SIGMAS, compare, compare_to_bounds, interval_ends
 from raclette.lab.figures import Axis, Bars, Figure
 from raclette.lab.report.statistics import batched_share
 from raclette.primitives.hashing import sha256
@@ -184,7 +184,7 @@ def _rows(settings: Settings, strategy: str, share: float, seats: list[float], b
     for quantity, values, trials in (("seats", seats, senate_size), ("blocks", blocks, 1)):
         # The choice of a seed at one height affects the next height, so the interval comes from batch means.
         estimate = batched_share([[round(value * trials) for value in values]], trials)
-        mean, interval, sigma = estimate.value, ends(estimate), sqrt(share * (1 - share) / (heights * trials))
+        mean, interval, sigma = estimate.value, interval_ends(estimate), sqrt(share * (1 - share) / (heights * trials))
         name, point = f"share of {quantity}, {strategy}", {"share": share, "names": settings.whole("names")}
         noise = SIGMAS * sigma
         if strategy == "contents" or (strategy, quantity) in (("block hash", "blocks"), ("parent ticket", "seats")):
@@ -202,7 +202,7 @@ def _rows(settings: Settings, strategy: str, share: float, seats: list[float], b
             )
         elif strategy in ("abstain", "lead"):
             gain, grounds = (abstaining if strategy == "abstain" else leading)(share, senate_size)[quantity]
-            rows[quantity] = bound(
+            rows[quantity] = compare_to_bounds(
                 name,
                 point,
                 mean,
@@ -215,7 +215,7 @@ def _rows(settings: Settings, strategy: str, share: float, seats: list[float], b
             )
         else:
             grounds = "what the rule is for: without it the gain is beyond 4 sigma"
-            rows[quantity] = bound(
+            rows[quantity] = compare_to_bounds(
                 name,
                 point,
                 mean,

@@ -10,7 +10,7 @@ from math import sqrt
 from raclette.chain.validator_registry import Member
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import points
-from raclette.lab.experiments.statistics import binomial_tolerance, bound, compare, wilson
+from raclette.lab.experiments.statistics import binomial_tolerance, compare, compare_to_bounds, wilson_interval
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import IdealSignatures, Lot
@@ -78,7 +78,7 @@ def _rows(settings: Settings, quantity: str, stakes: tuple[int, ...], counts: li
                 f"share of {quantity}",
                 {"holder": holder, "stake": stake},
                 hits / trials,
-                wilson(hits, trials),  # the confidence interval
+                wilson_interval(hits, trials),  # the confidence interval
                 published=share,
                 tolerance=binomial_tolerance(share, trials),
                 grounds=f"4 sigma of the {quantity}",
@@ -90,7 +90,7 @@ def _rows(settings: Settings, quantity: str, stakes: tuple[int, ...], counts: li
     expected = [trials * stake / total for stake in stakes]
     chi_square = sum((hits - mean) ** 2 / mean for hits, mean in zip(counts, expected, strict=True))
     rows.append(
-        bound(
+        compare_to_bounds(
             f"chi-square of {quantity}",
             {"degrees": len(stakes) - 1},
             chi_square,
