@@ -144,7 +144,7 @@ EXPERIMENT = Experiment(
         Parameter("draws", "intervals drawn", 100_000, 100, 5_000_000, quick=20_000, whole=True),
         Parameter("nodes", "engines that mine", 8, 1, 100, quick=4, whole=True),
         Parameter(
-            "engine_blocks", "blocks that they make; 10 and fewer: none", 4_000, 0, 100_000, quick=500, whole=True
+            "engine_blocks", "blocks mined by engines; skipped if 10 or fewer", 4_000, 0, 100_000, quick=500, whole=True
         ),
     ),
     run=run,

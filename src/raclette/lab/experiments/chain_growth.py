@@ -115,7 +115,7 @@ EXPERIMENT = Experiment(
     parameters=(
         Parameter(
             "load",
-            "blocks found while one travels: lambda D",
+            "block rate times network delay (lambda D)",
             (0.001, 0.01, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10),
             1e-6,
             100,

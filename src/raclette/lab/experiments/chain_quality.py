@@ -164,7 +164,7 @@ EXPERIMENT = Experiment(
         Parameter("alpha", "attacker's share", (0.1, 0.2, 0.25, 0.3, 1 / 3, 0.4, 0.45), 0.01, 0.49, quick=(0.25, 0.4)),
         Parameter("blocks", "blocks found in a run", 4_000_000, 10_000, 10**9, quick=200_000, whole=True),
         Parameter(
-            "engine_blocks", "blocks found around the engine's tree", 50_000, 0, 10_000_000, quick=5_000, whole=True
+            "engine_blocks", "blocks mined with the real fork choice", 50_000, 0, 10_000_000, quick=5_000, whole=True
         ),
     ),
     run=run,

@@ -78,7 +78,9 @@ def run(settings: Settings, progress: Progress) -> Result:
     rows: list[Row] = []
     for number, (p, n) in enumerate(grid):
         if population and n > population:
-            raise ConfigError(f"n: {n} members of {population}; accepted are at most as many as the population")
+            raise ConfigError(
+                f"n: a committee of {n} exceeds the population of {population}; lower n or raise population"
+            )
         progress(number / len(grid), f"p = {p:g}, n = {n}")
         rows += _rows_for_point(settings, p, n, population)
     return Result(tuple(rows), (_figure(settings, rows),))

@@ -65,10 +65,11 @@ class Parameter:
     def check(self, values: Sequence[Number]) -> Value:
         """Return the values after checking their count and bounds. Raises ConfigError."""
         if len(values) > (LIST_MAX if self.many else 1):
-            raise ConfigError(f"{self.name}: {len(values)} values; accepted are {self.accepted}")
+            limit = f"at most {LIST_MAX}" if self.many else "only one"
+            raise ConfigError(f"{self.name}: {len(values)} values are too many; give {limit}")
         for value in values:
             if not self.low <= value <= self.high or (self.whole and value != int(value)):
-                raise ConfigError(f"{self.name}: {value}; accepted are {self.accepted}")
+                raise ConfigError(f"{self.name}: {value} is not allowed; accepted are {self.accepted}")
         checked = tuple(int(value) if self.whole else value for value in values)
         return checked if self.many else checked[0]
 
@@ -76,7 +77,7 @@ class Parameter:
     def accepted(self) -> str:
         """A description of the accepted values."""
         kind = "whole numbers" if self.whole else "numbers"
-        lists = f", up to {LIST_MAX} of them parted by commas" if self.many else ""
+        lists = f", up to {LIST_MAX} of them separated by commas" if self.many else ""
         return f"{kind} from {self.low:g} to {self.high:g}{lists}"
 
 
@@ -84,7 +85,7 @@ def _number(text: str, parameter: Parameter) -> Number:
     try:
         exact = Fraction(text)
     except (ValueError, ZeroDivisionError):
-        raise ConfigError(f"{parameter.name}: {text!r}; accepted are {parameter.accepted}") from None
+        raise ConfigError(f"{parameter.name}: {text!r} is not a number; accepted are {parameter.accepted}") from None
     return int(exact) if exact.denominator == 1 and parameter.whole else float(exact)
 
 
@@ -100,7 +101,7 @@ class Settings:
         """Return a single number."""
         value = self.values[name]
         if isinstance(value, tuple):
-            raise Misuse(f"{name} is a list")
+            raise Misuse(f"the parameter {name} is a list; read it with numbers() or wholes()")
         return float(value)
 
     def whole(self, name: str) -> int:

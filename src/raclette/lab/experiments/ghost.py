@@ -239,10 +239,10 @@ EXPERIMENT = Experiment(
     claim="Load makes the longest chain easier to outgrow; against GHOST an attacker needs half of the power.",
     papers=(SECURITY,),
     parameters=(
-        Parameter("load", "blocks found while one travels: lambda D", (0.1, 0.5, 1, 2, 5), 0.001, 20, quick=(0.5, 2)),
+        Parameter("load", "block rate times network delay (lambda D)", (0.1, 0.5, 1, 2, 5), 0.001, 20, quick=(0.5, 2)),
         Parameter("blocks", "honest blocks of a race", 2_000, 200, 20_000, quick=600, whole=True),
         Parameter("nodes", "engines in the network; 0: none", 60, 0, 1_000, quick=20, whole=True),
-        Parameter("network_blocks", "blocks that they find", 500, 50, 100_000, quick=150, whole=True),
+        Parameter("network_blocks", "blocks mined in the network", 500, 50, 100_000, quick=150, whole=True),
         Parameter("runs", "races", 8, 2, 1_000, quick=4, whole=True),
     ),
     run=run,

@@ -111,7 +111,7 @@ EXPERIMENT = Experiment(
     parameters=(
         Parameter("n", "nodes", (100, 1_000, 10_000, 100_000), 2, 1_000_000, quick=(100, 1_000), whole=True),
         Parameter("degree", "links that each node opens", 8, 2, 64, whole=True),
-        Parameter("runs", "runs of each", 50, 2, 1_000, quick=20, whole=True),
+        Parameter("runs", "runs for each number of nodes", 50, 2, 1_000, quick=20, whole=True),
     ),
     run=run,
 )

@@ -91,7 +91,7 @@ def _run(
         **more,
     )
     if not report.complete:
-        raise InvariantBroken(f"{n} replicas of {protocol} decided {len(report.decisions)} blocks, and not all")
+        raise InvariantBroken(f"{n} replicas of {protocol} did not finish; they decided {len(report.decisions)} blocks")
     return report
 
 

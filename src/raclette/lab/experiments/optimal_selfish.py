@@ -211,7 +211,7 @@ EXPERIMENT = Experiment(
         Parameter(
             "alpha", "attacker's share", (0.25, 0.3, 1 / 3, 0.35, 0.375, 0.4, 0.45), 0.01, 0.475, quick=(0.25, 0.35)
         ),
-        Parameter("gamma", "part of the honest who side with the attacker", (0, 0.5, 1), 0, 1, quick=(0,)),
+        Parameter("gamma", "share of honest miners on the attacker's branch in a tie", (0, 0.5, 1), 0, 1, quick=(0,)),
         Parameter("top", "blocks after which a race is cut off; the paper has 95", 80, 10, 200, quick=50, whole=True),
         Parameter(
             "blocks", "blocks found when the policy is executed", 4_000_000, 10_000, 10**9, quick=200_000, whole=True

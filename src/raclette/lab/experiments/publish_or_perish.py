@@ -85,9 +85,9 @@ EXPERIMENT = Experiment(
     papers=(ZHANG_PRENEEL,),
     parameters=(
         Parameter("alpha", "attacker's share", (0.25, 0.3, 0.35, 0.4, 0.45, 0.48), 0.01, 0.49, quick=(0.3, 0.35)),
-        Parameter("k", "lead with which a branch wins at any weight", (3,), 1, 64, whole=True),
+        Parameter("k", "lead in blocks with which a branch wins, whatever its weight", (3,), 1, 64, whole=True),
         Parameter("depth", "blocks after which a race is cut off", 12, 4, 20, quick=8, whole=True),
-        Parameter("blocks", "blocks found among engines", 50_000, 1_000, 1_000_000, quick=1_000, whole=True),
+        Parameter("blocks", "blocks mined by real engines", 50_000, 1_000, 1_000_000, quick=1_000, whole=True),
     ),
     run=run,
     departures=RACE_DEPARTURES,

@@ -218,19 +218,24 @@ EXPERIMENT = Experiment(
     parameters=(
         Parameter("alpha", "attacker's share", (0.1, 0.2, 0.25, 0.3, 0.35, 0.4, 0.45), 0.01, 0.495, quick=(0.2, 0.35)),
         Parameter(
-            "gamma", "part of the honest who side with the attacker", (0, 0.25, 0.5, 0.75, 1), 0, 1, quick=(0.5,)
+            "gamma",
+            "share of honest miners on the attacker's branch in a tie",
+            (0, 0.25, 0.5, 0.75, 1),
+            0,
+            1,
+            quick=(0.5,),
         ),
         Parameter("blocks", "blocks found in a run", 4_000_000, 10_000, 1_000_000_000, quick=200_000, whole=True),
         Parameter(
             "engine_blocks",
-            "blocks found around the engine's block trees",
+            "blocks mined with the real fork choice",
             20_000,
             0,
             10_000_000,
             quick=2_000,
             whole=True,
         ),
-        Parameter("world_blocks", "blocks found among whole engines", 5_000, 0, 10_000_000, quick=800, whole=True),
+        Parameter("world_blocks", "blocks mined by real engines", 5_000, 0, 10_000_000, quick=800, whole=True),
     ),
     run=run,
     departures=RACE_DEPARTURES,

@@ -152,7 +152,7 @@ EXPERIMENT = Experiment(
         ),
         Parameter(
             "gamma",
-            "part of the honest who side with the attacker",
+            "share of honest miners on the attacker's branch in a tie",
             tuple(i / 10 for i in range(10)),
             0,
             1,

@@ -75,7 +75,7 @@ class SelfishWorld:
     def _settle(self) -> None:
         """Count the decided race, and start the next at the common head."""
         if self._near.head != self._far.head:
-            raise InvariantBroken("a decided race with two heads")
+            raise InvariantBroken("the race has ended, but the two groups of honest miners have different heads")
         cursor = self._blocks.known[self._near.head]
         self.length += cursor.number - self._fork.number
         new_fork = cursor

@@ -90,11 +90,11 @@ EXPERIMENT = Experiment(
     claim="Rewards for uncles lower the share from which selfish mining pays, unless the difficulty counts uncles.",
     papers=(NIU_FENG,),
     parameters=(
-        Parameter("gamma", "part of the honest who side with the attacker", (0.5,), 0, 1),
+        Parameter("gamma", "share of honest miners on the attacker's branch in a tie", (0.5,), 0, 1),
         Parameter("flat_eighths", "an uncle's reward in eighths; 0: Ethereum's", (0, 4), 0, 8, quick=(4,), whole=True),
         Parameter("uncles_count", "1: the difficulty rule counts uncles too", (0, 1), 0, 1, quick=(0,), whole=True),
         Parameter("depth", "blocks after which a race is cut off", 40, 4, 80, quick=12, whole=True),
-        Parameter("blocks", "blocks found among engines", 10_000, 1_000, 1_000_000, quick=1_000, whole=True),
+        Parameter("blocks", "blocks mined by real engines", 10_000, 1_000, 1_000_000, quick=1_000, whole=True),
     ),
     run=run,
     departures=RACE_DEPARTURES,

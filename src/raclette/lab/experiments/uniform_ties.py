@@ -55,9 +55,9 @@ EXPERIMENT = Experiment(
     papers=(EYAL_SIRER, UPPER_BOUND_SOURCE),
     parameters=(
         Parameter("alpha", "attacker's share", (0.25, 0.35, 0.4), 0.01, 0.475, quick=(0.35,)),
-        Parameter("gamma", "part of the honest who receive the attacker's block first", (0, 1), 0, 1, quick=(0,)),
+        Parameter("gamma", "share of honest miners that get the attacker's block first", (0, 1), 0, 1, quick=(0,)),
         Parameter("depth", "blocks after which the best attack ends a race", 40, 4, 120, whole=True),
-        Parameter("blocks", "blocks found among engines", 10_000, 1_000, 1_000_000, quick=1_000, whole=True),
+        Parameter("blocks", "blocks mined by real engines", 10_000, 1_000, 1_000_000, quick=1_000, whole=True),
     ),
     run=run,
     departures=RACE_DEPARTURES,
