@@ -49,7 +49,7 @@ def with_client(client: Client, work: Callable[[Client], Awaitable[R]]) -> R:
     async def run() -> R:
         async with client:
             try:
-                await check_horizon(client)
+                await check_horizon(client)  # asks whether the node is behind
                 result = await work(client)
                 # The node was unsure whether it is up to date. Ask again, so that no obsolete warning is printed.
                 if command_horizon().doubted is not None:

@@ -59,7 +59,7 @@ class Help(TypedDict):
 
 
 def describe(path: Words, command: Any) -> Help:
-    """Return the help of the command or group at `path`."""
+    """Return the help of the command or group at `path`. `command` is the object that Typer has built for it."""
     is_group = hasattr(command, "commands")
     types = {} if is_group else get_type_hints(command.callback)
     arguments, options = {}, {}
@@ -110,7 +110,7 @@ def _describe_parameter(parameter: Any) -> str:
     default = parameter.default.value if isinstance(parameter.default, Enum) else parameter.default
     if isinstance(parameter.show_default, str):
         default = parameter.show_default
-    elif default is True and parameter.secondary_opts:
+    elif default is True and parameter.secondary_opts:  # a pair of flags, such as --wait and --no-wait
         default = parameter.opts[0]
     elif isinstance(default, float):
         default = f"{default:g}"
@@ -151,6 +151,7 @@ def help_of(path: Words, command: Any) -> str:
 
 def _wrap(text: str, width: int) -> list[str]:
     """Wrap between words, but not within a note such as "[default: 4]"."""
+    # A NUL stands in for the note's space while the text is wrapped.
     joined = re.sub(r"(\[(?:default|env):) ", "\\1\0", text)
     lines = textwrap.wrap(joined, width, break_long_words=False, break_on_hyphens=False)
     return [line.replace("\0", " ") for line in lines]

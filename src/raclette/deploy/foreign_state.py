@@ -70,6 +70,7 @@ def hex_in(text: str) -> str | None:
 def parse_state(text: str) -> Any:
     """Parse JSON, a JSON-RPC response's result, or one account per line as `geth dump` writes. Raises TextError."""
     lines = text.strip().split("\n", 2)
+    # A second object that begins on the second line reveals the format of `geth dump`.
     if len(lines) > 1 and lines[0].rstrip().endswith("}") and lines[1].startswith("{"):
         return _parse_geth_dump(text)
     document = parse_json(text, _without_repeated_keys)
@@ -116,7 +117,7 @@ def accounts_in(document: Any) -> Mapping[str, Any] | None:
         return None
     return (
         {address: _convert_geth_account(address, entry) for address, entry in accounts.items()}
-        if "root" in document
+        if "root" in document  # the state root, which marks a dump of geth
         else accounts
     )
 

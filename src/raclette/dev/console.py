@@ -113,6 +113,7 @@ def block_output(
     with suppress(_StepLimit, Refused):
         ledger.advance((), context, state)  # runs only what precedes the block's transactions
         for message, lines in zip(messages, outputs, strict=True):
+            # `strict` checks payment and nonce, from which a `free` message is exempt.
             ledger.call_and_write(
                 message, context, state, strict=not message.free, watcher=_ConsoleWatcher(lines, steps)
             )

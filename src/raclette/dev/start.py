@@ -1,7 +1,8 @@
 """Startup of a development chain: new, from a state file, from its data folder, or as a fork.
 
 `raclette dev` and `raclette.testing` call `start`. A *fork* continues a remote node's chain after the *fork block*. Its
-`Origin` fetches that chain's state on demand and caches it in a file.
+`Origin` fetches that chain's state on demand and caches it in a file. `Origin.run_fetching` repeats a function
+until no state is missing. Startup disconnects the origin, because its next fetch may run in another event loop.
 """
 
 import json
@@ -188,6 +189,6 @@ async def _reopen_origin(options: StartOptions, genesis: Genesis, cache_file: Pa
         fork_block, DiskCache(cache_file, warn), ForkClient(options.url, warn) if options.url else None, warn
     )
     if options.url is not None:
-        await origin.check()
+        await origin.check()  # raises unless the node has the same chain id and fork block
         await origin.disconnect()
     return origin

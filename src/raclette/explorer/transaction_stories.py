@@ -61,7 +61,7 @@ def _as_logged(story: Story, transaction: Transaction, call: Decoded, outcome: O
     A call can succeed and yet move less than it requested, or nothing.
     """
     function, contract = call.entry.name, transaction.detail.to
-    *accounts, requested = call.values
+    *accounts, requested = call.values  # the last account is the recipient, or the spender of an approval
     source = {"mint": ZERO_ADDRESS, "transferFrom": accounts[0]}.get(function, transaction.sender)
     event = "Approval" if function == "approve" else "Transfer"
     # Compare all fields of each `TokenEvent` but the last, which is the amount.

@@ -65,6 +65,8 @@ def make_genesis(
         }
         supported = declaration.parameters.model_fields
         if written_out:
+            # Only early releases default to a fixed difficulty. Use PACE if the protocol can pause mining while there
+            # is no data ("mine_empty"), unless the program has chosen a difficulty rule.
             del defaults["difficulty_rule"]
             if "mine_empty" in supported and "difficulty_rule" not in settings:
                 defaults |= PACE | {"minimum_difficulty": settings.get("initial_difficulty", DIFFICULTY)}
@@ -80,17 +82,17 @@ def make_genesis(
             for node_id in members
         }
     if written_out:
-        # Leave out the timeouts for real networks (`deployed`) and "alternate", unless the program has set them. Peers
-        # of earlier releases compute their genesis without them.
+        # Leave out the timeouts for real networks (`deployed`) and "alternate" (the order of leaders), unless the
+        # program has set them. Peers of earlier releases compute their genesis without them.
         omitted = {*declaration.parameters.deployed, "alternate"} - settings.keys()
         settings = {
             key: value for key, value in declaration.parameters.written_out(settings).items() if key not in omitted
         }
     ledger_parameters: dict[str, Any] = {} if valid is None else {"rule": rule_name(valid)}
-    # A program with a fixed difficulty links with peers of versions that know no `maxDepth` (python-library.md).
+    # With a fixed difficulty, omit `maxDepth`, so that releases without it can still connect (python-library.md).
     if valid is not None and written_out and settings.get("difficulty_rule") != "fixed":
         ledger_parameters["maxDepth"] = DEPTH_MAX
-    # Only on request, since peers of versions without this parameter would not link.
+    # Limit the rule's steps only if it has the attribute `steps_max`: releases without the limit could not connect.
     if written_out and hasattr(valid, "steps_max"):
         ledger_parameters[STEP_LIMIT] = True
     return Genesis(
@@ -104,7 +106,7 @@ def make_genesis(
 
 def recall_genesis(database: Path, new: Genesis, former: Genesis, ledger: Any) -> Genesis:
     """Return the genesis of the chain in `database` by `find_genesis`. Raises StoreRefused, StoreDamaged."""
-    if new == former or not (database / "CURRENT").exists():
+    if new == former or not (database / "CURRENT").exists():  # every RocksDB database has this file
         return new
     store, stored = open_existing(database)
     store.close()
@@ -114,7 +116,8 @@ def recall_genesis(database: Path, new: Genesis, former: Genesis, ledger: Any) -
 def find_genesis(genesis_hash: bytes | None, new: Genesis, former: Genesis, ledger: Any) -> Genesis:
     """Return the genesis with this block hash, so that chains of earlier versions continue; `new` if none fits.
 
-    Candidates are `former` (made without `written_out`) with each subset of the values that `new` writes out.
+    `new` and `former` are the results of `make_genesis` with and without `written_out`. The candidates are `former`
+    with each subset of the protocol parameters that differ in `new`.
     """
     if genesis_hash is None or new == former:
         return new

@@ -41,6 +41,7 @@ class PeerTransport(TlsTransport):
     def renew_address(self, tracker: bytes) -> tuple[str, int]:
         """Listen on all interfaces if other machines can reach the tracker; return the address to announce."""
         link = self.live_link(tracker)
+        # `finds_address` is true once the peer listens on all interfaces and advertises no fixed address.
         if self.follows_tracker and not self.finds_address and link is not None and link.hello is not None:
             dialled = "" if link.dialled is None else link.dialled.host
             # The hello of a tracker that listens on all interfaces has no host.
@@ -51,6 +52,7 @@ class PeerTransport(TlsTransport):
         return super().renew_address(tracker)
 
     async def _listen_at(self, host: str) -> None:
+        """Move the listening socket to `host`, on the same port; return to loopback if that fails."""
         await self._listener.release()
         if self._stopping:
             return
@@ -74,13 +76,14 @@ class PeerTransport(TlsTransport):
         missing permission to connect to `peer`.
         """
         new, refused = self.counters.refusals - before, f"refused-{NOT_PERMITTED}"
+        # The counters do not say who refused; `obstacles` has the last refusal of each unlinked peer.
         if refused in new and (why := self.obstacles().get(peer, "")).startswith(refused):
             return why
         return next((f"{reason}: {_PERMANENT_REFUSALS[reason]}" for reason in new if reason in _PERMANENT_REFUSALS), "")
 
 
 async def identify(seed: bytes, host: str, port: int) -> bytes:
-    """Return the authenticated node id at the address. Raises OSError, PeerFault."""
+    """Return the authenticated node id at the address. `seed` is our private key. Raises OSError, PeerFault."""
     context = context_for(seed, server=False)
     _, writer = await asyncio.open_connection(host, port, ssl=context, server_hostname="raclette")
     try:

@@ -49,7 +49,7 @@ class Committees:
             "next": self._elected_json(rotation, rotation.in_charge, rotation.leader, self._view.head.number + 1),
             "days": [self._day_json(day) for day in rotation.days],
             "minedHeight": rotation.mined,
-            "changeDue": rotation.due,
+            "changeDue": rotation.due,  # the mined height of the next election or handover
         }
 
     def of_block(self, header: Header, *, with_stakes: bool = True) -> Json | None:

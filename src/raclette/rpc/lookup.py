@@ -6,6 +6,9 @@ after that class resolve block references and test what the chain's ledger (its 
 Worker threads read snapshots instead of the node's live state. A `FrozenState` is a snapshot of a recent state. A
 `PastState` is an older state, which must first be rebuilt from the history. The *pending* block is a preview of the
 next block, built from the mempool; it is not in the chain, so lookups check its cache first.
+
+A `NodeView` gives read access to the node; only a view that `has_snapshots` offers snapshots and the node's caches.
+`view.first` is the oldest block that the node keeps, or 0 if it has pruned none. `caller` names the RPC client.
 """
 
 import asyncio
@@ -191,6 +194,7 @@ class Lookup:
             return executed.receipts
         receipts = None
         if block.header.gas_used > RECEIPTS_IN_PLACE_GAS:
+            # Read a large block's receipts in the helper thread, through the snapshot of the head.
             head = view.head.hash
             frozen = self._frozen.get(head, view.frozen) if has_snapshots(view) else None
             receipts = None if frozen is None else await self.run_in_helper(lambda: frozen.receipts(block.hash))
@@ -267,7 +271,7 @@ def in_memory(view: NodeView, block: Block) -> Executed | None:
 
 def find_header(view: NodeView, ref: BlockRef) -> Header | None:
     """Return the header that `ref` names, or None."""
-    if ref.made is not None:
+    if ref.made is not None:  # the pending block
         return ref.made.header
     if ref.hash is not None:
         header = view.header(ref.hash)
@@ -295,6 +299,7 @@ def first_reorganisable(view: NodeView, first: int, last: int) -> int:
 def on_branch(view: NodeView, first: int, last: int, *, newest_first: bool = False) -> Iterator[Header]:
     """Iterate over the canonical headers `first` to `last` as of now, even if the chain reorganises meanwhile."""
     movable = first_reorganisable(view, first, last)
+    # Read the headers that may be replaced now, and the older ones only as the caller iterates.
     newest = [view.canonical(number) for number in range(movable, last + 1)]
     if newest_first:
         return filter(None, chain(newest[::-1], map(view.canonical, range(movable - 1, first - 1, -1))))
@@ -325,7 +330,7 @@ def state_not_kept(view: NodeView, header: Header) -> Exception:
 
 def find_block(view: NodeView, ref: BlockRef) -> Block | None:
     """Return the block that `ref` names, or None."""
-    if ref.made is not None:
+    if ref.made is not None:  # the pending block
         return ref.made
     header = find_header(view, ref)
     return None if header is None else view.block(header.hash)

@@ -124,11 +124,11 @@ ACCOUNTS = Kind(
     "State overrides by address: `balance`, `nonce`, `code`, and `stateDiff` (slots that differ) or "
     "`state` (all slots); for precompiles also `movePrecompileToAddress`.",
     read_accounts,
-    {},
+    example={},
 )
 BLOCK_FIELDS = Kind(
     "block fields",
     "Block overrides: `number`, `time`, `gasLimit`, `feeRecipient`, `prevRandao`, `baseFeePerGas`, `blobBaseFee`.",
     read_block_fields,
-    {},
+    example={},
 )

@@ -20,7 +20,7 @@ _DEVELOPMENT_CLIENTS = ("anvil", "hardhat", "ganache")
 
 
 async def status_of(client: RpcClient) -> dict[str, Any]:
-    """Return `raclette_status`; at a page's port, only its `capabilities`, `finalized` and `first`."""
+    """Return `raclette_status`; at a page's port, only its `capabilities`, `finalized` and `first` (oldest block)."""
     shared = ("capabilities", "finalized", "first")
     return dict(
         await _call_with_page_fallback(client, lambda page: {key: page[key] for key in shared}, "raclette_status")

@@ -37,7 +37,7 @@ class OtherChain(RacletteError):
 class Pin:
     """What the wallet knows of a trusted chain.
 
-    - `rules`: its genesis without the accounts; None until that has been verified.
+    - `rules`: its genesis without the accounts; None until the wallet has verified the genesis.
     - `nodes`: its RPC addresses.
     - `borders`: the encoded changes of its validator set that the wallet has verified.
     - `resets`: encoded changes that operators made without a vote, and that the user has accepted.
@@ -61,7 +61,7 @@ def parse_fingerprint(text: str) -> bytes:
 def node_of(url: str) -> str:
     """Return an RPC address as pins store it: normalised, and without login and fragment."""
     node = re.sub("//[^/]*@", "//", as_url(url), count=1).partition("#")[0]
-    node = re.sub("^[^/]*//[^/?]*", lambda origin: origin[0].lower(), node)
+    node = re.sub("^[^/]*//[^/?]*", lambda origin: origin[0].lower(), node)  # lower-case scheme and host
     return node.rstrip("/").replace("//localhost:", "//127.0.0.1:")
 
 
@@ -141,7 +141,7 @@ class Pins:
                 raise OtherChain(f"{claim}, not that of --fingerprint, 0x{given.hex()}")
             return self.find(shown) or Pin(shown)
         pins = self.all()
-        if not pins and (url or self.trusts(shown)):
+        if not pins and (url or self.trusts(shown)):  # any node, or a receipt of a remembered sample chain
             return Pin(shown)
         expected = [pin for pin in pins if url and node_of(url) in pin.nodes] or pins
         for pin in expected:
@@ -183,6 +183,7 @@ class Pins:
                 return
             current = stored or Pin(after.fingerprint)
             adds_address = (is_first or not is_given) and not is_sample and self.chain_at(node) is None
+            # True if another command has stored borders meanwhile, and has got at least as far as this one.
             has_newer_borders = current.borders != before.borders and len(current.borders) >= len(after.borders)
             merged = Pin(
                 current.fingerprint,
@@ -263,10 +264,10 @@ async def pin_first_use(client: RpcClient, wallet: Path) -> None:
     with suppress(RacletteError, OSError, LookupError, TypeError, ValueError, AttributeError):
         if wallet.is_dir() and pins.is_empty:
             async with asyncio.timeout(FIRST_USE_S):
-                answer = await client.call("raclette_terms")
+                answer = await client.call("raclette_terms")  # has a "proof" if the chain can be verified
                 is_sample = await is_sample_chain(client)
             pin = Pin(parse_fingerprint(answer["proof"]["genesis"]))
             if is_sample:
                 pins.remember_sample(pin.fingerprint)
             elif pins.chain_at(client.url) in (None, pin.fingerprint):
-                pins.remember(pin, pin, client.url)
+                pins.remember(pin, pin, client.url)  # creates the first pin, with nothing verified yet

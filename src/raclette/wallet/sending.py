@@ -102,6 +102,7 @@ async def send_once(
     and of the steps pass through.
     """
     record.open(is_new=again)
+    # Take over a transaction that an earlier release has recorded in its format.
     if not again and not record.transactions and (legacy := record.read_legacy_transaction()) is not None:
         record.migrate(legacy, is_of_this_chain=await is_known(client, legacy))
     # A transaction that was refused earlier may have arrived all the same. If so, it returns to the record.
@@ -114,12 +115,14 @@ async def send_once(
     if may_be_new and record.is_old and not is_named and len(included) == len(steps) and all(included.values()):
         record.drop(*included)
         included = {}
+    # For each step, use the transaction that is in a block, or else resume the recorded one, or else sign a new one.
     submitted: dict[int, dict[str, Any]] = {}
     for step, submit in enumerate(steps):
         sent = included.get(step)
         if sent is None and step in record.transactions:
             sent = await _resume(client, record, step, refuses_pending and not is_named)
         if sent is None:
+            # An --id already tells equal payments apart, so an equal pending transaction does not stop the step.
             async with record.lock_account():
                 sent = await submit(StepRecorder(record, step, again or is_named, refused=refused.get(step)))
         if sent is not None:
@@ -177,6 +180,7 @@ async def _resume(client: RpcClient, record: Record, step: int, refuses_pending:
                 raise Refused("outcome-unknown", message) from None
         else:
             return sent
+    # The node already had the transaction, in a block or pending.
     included = await in_block(client, sent)
     if included is None and refuses_pending:
         raise AlreadyPending(sent["hash"])
@@ -223,6 +227,7 @@ async def _is_spent_by_another(client: RpcClient, account: bytes, sent: Sent, co
         return False
     if isinstance(coin_before, dict):  # a node that has a block's state also has all later blocks
         return True
+    # Otherwise the coin must have been created between the node's oldest block (`first_in`) and `height`.
     if isinstance(receipt, dict):
         return first_in(status) <= int(receipt["blockNumber"], 16) <= height
     # Rewards and genesis balances have no receipt.
@@ -255,7 +260,10 @@ async def _final_height(client: RpcClient) -> int:
 
 
 async def _update_record(client: RpcClient, record: Record, results: dict[int, dict[str, Any]]) -> None:
-    """Update the record. A transaction that failed in a final block moved nothing, so its step may run again."""
+    """Update the record. A transaction that failed in a final block moved nothing, so its step may run again.
+
+    If the node's disk hangs, this instead changes `results` in place, to report every step as still waiting.
+    """
     if any("waits" in result for result in results.values()):
         return
     try:

@@ -39,7 +39,7 @@ class PageChanges:
             if head != self._cached_head and ELECTIONS in capabilities_of(context.view.ledger):
                 tallies = []
                 for name in query_head(context, "elections"):
-                    await asyncio.sleep(0)
+                    await asyncio.sleep(0)  # lets the node's other tasks run between queries
                     if (tally := query_head(context, "tally", name)) and not tally["final"]:
                         tallies.append(tally)
                 self._cached_head, self._tallies = head, tallies
@@ -57,6 +57,7 @@ class PageChanges:
 
     async def digest(self, context: Context, address: bytes, with_tallies: bool) -> str:
         """Return a text that changes with the account, its transactions and the elections, but not with each block."""
+        # The page sets `with_tallies` while it shows votes or the treasury; their figures then count as changes too.
         view, horizon = context.view, context.horizon()
         facts = [
             self._genesis_hash,
@@ -77,7 +78,8 @@ class PageChanges:
             facts += [member, is_due, with_tallies and query_head(context, "treasury")]
         with suppress(RpcError):  # without an index, the page has no history
             # The account's newest row in the address index is enough to detect a new transaction. If that row is left
-            # over from a reorganisation, the page merely reloads needlessly.
+            # over from a reorganisation, the page merely reloads needlessly. A `Place` is a position in the chain, and
+            # MET rows are transactions that involve the account other than as the sender.
             reader, end = await up_to_date(context), Place(view.head.number + 1, 0)
             newest_row = next(places(reader, (SENT, MET), address, Place(view.first, 0), end, newest=True), None)
             header = newest_row and header_at(context, newest_row.number)

@@ -80,6 +80,7 @@ def import_(
         return cached_passphrase[0]
 
     keys = [_read_key_file(file, ask) for file in key_files]
+    # Imported keystores normally keep their passphrase; plain keys need a new one.
     passphrase = new_passphrase(cached_passphrase[0] if cached_passphrase else None)
     _print_accounts([user_wallet.keep(one, key, passphrase) for one, key in zip(names, keys, strict=True)], json)
     if rpc:

@@ -133,10 +133,8 @@ async def _measure(chain_folder: Path, scratch: Path, blocks: int) -> dict[str, 
             raise ProcessFailed(
                 f"`raclette join` did not download the snapshot of block {blocks}: {join_output['sync']}"
             )
-        size_mb, starts = (
-            _megabytes(joined / "data" / "db"),
-            [await _start_times(joined) for _ in range(1 + STARTS)][1:],
-        )
+        size_mb = _megabytes(joined / "data" / "db")
+        _warm_up, *starts = [await _start_times(joined) for _ in range(1 + STARTS)]
     return {
         "database_mb": database_mb,
         "joined_database_mb": size_mb,
@@ -214,6 +212,7 @@ async def _running(folder: Path, sections: dict[str, Any], port: int = 0) -> Asy
     from raclette.deploy.local_network import LocalNode, write_toml
 
     folder.mkdir(exist_ok=True)
+    # The key of zeros is a placeholder that never reaches the process.
     node = LocalNode(folder.name, folder, bytes(32), "127.0.0.1")
     node.forks = False  # an operator's start includes the imports
     network = sections.get("network", {}) | {"listen": f"127.0.0.1:{port}"}

@@ -247,5 +247,6 @@ def _show(experiment: "Experiment", result: "Result", files: Sequence[Path]) -> 
 def _cells(row: "Row") -> tuple[str, ...]:
     at = ", ".join(f"{name} {value:g}" for name, value in row.parameters.items())
     published = "-" if row.published is None else f"{row.relation} {row.published:,.6g}".lstrip()
+    # Flag references that we computed ourselves, or whose source is unchecked.
     published += f" ({row.origin})" if row.origin in ("own", "unchecked") else ""
     return row.quantity, at, f"{row.simulated:,.6g}", published, f"{row.tolerance:.2g}", row.verdict

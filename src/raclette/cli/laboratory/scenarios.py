@@ -2,7 +2,8 @@
 
 A *scenario* is a TOML file that defines a simulated network, its workload and its faults; the *library* is the set that
 comes with Raclette. Its *fidelity* says how much of each node is simulated ("full": all of it), and its *liars* are
-Byzantine nodes. `put` holds the KEY=VALUE texts of --set.
+Byzantine nodes. `put` holds the KEY=VALUE texts of --set. A run is *beyond* if it has more liars than the protocol
+tolerates. `resolve` turns a scenario into the concrete nodes, liars and faults of one seed.
 
 Each seed gives an `Outcome`. The *verdict* sums them up as the document that --json prints. In it, "agreed" means that
 no run violated a property, "as_expected" that the result is what the file's `expect` says, and "answer" holds the
@@ -142,7 +143,7 @@ def check(
         "seeds": len(scenario.seeds),
         "liars": {f"n{node:02d}": str(spec) for node, spec in resolved.liars.items()},
         "faults": len(resolved.faults),
-        # Whether `raclette lab testbed` can run the whole scenario on real processes.
+        # Whether `raclette lab testbed` can run the whole scenario on real processes. `mischief` is clients' attacks.
         "on_processes": scenario.fidelity == "full"
         and not (resolved.liars or scenario.changes or scenario.workload.mischief)
         and all(plan.fault.on_processes for plan in resolved.faults),
@@ -166,7 +167,7 @@ class ScenarioRequest:
 
     def __init__(self, source: str, *, put: Sequence[str], beyond: bool, seed: int | None, seeds: int) -> None:
         """Read the scenario. `seeds` 0 means the file's count, or one if `seed` is given. Raises ConfigError."""
-        with importing():
+        with importing():  # pauses garbage collection
             from raclette.lab.scenario import open_scenario, read_scenario
 
         self.source, self.put, self.wants_beyond = source, list(put), beyond
@@ -255,6 +256,7 @@ def report_outcomes(
     """Print the verdict, write a report if there is a `folder`, and exit with the verdict's code.
 
     After an interruption (not `all_finished`), only verdict.json is written. `write_error` has earlier write errors.
+    `playback` is the page that replays the run, if the user has asked for one.
     """
     progress_text = f"{len(outcomes)} of {len(request.scenario.seeds)} runs had ended"
     if not outcomes:
@@ -282,7 +284,7 @@ def report_outcomes(
 
 
 def _run_seeds(request: ScenarioRequest, jobs: int, *, record: bool) -> "tuple[list[Outcome], bool]":
-    """Return the finished outcomes in seed order, and whether all finished."""
+    """Return the finished outcomes in seed order, and whether all finished. `record` keeps data for a report."""
     from raclette.lab.scenario import run_scenario, run_seed
     from raclette.system.usage import usable_cores
 
@@ -453,6 +455,6 @@ def _write_report_files(
 def _write_verdict(
     request: ScenarioRequest, summary: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path
 ) -> None:
-    """Write only verdict.json."""
+    """Write only verdict.json. The unused parameters make it interchangeable with `_write_report_files`."""
     out.mkdir(parents=True, exist_ok=True)
     (out / "verdict.json").write_text(jsonlib.dumps(summary, indent=1) + "\n", encoding="utf-8", newline="\n")

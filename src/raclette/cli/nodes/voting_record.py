@@ -83,23 +83,26 @@ def sign_again(
     with _stopped_database(path, needs_blocks=True) as (folder, store, identity):
         chain_genesis = matching_genesis(folder, genesis, store, identity)
         chain, _, engine, _ = open_chain_with_engine(store, chain_genesis)
-        terms, final = engine.terms if isinstance(engine, TermsEngine) else None, chain.finalized
+        terms = engine.terms if isinstance(engine, TermsEngine) else None
+        final = chain.finalized
         folder_metadata = read_metadata(folder.parent, identity.genesis_hash)
         # The id of the node that last ran on this database, or else in this folder; empty if it is unknown.
         node_id = read_stamp(store)[0] or (folder_metadata.node_id if folder_metadata else b"")
-        silence = silence_of(store, node_id, terms)
+        silence = silence_of(store, node_id, terms)  # why this database must not sign, if there is a reason
         if silence.is_replaced:
             raise StoreRefused(REPLACED)
-        # A salt is the mark of a lost record. A database that is older than the folder's last run lacks votes too.
+        # `silence.salt` is set while the record is marked as lost. A database that is older than the folder's last run
+        # lacks votes too, even without the mark.
         is_lost = keeps_votes(find_protocol(chain_genesis.protocol)) and (
             bool(silence.salt) or is_outdated(store, folder_metadata)
         )
         if not chain.head.number:
-            refuse_empty_chain(folder.parent, identity.genesis_hash)
+            refuse_empty_chain(folder.parent, identity.genesis_hash)  # raises if the node may once have had blocks
         if is_lost:
             lines = RISK if terms is None else (*RISK, _advice_in(terms.current, node_id))
             block = f"{final.number}:0x{final.hash.hex()}"
             say(*(line.format(block=block) for line in lines), to=errors if json else console)
+            # Warn of backups with blocks that this database lacks: first the uploaded ones, then the local copy.
             # On a server, `folder` is <node's folder>/data/db.
             later_backups = fetch_later_backups(folder.absolute().parent.parent, store, time.time())
             show_later_backups(later_backups)
@@ -111,8 +114,8 @@ def sign_again(
                 add_marks(folder.parent, [later_copy.last_hash])
             if later_backups is not None:
                 give_up(folder.parent, later_backups)
-            waive(store, terms)
-            accept_database(folder.parent, identity.genesis_hash, final.number)
+            waive(store, terms)  # removes the mark
+            accept_database(folder.parent, identity.genesis_hash, final.number)  # it no longer counts as outdated
     if json:
         status = "changed" if is_lost else "already"
         print_json({"status": status, "final": final.number, "final_hash": f"0x{final.hash.hex()}"})

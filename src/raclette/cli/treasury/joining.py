@@ -66,6 +66,7 @@ def join(
     account = user_wallet.find(sender or name) if sender or user_wallet.has(name) else None
     if account is None:
         user_wallet.check_free(name)
+    # Stop if the wallet expects another chain at this URL.
     at_node(rpc, lambda client: check_chain(client, user_wallet.folder))
     treasury = at_node(rpc, read_treasury)
     invitation = at_node(rpc, lambda client: _usable_invitation(client, ticket, account, name))
@@ -141,5 +142,5 @@ def _new_key(wallet: Wallet, name: str, rpc: str) -> AccountKey:
     passphrase = new_passphrase()
     account = wallet.create(name, passphrase)
     print_notes([f"Your key is in {account.path}; keep a copy."])
-    at_node(rpc, lambda client: accept_chain(client, wallet.folder))
+    at_node(rpc, lambda client: accept_chain(client, wallet.folder))  # may record this URL's chain in the wallet
     return wallet.unlock(account, passphrase)

@@ -81,7 +81,7 @@ def export_files(files: Mapping[str, bytes], target: Path) -> bool:
             file = Path(temporary, name)
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_bytes(body)
-        return _succeeds("sudo", "sh", "-c", _REPLACE_FOLDER, "sh", temporary, target)
+        return _succeeds("sudo", "sh", "-c", _REPLACE_FOLDER, "sh", temporary, target)  # the second "sh" is $0
 
 
 def install_site(folder: Path, host: str, sites: Path) -> None:

@@ -5,6 +5,7 @@ embedded data is escaped, so user input cannot become markup.
 
 `Scenes` is the recorded run, and each `Step` is a sentence of its narration. Steps of at least `Weight.TURN` are
 *turning points*. A message goes from its `teller` to the receivers in `heard`; `passed_on` marks a relayed one.
+`Scenes.said` has the messages, and `Scenes.news` the log entries on faults. An *actor* is a node or a group of nodes.
 """
 
 from base64 import b64encode
@@ -42,7 +43,8 @@ class Film:
     """The content of a film page.
 
     `intro` says what to look at, `outcome` how the run ended, and `command` reproduces the film. `quorum` is the number
-    of votes that decide, where each validator has one.
+    of votes that decide, where each validator has one. `broken` lists the violated properties, and `contents`
+    summarises the transactions of blocks.
     """
 
     title: str
@@ -171,6 +173,7 @@ def _select_messages(messages: Sequence[SentMessage], turns: Sequence[int]) -> S
     if _count_deliveries(messages) <= HEARD_MAX:
         return messages
 
+    # Lower sorts first: blocks before other messages, then by the distance to the nearest turning point.
     def priority(message: SentMessage) -> tuple[bool, int]:
         index = bisect(turns, message.sent)
         near = turns[max(0, index - 1) : index + 1]
@@ -225,7 +228,7 @@ def _draw_still(film: Film) -> str:
     scenes = film.scenes
     entries = sorted(_entries(scenes), key=lambda entry: entry.time)
     turns = [step.time for step in film.steps if step.weight >= Weight.TURN]
-    located = [each for each in film.broken if each.node >= 0 and each.time >= 0]
+    located = [each for each in film.broken if each.node >= 0 and each.time >= 0]  # negative means unknown
     violation = min(located, key=lambda each: each.time, default=None)
     moment = violation.time if violation is not None else min(turns, default=scenes.end // 2)
     start, end = diagram.around(entries, moment, led_to=0.5)  # half of the messages come before the moment

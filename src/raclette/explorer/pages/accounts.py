@@ -70,19 +70,17 @@ async def show(reader: Reader, name: str) -> PageContent:
     code = reader.code(address)
     delegate = delegate_of(code)  # the contract whose code an EIP-7702 account runs
     contract = await reader.contract(address) if code else None
-    token = await reader.token(address) if code else None
+    token = await reader.token(address) if code else None  # symbol and decimals; `profile` adds name and supply
     history = await read_account_history(reader, address, is_contract=bool(code))
     profile = await reader.caches.tokens.profile(reader.context, address) if token or history["has_transfers"] else None
-    account_name, kind = (
-        reader.name(address),
-        "Token" if profile else "Contract" if code and not delegate else "Account",
-    )
+    account_name = reader.name(address)
+    kind = "Token" if profile else "Contract" if code and not delegate else "Account"
     values = {
         "address": address,
         "name": account_name,
         "kind": kind,
         "own_name": (profile.name if profile else "") or (contract.name if contract else ""),
-        "announced": reader.announced_names(address),
+        "announced": reader.announced_names(address),  # names of the peers that claim this account, unverified
         "registered": reader.registered_name(address),
         "balance": reader.query_ledger("balance", address) or 0,
         "nonce": reader.query_ledger("nonce", address),

@@ -195,7 +195,7 @@ class MemoryBudget:
         self._holders: dict[str, set[Reservation]] = {}
         # Clients that hold more than half of their share.
         self.tight: set[str] = set()
-        # Set, and removed, when a client holds less than half of its share again.
+        # Set, and removed, when a client holds at most half of its share again.
         self._room_events: dict[str, asyncio.Event] = {}
 
     @property
@@ -270,7 +270,8 @@ class Closable(Protocol):
 class Connections:
     """Open connections by client. While there is room a client may exceed its share, as test suites do.
 
-    A full server closes the longest idle connection, or else the oldest one of the largest client.
+    A full server makes room by closing an idle connection, or else the oldest one of the client that has the most.
+    A client that has used up its share can only replace an idle connection of its own.
     """
 
     def __init__(self, total: int, share: float) -> None:

@@ -179,6 +179,7 @@ async def _prove_reads(context: Context, header: Header, read: Mapping[bytes, by
     slots: dict[bytes, list[int]] = {}
     for address, slot in map(slot_parts, filter(is_slot, read)):
         slots.setdefault(address, []).append(int.from_bytes(slot))
+    # The keys to prove in the state trie: the accounts whose slots were read, and all entries but slots and codes.
     keys = dict.fromkeys([*slots, *(key for key in read if not is_slot(key) and not is_code(key))])
     for count, key in enumerate(keys, 1):
         nodes = await lookup.prove(view, header, key)

@@ -30,7 +30,7 @@ def new_secret() -> str:
 def read_secret(text: str, what: str) -> str:
     """Return a typed secret without spaces and hyphens. Raises Misuse, which does not quote it."""
     letters = re.sub(r"[\s-]", "", text)
-    if len(letters) != SECRET_LETTERS or letters.strip(BASE58):
+    if len(letters) != SECRET_LETTERS or letters.strip(BASE58):  # something is left if a letter is not base 58
         accepted = f"{SECRET_LETTERS} letters and digits, none of them 0, O, I or l"
         raise Misuse(f"{what} is mistyped or incomplete: it has {len(letters)} characters; accepted: {accepted}")
     return letters

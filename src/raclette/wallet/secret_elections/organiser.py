@@ -86,7 +86,7 @@ async def close(session: Session, key: AccountKey) -> None:
 
 
 async def remove(session: Session, key: AccountKey, links: Sequence[Link]) -> None:
-    """Remove unused links. Like `extend` and `cancel`, it needs a chain with `corrections`."""
+    """Remove unused links. Like `extend` and `cancel`, it needs a chain whose genesis enables `corrections`."""
     accounts = sorted(link.key.address for link in links)
     for start in range(0, len(accounts), VOTERS_PER_ACTION_MAX):
         await session.send(key, Remove(session.name.encode(), tuple(accounts[start : start + VOTERS_PER_ACTION_MAX])))

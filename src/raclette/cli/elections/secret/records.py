@@ -68,7 +68,8 @@ def _checked_parts(audit: Audit) -> Iterator[str]:
 
     status = audit.board.status
     is_uncounted = status["phase"] in (VOID, CANCELLED)
-    # "election" is set once the trustees have made the key. "voted" counts voters; "ballots" includes repeated votes.
+    # "election" is set once the trustees have made the election's key, in the *ceremony*.
+    # "voted" counts voters; "ballots" includes repeated votes.
     yield "the ceremony" if status["election"] else "the announcement"
     if status["voted"]:
         kind = "counted ballot" if status["result"] else "uncounted ballot" if is_uncounted else "ballot"
@@ -123,7 +124,7 @@ def _verify_file(path: Path, reader: Reader, json: bool) -> None:
     pins = Pins(Wallet(reader.wallet).folder)
     fingerprint = None if reader.fingerprint is None else parse_fingerprint(reader.fingerprint)
     with _exit_if_invalid():
-        audit, chain = _check_file(path, pins, fingerprint)
+        audit, chain = _check_file(path, pins, fingerprint)  # `chain` is a fingerprint, or None without a proof
     note = f"the validators of chain 0x{chain.hex()} confirm it" if chain else _NO_PROOF_WARNING
     if fingerprint or reader.verify:
         if chain is None or not (chain == fingerprint if fingerprint else pins.trusts(chain)):
@@ -186,7 +187,7 @@ def export(
     """
 
     async def work(session: PinnedSession) -> tuple[Audit, bytes | None, bool]:
-        """Return the audit, the record, and whether that lacks the proof."""
+        """Return the audit, the record (None if the audit is incomplete), and whether the record lacks the proof."""
         try:
             await session.status()
         except Refused as refused:
@@ -194,7 +195,7 @@ def export(
             if refused.reason != "reset-unknown":
                 raise
             warn(str(refused))
-            session.prover = None
+            session.prover = None  # later queries are no longer proven
         # All of the state is read before the long check, during which a busy node may drop it.
         with verifying(election):
             board = await read_board(session)
@@ -207,13 +208,14 @@ def export(
         if proof is None:
             warn(_NO_PROOF_WARNING)
         record = make_record(audit, await operations.chain_id(session.client), proof, tally)
-        # The base block of the first validator term identifies the chain.
+        # Verify the new record before it is written. The chain's fingerprint is the hash of the block on which its
+        # first validator set builds.
         chain = None if session.prover is None else session.prover.chain.terms.all[0].base.hash
         check_record(record, Pins(Wallet(None).folder), given=chain)
         return audit, record, proof is None
 
     with _exit_if_invalid():
-        # The pin "UUID-CHAIN" has no UUID here, so it fixes only the chain.
+        # `in_session` takes the expected election and chain as "UUID-CHAIN". Without a UUID, only the chain is fixed.
         audit, record, lacks_proof = in_session(rpc, election, f"-{at_node(rpc, provable_chain)}", work)
     files = {out: _archive_of(audit)} | ({_record_beside(out): record} if record else {})
     for path, content in files.items():
