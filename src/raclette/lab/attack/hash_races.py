@@ -1,6 +1,7 @@
 """Races under a longest-chain rule whose ties are decided by hashes.
 
-The attacker looks at a hash only once its block can meet a rival, so a state needs one rank and one result of a tie.
+`search.py` switches to this model when a rule reads a block's hash. The attacker considers a hash only once its block
+can meet a rival. A state therefore records just the strength of one hash and the result of one tie.
 
 A *race* (`races.py`) is a fork between the attacker's branch, `ours`, of which `shown` blocks are public, and the
 honest one, `theirs`. A block's *rival* is the other branch's block of the same height. `Luck.wins` says whether the
@@ -30,7 +31,10 @@ class HashRaces(Races):
         return False
 
     def with_more(self, need: Needs) -> Races:
-        """Add the property that the rule has read. A hash can only have been read outside a tie, which is refused."""
+        """Return a model that also records the property that the rule has read.
+
+        Ties are modelled by `HashTies`. If the rule still asks for a hash, it uses hashes outside ties and is refused.
+        """
         if need.args[0] == "hash":
             raise unsupported(self.rule)
         return super().with_more(need)
@@ -39,7 +43,7 @@ class HashRaces(Races):
         return super().start()._replace(luck=Luck(rank=0))
 
     def options(self, position: Position, *, is_cut: bool) -> list[Option]:
-        """Return the usual moves, preceded by publishing up to the honest length if that wins the tie."""
+        """Return the moves. If the attacker would win a tie, the first move publishes just enough blocks to tie."""
         options = super().options(position, is_cut=is_cut)
         if position.luck and position.luck.wins:
             tie = self._win(position._replace(shown=len(position.theirs)))
@@ -47,26 +51,27 @@ class HashRaces(Races):
         return options
 
     def _publications(self, position: Position) -> Iterator[tuple[Position, bool]]:
-        """Yield the publications of a longer branch; a lost tie moves no miner."""
+        """Yield only publications that exceed the honest branch's length, since a lost tie attracts no miner."""
         return super()._publications(position._replace(shown=len(position.theirs)))
 
     def draws(self, before: Position, after: Position) -> list[tuple[float, Position]]:
         """Return (probability, `after` with its luck) for each result that the new block's hash can have."""
         had_won, rank = before.luck or Luck()
-        ours, theirs = len(after.ours), len(after.theirs)
-        if ours < theirs:
+        our_length, their_length = len(after.ours), len(after.theirs)
+        if our_length < their_length:
             win_chance = 0.0
         elif after.is_fresh:  # a new honest block meets the attacker's ranked one
             win_chance = self.ties.chance(rank)
         else:
             # The attacker's new block meets the ranked honest tip, or extends a lead and leaves the tie as it was.
-            win_chance = 1 - self.ties.chance(rank) if ours == theirs else float(had_won)
-        ranks: list[int | None] = list(range(self.ties.ranks)) if has_rank(ours, theirs) else [None]
-        if not after.is_fresh and ours > theirs and rank is not None:
+            win_chance = 1 - self.ties.chance(rank) if our_length == their_length else float(had_won)
+        # If the new position needs a rank, all ranks are equally likely.
+        ranks: list[int | None] = list(range(self.ties.ranks)) if has_rank(our_length, their_length) else [None]
+        if not after.is_fresh and our_length > their_length and rank is not None:
             ranks = [rank]  # the same block still awaits its rival
         return [
-            (weight / len(ranks), after._replace(luck=Luck(wins, each)))
-            for wins, weight in ((True, win_chance), (False, 1 - win_chance))
-            if weight
-            for each in ranks
+            (probability / len(ranks), after._replace(luck=Luck(wins, next_rank)))
+            for wins, probability in ((True, win_chance), (False, 1 - win_chance))
+            if probability
+            for next_rank in ranks
         ]

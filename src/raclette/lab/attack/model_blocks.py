@@ -15,41 +15,37 @@ INTERVAL_S, USUAL = 600, 1 << 40
 
 
 class Needs(BaseException):
-    """The rule read a property that the model omits so far. No `Exception`, so that it passes through the rule."""
+    """The rule depends on a property that the model omits so far. The argument is a field of `Detail`, or "hash".
+
+    This is a `BaseException`, so that handlers for the rule's own errors do not catch it.
+    """
 
 
 @dataclass(frozen=True)
 class Detail:
-    """What positions record: `arrivals` and `times` of blocks, and the miners of `history` blocks below the fork.
+    """The optional properties that the model records. Each is enabled only once the rule proves to depend on it."""
 
-    `weights` is set once the rule has ranked two branches otherwise than by length, and `irregular` once two blocks
-    have paid their ancestors differently.
-    """
-
-    arrivals: bool = False
-    times: bool = False
-    weights: bool = False
-    history: int = 0
-    irregular: bool = False
+    arrivals: bool = False  # how each block reached the honest miners
+    times: bool = False  # timestamps and absolute arrival times
+    weights: bool = False  # the rule has ranked two branches by something other than length
+    history: int = 0  # the number of blocks below the fork that a state records
+    irregular: bool = False  # two blocks have paid different rewards to their ancestors
 
 
 @dataclass(kw_only=True)
 class Reads:
-    """What blocks may tell the rule, and what it has read although states do not record it.
-
-    `reach` is the most blocks that it has read below a fork, whose height is `floor`.
-    """
+    """Context shared by all blocks: the properties that the rule may read, and a log of what else it has read."""
 
     detail: Detail = Detail()
     arrivals: dict[int, Arrival] = field(default_factory=dict)  # when honest miners received each block, by its tick
-    floor: int = 0
-    reach: int = 0
+    floor: int = 0  # height of the current fork's last common block
+    reach: int = 0  # the most blocks below a fork that the rule has read
     reads_heights: bool = False
     reads_miners: bool = False
 
 
 class Paid(NamedTuple):
-    """Block rewards of the attacker and of all miners, blocks of the chain, and their references."""
+    """Totals over a chain or a part of it: the attacker's rewards, all miners' rewards, blocks, and uncles."""
 
     attacker: float = 0.0
     total: float = 0.0
@@ -75,9 +71,11 @@ class Timeless(Arrival):
 
 @dataclass(slots=True, eq=False)
 class ModelBlock:
-    """A `mining.Block`; `tick` counts the blocks found up to it, and `paid` sums the payments of its chain.
+    """The model's implementation of `mining.Block`.
 
-    The model itself reads `number`, `below` and `finder`; the rule reads them as `height`, `parent` and `miner`.
+    `tick` numbers the blocks in the order in which they were mined, and `paid` sums the rewards up to this block. The
+    rule uses the properties `height`, `parent` and `miner`, which log each access. The model uses the underlying fields
+    `number`, `below` and `finder`, so that its own accesses are not logged.
     """
 
     reads: Reads

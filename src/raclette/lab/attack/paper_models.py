@@ -28,17 +28,23 @@ class ZhangPreneelRaces(Races):
     """
 
     def outcomes(self, position: Position) -> tuple[Outcome, Outcome | None, Outcome | None]:
-        # The next block is the attacker's, an honest one on the honest branch, or an honest one on the attacker's.
-        found, against, joined = super().outcomes(position)
-        if joined is None or not joined.position.ours:
-            return found, against, joined
-        after = joined.position
+        """Return the three outcomes of the next block, with the simplifications applied to the third."""
+        attacker_mines, on_honest_branch, on_attacker_branch = super().outcomes(position)
+        if on_attacker_branch is None or not on_attacker_branch.position.ours:
+            return attacker_mines, on_honest_branch, on_attacker_branch
+        after = on_attacker_branch.position
         chain = [after.base]
         for block in after.ours:
             chain.append(replace(block, below=chain[-1], references=()))
-        (honest,) = after.theirs
-        honest = replace(honest, references=honest.references or (honest,))  # itself as a dummy uncle
-        return found, against, joined._replace(position=after._replace(ours=tuple(chain[1:]), theirs=(honest,)))
+        (honest_block,) = after.theirs
+        honest_block = replace(
+            honest_block, references=honest_block.references or (honest_block,)
+        )  # itself as a dummy uncle
+        return (
+            attacker_mines,
+            on_honest_branch,
+            on_attacker_branch._replace(position=after._replace(ours=tuple(chain[1:]), theirs=(honest_block,))),
+        )
 
 
 class NiuFengRaces(Races):
@@ -52,10 +58,14 @@ class NiuFengRaces(Races):
         """Return a value that is equal for positions that count as one state."""
         ours = position.ours
         if len(ours) < 2:
-            return super().key(position), _unpaid(position)
+            return super().key(position), _unpaid_rewards(position)
         uncles = self._candidates(position, ours[-1], *position.stale, *position.theirs)
         lengths = len(ours), len(position.theirs), position.shown, position.follow, position.is_fresh
-        return lengths, _unpaid(position), tuple((ours[-1].number - each.number, each.finder) for each in uncles)
+        return (
+            lengths,
+            _unpaid_rewards(position),
+            tuple((ours[-1].number - uncle.number, uncle.finder) for uncle in uncles),
+        )
 
     def play(self, position: Position, show: int, adopt: bool) -> Option:
         """Publish `show` blocks or adopt, and pay at once for the whole of a branch that can no longer lose."""
@@ -64,9 +74,9 @@ class NiuFengRaces(Races):
         # Give all blocks the tip's sum of rewards, so that winning the race later pays nothing again.
         base, *ours = (replace(block, paid=position.ours[-1].paid) for block in (position.base, *position.ours))
         option = super().play(position._replace(base=base, ours=tuple(ours)), show, adopt)
-        return option._replace(paid=_unpaid(position))
+        return option._replace(paid=_unpaid_rewards(position))
 
 
-def _unpaid(position: Position) -> Paid:
+def _unpaid_rewards(position: Position) -> Paid:
     """Return what the attacker's branch pays beyond what was paid already."""
     return (position.base, *position.ours)[-1].paid.since(position.base.paid)

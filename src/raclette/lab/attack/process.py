@@ -1,7 +1,8 @@
 """The Markov decision process of a rule: all races up to a depth, as arrays.
 
-A *state* is a position in which the attacker moves; a move leads to a *stand*, from which the next block leads to a
-state. Positions with equal keys are one state. The attacker's share enters only when the process is solved.
+A *state* is a position in which the attacker chooses a move. The move leads to a *stand* (a post-decision state), and
+the next mined block leads from there to another state. Positions with the same `Races.key` are one state. The arrays do
+not depend on the attacker's share of the hash power; `solver.py` applies it.
 
 A *rule* is a variant of Bitcoin's fork choice and rewards. A *race* (`races.py`) is a fork between the attacker's
 branch, `ours`, and the honest one, `theirs`. A move publishes (*shows*) blocks or *adopts* the honest branch. At the
@@ -28,7 +29,9 @@ from raclette.sim.attacks.hash_ties import Luck
 
 Array: TypeAlias = npt.NDArray[Any]
 # States between two reports of progress.
-_REPORT = 512
+_STATES_PER_REPORT = 512
+# The outcomes of the next block, as listed in the module's docstring.
+_OUTCOMES = 3
 
 
 class TooLarge(ConfigError):
@@ -44,11 +47,11 @@ class Process:
         first_move: each state's first row in `moves`.
         moves: rows of (state, blocks shown, adopt, stand).
         move_paid: the `Paid` of each move.
-        following: for the three outcomes of `Races.outcomes` and each stand, the next state; three more rows for each
-            further draw.
-        weights: their weights, 0 for an impossible outcome.
+        following: the next state, indexed by [3 * draw + outcome, stand].
+        weights: with the same indexes, the probability given that the outcome's side (the attacker or the honest
+            miners) finds the block; 0 for an impossible outcome.
         stand_paid: the `Paid` of each stand's third outcome; the others pay nothing.
-        luck: each state's, under a rule that reads hashes.
+        luck: the luck of each state; None unless the rule reads hashes.
     """
 
     depth: int
@@ -69,7 +72,10 @@ class Process:
 
 
 class Enumeration:
-    """The states of a rule, with all moves or only those of a stateless `strategy`. Raises TooLarge, Needs."""
+    """Breadth-first discovery of a rule's states, which starts in the constructor. Raises TooLarge, Needs.
+
+    With a `strategy`, which must be stateless, each state has only that strategy's move instead of all moves.
+    """
 
     def __init__(
         self,
@@ -79,31 +85,31 @@ class Enumeration:
         report: Callable[[int], None] = lambda states: None,
         strategy: Strategy | None = None,
     ) -> None:
-        self._races, self._depth, self._strategy, self._report = races, depth, strategy, report
+        self._races, self._depth, self._strategy, self._report_progress = races, depth, strategy, report
         self._positions: list[Position] = []  # one for each state, in order of discovery
-        self._numbers: dict[Hashable, int] = {}  # a state's index by its key
-        self._stands: dict[Hashable, int] = {}  # a stand's index by its key
+        self._state_indexes: dict[Hashable, int] = {}  # a state's index by its key
+        self._stand_indexes: dict[Hashable, int] = {}  # a stand's index by its key
         self._states: list[tuple[int, int, bool, bool, bool]] = []  # the rows of `Process.states`
         self._moves: list[list[tuple[float, ...]]] = []  # by state: (state, shown, adopt, stand, *Paid)
         self._outcomes: list[tuple[float, ...]] = []  # by stand: (*next states, *weights, *Paid)
-        self._number_of(races.start())
-        self._complete(states_max)
+        self._state_index(races.start())
+        self._expand_pending(states_max)
 
     def __len__(self) -> int:
         return len(self._positions)
 
     def lengthen(self, states: Iterable[int], states_max: int) -> None:
         """Allow one more block in the races that are cut off at `states`, until there are `states_max` states."""
-        for number in states:
+        for index in states:
             if len(self) >= states_max:
                 break
-            self._states[number], self._moves[number] = self._expand(number, is_cut=False)
-            self._complete(2 * states_max)
+            self._states[index], self._moves[index] = self._expand(index, is_cut=False)
+            self._expand_pending(2 * states_max)
 
     def process(self) -> Process:
-        """Return the states so far."""
+        """Convert the states discovered so far into arrays."""
         moves, outcomes = np.array(list(chain.from_iterable(self._moves))), np.array(self._outcomes)
-        rows = 3 * self._races.draws_max
+        rows = _OUTCOMES * self._races.draws_max
         return Process(
             depth=self._depth,
             states=np.array(self._states),
@@ -116,51 +122,53 @@ class Enumeration:
             luck=tuple(position.luck for position in self._positions),
         )
 
-    def _complete(self, states_max: int) -> None:
+    def _expand_pending(self, states_max: int) -> None:
         """Expand every state that is not expanded yet, including those that this discovers."""
-        while (number := len(self._states)) < len(self):
+        while (index := len(self._states)) < len(self):
             if len(self) > states_max:
                 raise TooLarge(f"more than {states_max:,} states")
-            if number % _REPORT == 0:
-                self._report(number)
-            position = self._positions[number]
-            state, moves = self._expand(number, is_cut=max(len(position.ours), len(position.theirs)) >= self._depth)
+            if index % _STATES_PER_REPORT == 0:
+                self._report_progress(index)
+            position = self._positions[index]
+            state, moves = self._expand(index, is_cut=max(len(position.ours), len(position.theirs)) >= self._depth)
             self._states.append(state)
             self._moves.append(moves)
 
-    def _expand(
-        self, number: int, *, is_cut: bool
-    ) -> tuple[tuple[int, int, bool, bool, bool], list[tuple[float, ...]]]:
+    def _expand(self, index: int, *, is_cut: bool) -> tuple[tuple[int, int, bool, bool, bool], list[tuple[float, ...]]]:
         """Return a state's entries of `_states` and `_moves`."""
-        races, position, strategy = self._races, self._positions[number], self._strategy
+        races, position, strategy = self._races, self._positions[index], self._strategy
         fork = Fork(len(position.ours), len(position.theirs), position.shown)
         if strategy is None or is_cut:
+            # At the depth limit, a strategy is given the first of the moves that end the race.
             options = races.options(position, is_cut=is_cut)[: 1 if strategy else None]
         else:
             # A strategy reacts to an honest block in `heard`, and to its own block in `found`.
             move = strategy.heard(fork) if position.is_fresh else strategy.found(fork)
             options = [races.play(position, move.show, move.adopt)]
-        moves = [(number, show, adopt, self._stand_of(after), *paid) for show, adopt, paid, after in options]
+        moves = [(index, show, adopt, self._stand_index(after), *paid) for show, adopt, paid, after in options]
         return (fork.ours, fork.theirs, position.is_fresh, position.follow > 0, is_cut), list(moves)
 
-    def _stand_of(self, position: Position) -> int:
+    def _stand_index(self, position: Position) -> int:
         """Return the index of the stand; for a new one, record its outcomes and discover their states."""
-        stand = self._stands.setdefault(self._races.key(position), len(self._outcomes))
+        stand = self._stand_indexes.setdefault(self._races.key(position), len(self._outcomes))
         if stand == len(self._outcomes):
             outcomes = self._races.outcomes(position)
-            rows = 3 * self._races.draws_max
-            following, weights = [0] * rows, [0.0] * rows
-            for side, outcome in enumerate(outcomes):
+            rows = _OUTCOMES * self._races.draws_max
+            next_states, weights = [0] * rows, [0.0] * rows
+            for outcome_index, outcome in enumerate(outcomes):
                 if outcome is None:
                     continue
                 for draw, (weight, after) in enumerate(self._races.draws(position, outcome.position)):
-                    following[3 * draw + side] = self._number_of(after)
-                    weights[3 * draw + side] = outcome.weight * weight
-            self._outcomes.append((*following, *weights, *(outcomes[2].paid if outcomes[2] else NOTHING)))
+                    next_states[_OUTCOMES * draw + outcome_index] = self._state_index(after)
+                    weights[_OUTCOMES * draw + outcome_index] = outcome.weight * weight
+            _, _, on_attacker_branch = outcomes  # the only outcome that settles blocks
+            paid = on_attacker_branch.paid if on_attacker_branch else NOTHING
+            self._outcomes.append((*next_states, *weights, *paid))
         return stand
 
-    def _number_of(self, position: Position) -> int:
-        number = self._numbers.setdefault(self._races.key(position), len(self))
-        if number == len(self):
+    def _state_index(self, position: Position) -> int:
+        """Return the index of the position's state. A new state is queued for expansion."""
+        index = self._state_indexes.setdefault(self._races.key(position), len(self))
+        if index == len(self):
             self._positions.append(position)
-        return number
+        return index

@@ -33,25 +33,22 @@ ANCESTORS = 256
 
 
 class Position(NamedTuple):
-    """A race. The first `shown` of `ours` are public, and the share `follow` of the honest miners mines on them.
-
-    `is_fresh`: the last block is honest and on its way. `arrivals` are the honest miners' records by tick.
-    """
+    """The state of a race: a fork between the attacker's branch and the honest miners' branch."""
 
     base: ModelBlock  # the last common block
     ours: tuple[ModelBlock, ...]  # the attacker's branch above it
     theirs: tuple[ModelBlock, ...]  # the honest branch above it
     stale: tuple[ModelBlock, ...]  # public blocks of lost branches that may still become uncles
-    shown: int
-    follow: float
-    is_fresh: bool
+    shown: int  # how many blocks of `ours` are published
+    follow: float  # the fraction of the honest miners that mines on those published blocks
+    is_fresh: bool  # the newest block is honest and still propagating, so the attacker can race it
     tick: int  # the number of blocks found so far
-    arrivals: dict[int, Arrival]
+    arrivals: dict[int, Arrival]  # how the honest miners received each block, by the block's tick
     luck: Luck | None = None  # the attacker's prospects, if hashes decide ties
 
 
 class Option(NamedTuple):
-    """A move: publish the first `show` blocks (0: no more), then abandon the branch if `adopt`; and its result."""
+    """A move and its result. It publishes the first `show` blocks (0: nothing new), and then adopts if `adopt`."""
 
     show: int
     adopt: bool
@@ -69,24 +66,24 @@ class Outcome(NamedTuple):
 
 @dataclass
 class Races(Reads):
-    """The races of one rule. Its methods raise Needs, and ConfigError if the rule fails.
+    """The transitions between positions under one rule. Its methods raise Needs, and ConfigError if the rule fails.
 
-    `omits_moves` is set once a move was left out because honest miners would stay divided after their next block,
-    `has_own_rewards` once a block paid anything but one reward to its miner, and `has_own_difficulty` likewise.
+    Each `ModelBlock` refers back to this object, and logs in the fields of `Reads` what the rule reads. A block's
+    `number` is its height, `below` its parent, and `finder` its miner.
     """
 
     rule: Rule
     gamma: float
-    omits_moves: bool = False
-    has_own_rewards: bool = False
-    has_own_difficulty: bool = False
-    # The most results of `draws`.
+    omits_moves: bool = False  # a move was left out because honest miners would stay divided after their next block
+    has_own_rewards: bool = False  # a block has paid anything other than one reward to its miner
+    has_own_difficulty: bool = False  # the rule's difficulty differs from the default, or reads omitted properties
+    # The maximum length of the list that `draws` returns.
     draws_max: int = 1
     # What every block of a race pays to its ancestors, by distance.
     _to_ancestors: list[tuple[int, Number]] | None = None
 
     def __post_init__(self) -> None:
-        # Whether a publication matters only if it moves honest miners.
+        # Without uncles and arrival times, publishing a block matters only if it makes honest miners switch branches.
         self.is_sparse = not self.rule.references_max and not self.detail.arrivals
 
     def is_longest_chain(self) -> bool:
@@ -95,12 +92,12 @@ class Races(Reads):
             return False
         position, length_max = self.start(), decisions.RACE_MAX
         for _ in range(length_max):  # grow both branches by one block
-            position = self._honest_finds(self.outcomes(position)[0].position)
+            position = self._after_honest_block(self.outcomes(position)[0].position)
         for long in range(1, length_max + 1):
             for short in {1, max(long - 1, 1), long}:
                 for ours, theirs in ((long, short), (short, long)):
                     result = decisions.compare(self.rule, position.theirs[:theirs], position.ours[:ours])
-                    if (result < 0, result > 0) != (theirs < ours, theirs > ours):
+                    if (result < 0, result > 0) != (theirs < ours, theirs > ours):  # not ranked by length
                         return False
         reads_more = self.reads_heights or self.reads_miners or self.reach
         return not (reads_more or self.has_own_rewards or self.has_own_difficulty)
@@ -116,45 +113,60 @@ class Races(Reads):
             base, ours=(), theirs=(), stale=(), shown=0, follow=0.0, is_fresh=False, tick=0, arrivals={}
         )
         for _ in range(ANCESTORS):
-            position = self._adopt(self._honest_finds(position)).after
-        return self._honest_finds(position)
+            position = self._adopt(self._after_honest_block(position)).after
+        return self._after_honest_block(position)
 
     # States
 
     def key(self, position: Position, *, summarise: bool = True) -> Hashable:
-        """Return a value that is equal for positions with the same future: by the rule's summary, or the whole race."""
+        """Return a value that is equal for positions with the same future, which then count as one state.
+
+        The blocks are described by the rule's own `summary` if it has one and `summarise` is set, or else in full.
+        """
         # Blocks answer the rule from `self.arrivals` and `self.floor`, so both are set before the rule is called.
         base, ours, theirs, stale, shown, follow, is_fresh, _, self.arrivals, luck = position
         self.floor = base.number
         if self.is_sparse and shown < len(theirs) and not follow:
             shown = 0  # a shorter public prefix has no effect
-        rest = decisions.summary(self.rule, Race(base, ours, theirs, stale)) if summarise else None
-        return len(ours), len(theirs), shown, follow, is_fresh, luck, self._whole(position) if rest is None else rest
+        summary = decisions.summary(self.rule, Race(base, ours, theirs, stale)) if summarise else None
+        return (
+            len(ours),
+            len(theirs),
+            shown,
+            follow,
+            is_fresh,
+            luck,
+            self._describe_blocks(position) if summary is None else summary,
+        )
 
-    def _whole(self, position: Position) -> Hashable:
+    def _describe_blocks(self, position: Position) -> Hashable:
         """Describe the race's blocks in the recorded detail, with heights and times made relative."""
-        detail, floor = self.detail, position.base.number
+        detail, base_height = self.detail, position.base.number
 
-        def plain(block: ModelBlock) -> Hashable:
+        def describe(block: ModelBlock) -> Hashable:
             arrival = position.arrivals.get(block.tick)
-            seen = arrival and (arrival.head_height - block.number, arrival.delay_ms)
+            relative_arrival = arrival and (arrival.head_height - block.number, arrival.delay_ms)
+            # `arrival[0]` is the arrival's `time_ms`.
             times = detail.times and (block.tick - position.tick, arrival and arrival[0] // 1000 - block.timestamp)
-            return block.number - floor, block.finder, block.below is None, seen, times
+            return block.number - base_height, block.finder, block.below is None, relative_arrival, times
 
-        below, block = list[ModelBlock](), position.base
-        while len(below) < detail.history and block.below is not None:
-            below.append(block)
+        ancestors, block = list[ModelBlock](), position.base
+        while len(ancestors) < detail.history and block.below is not None:
+            ancestors.append(block)
             block = block.below
         branches = () if self.is_sparse and not detail.times else (*position.ours, *position.theirs)
-        blocks = tuple((plain(each), *map(plain, each.references)) for each in (*below, *branches))
-        return blocks, tuple(map(plain, position.stale))
+        blocks = tuple((describe(each), *map(describe, each.references)) for each in (*ancestors, *branches))
+        return blocks, tuple(map(describe, position.stale))
 
     # The attacker's moves
 
     def options(self, position: Position, *, is_cut: bool) -> list[Option]:
-        """Return the moves that can matter; if the race `is_cut`, only those that end it."""
+        """Return the moves that can matter, with those that end the race first.
+
+        `is_cut` means that the race has reached the search's depth limit, where it must end.
+        """
         waiting = position._replace(is_fresh=False)
-        wins, others, adoptions = [], [Option(show=0, adopt=False, paid=NOTHING, after=waiting)], []
+        wins, undecided, adoptions = [], [Option(show=0, adopt=False, paid=NOTHING, after=waiting)], []
         if position.theirs and not position.follow:
             adoptions.append(self._adopt(waiting))
         follow = position.follow
@@ -167,52 +179,72 @@ class Races(Reads):
             # A publication that does not win matters if it moves miners, offers an uncle or fixes an arrival time.
             is_referable = bool(self.rule.references_max and self._candidates(after, None, after.ours[after.shown - 1]))
             if after.follow != follow or is_referable or self.detail.arrivals:
-                others.append(Option(after.shown, False, NOTHING, after))
+                undecided.append(Option(after.shown, adopt=False, paid=NOTHING, after=after))
             if is_referable and not after.follow:
                 adoptions.append(self._adopt(after)._replace(show=after.shown))
             follow = after.follow
         ending = [*wins[:1], *adoptions, *wins[1:]]
-        lasting = [] if is_cut else [option for option in others if self._reunites(option.after)]
-        return [*ending, *lasting] or [self._adopt(waiting)]
+        continuing = [] if is_cut else [option for option in undecided if self._honest_miners_reunite(option.after)]
+        return [*ending, *continuing] or [self._adopt(waiting)]
 
     def play(self, position: Position, show: int, adopt: bool) -> Option:
         """Return the result of a strategy's move."""
         option = Option(show=0, adopt=False, paid=NOTHING, after=position._replace(is_fresh=False))
         for after, has_won in self._publications(position):
             if after.shown == show:
-                option = self._win(after) if has_won else Option(show, False, NOTHING, after)
+                option = self._win(after) if has_won else Option(show, adopt=False, paid=NOTHING, after=after)
         return self._adopt(option.after)._replace(show=option.show) if adopt else option
 
     def _publications(self, position: Position) -> Iterator[tuple[Position, bool]]:
         """Yield the position after each further block is published, and whether that wins the race.
 
-        `late` is the probability that a miner follows the attacker if it receives the honest tip first. For a miner
-        that receives the attacker's blocks first, `early` is the probability that it switches to them, and `stay` that
-        it is still on them after the honest tip arrives. `follow` mixes both groups by gamma.
+        Honest miners form two groups, and `follow` is their weighted mean. Late miners receive the honest tip first,
+        and follow the attacker with probability `late_follow`. Early miners (the fraction gamma) receive the attacker's
+        blocks first. They switch to them with probability `early_switch`, and are still on them after the honest tip
+        has arrived with probability `early_follow`.
         """
-        rule, (base, ours, theirs, stale, shown, late, is_fresh, tick, arrivals, _) = self.rule, position
+        rule, (base, ours, theirs, stale, shown, late_follow, is_fresh, tick, arrivals, _) = self.rule, position
         self.floor = base.number
-        early, is_rushed = 0.0, is_fresh and self.gamma > 0
-        least = len(theirs) if self.is_sparse and not self.detail.weights else 0
-        for count in range(max(shown + 1, least), len(ours) + 1):
+        early_switch, has_early_miners = 0.0, is_fresh and self.gamma > 0
+        count_min = len(theirs) if self.is_sparse and not self.detail.weights else 0
+        for count in range(max(shown + 1, count_min), len(ours) + 1):
             branch = ours[:count]
-            head = count - 1 if late == 1 else len(theirs)
+            followed_length = count - 1 if late_follow == 1 else len(theirs)
             # Whether this is the first public block of its height.
             is_first = count > len(theirs) or (is_fresh and count == len(theirs))
-            self.arrivals = arrivals = self._arrive(arrivals, branch[-1], tick, base.number + head, is_first)
-            result = decisions.compare(rule, theirs, branch)  # negative if the attacker's branch is better
-            if not self.detail.weights and (result < 0, result > 0) != (len(theirs) < count, len(theirs) > count):
+            self.arrivals = arrivals = self._with_arrival(
+                arrivals, branch[-1], tick, base.number + followed_length, is_first
+            )
+            comparison = decisions.compare(rule, theirs, branch)  # negative if the attacker's branch is better
+            if not self.detail.weights and (comparison < 0, comparison > 0) != (
+                len(theirs) < count,
+                len(theirs) > count,
+            ):
                 raise Needs("weights")
-            late += (1 - late) * float(result < 0 if result else decisions.tie(rule, theirs, branch))
-            follow = late
-            if is_rushed and not (late == 1 and result < 0):
-                early += (1 - early) * float(decisions.switch_probability(rule, theirs[:-1], branch))
-                stay = early and early * float(1 - decisions.switch_probability(rule, branch, theirs))
-                follow += self.gamma * (stay - late)
-            after = Position(base, ours, theirs, stale, count, round(follow, 12), False, tick, arrivals)
-            yield after, after.follow == 1 and result < 0
+            late_follow += (1 - late_follow) * float(
+                comparison < 0 if comparison else decisions.tie(rule, theirs, branch)
+            )
+            follow = late_follow
+            if has_early_miners and not (late_follow == 1 and comparison < 0):
+                early_switch += (1 - early_switch) * float(decisions.switch_probability(rule, theirs[:-1], branch))
+                early_follow = early_switch and early_switch * float(
+                    1 - decisions.switch_probability(rule, branch, theirs)
+                )
+                follow += self.gamma * (early_follow - late_follow)
+            after = Position(
+                base,
+                ours,
+                theirs,
+                stale,
+                shown=count,
+                follow=round(follow, 12),
+                is_fresh=False,
+                tick=tick,
+                arrivals=arrivals,
+            )
+            yield after, after.follow == 1 and comparison < 0
 
-    def _reunites(self, position: Position) -> bool:
+    def _honest_miners_reunite(self, position: Position) -> bool:
         """Return whether all honest miners will follow their next block, whichever branch it extends."""
         if not position.follow:
             return True
@@ -228,98 +260,126 @@ class Races(Reads):
     def _win(self, position: Position) -> Option:
         """Return the move by which the published blocks win; the withheld ones begin the next race."""
         shown = position.shown
-        return Option(
-            shown, False, *self._settle(position, position.ours[:shown], position.theirs, position.ours[shown:])
+        paid, after = self._settle(
+            position, won=position.ours[:shown], lost=position.theirs, withheld=position.ours[shown:]
         )
+        return Option(shown, adopt=False, paid=paid, after=after)
 
     def _adopt(self, position: Position) -> Option:
-        return Option(0, True, *self._settle(position, position.theirs, position.ours[: position.shown], ()))
+        paid, after = self._settle(position, won=position.theirs, lost=position.ours[: position.shown], withheld=())
+        return Option(show=0, adopt=True, paid=paid, after=after)
 
     def _settle(
         self,
         position: Position,
         won: tuple[ModelBlock, ...],
         lost: tuple[ModelBlock, ...],
-        ours: tuple[ModelBlock, ...],
+        withheld: tuple[ModelBlock, ...],
     ) -> tuple[Paid, Position]:
-        """Move the fork to the end of `won`; return its payments and the new position."""
+        """Add the branch `won` to the common chain. Return its rewards, and a new race with only `withheld`."""
         base = won[-1] if won else position.base
         stale: tuple[ModelBlock, ...] = ()
         if self.rule.references_max:
             public = (*position.stale, *lost)
             stale = (*self._referable(base, public), *(block for block in public if block.number > base.number))
         # Keep only recent arrivals, so that positions do not grow with the chain.
-        lowest = base.tick - 4 * (self.rule.reference_depth + len(won) + len(ours)) - 64
-        arrivals = {tick: arrival for tick, arrival in position.arrivals.items() if tick >= lowest}
-        after = Position(base, ours, (), stale, 0, 0.0, False, position.tick, arrivals)
+        oldest_tick = base.tick - 4 * (self.rule.reference_depth + len(won) + len(withheld)) - 64
+        arrivals = {tick: arrival for tick, arrival in position.arrivals.items() if tick >= oldest_tick}
+        after = Position(
+            base,
+            withheld,
+            theirs=(),
+            stale=stale,
+            shown=0,
+            follow=0.0,
+            is_fresh=False,
+            tick=position.tick,
+            arrivals=arrivals,
+        )
         return base.paid.since(position.base.paid), after
 
     # The next block
 
     def outcomes(self, position: Position) -> tuple[Outcome, Outcome | None, Outcome | None]:
-        """Return the attacker's next block, an honest one on the honest branch, and one on the attacker's."""
+        """Return the three outcomes of the next block, with None for an impossible one.
+
+        The attacker mines it; honest miners mine it on their own branch; or they mine it on the attacker's branch.
+        """
         base, ours, theirs, stale, shown, follow, _, tick, self.arrivals, _ = position
         block = self._mine(position, ours, ATTACKER)
-        found = Position(base, (*ours, block), theirs, stale, shown, follow, False, tick + 1, position.arrivals)
-        against = Outcome(1 - follow, NOTHING, self._honest_finds(position)) if follow < 1 else None
+        attacker_mined = Position(
+            base,
+            (*ours, block),
+            theirs,
+            stale,
+            shown,
+            follow,
+            is_fresh=False,
+            tick=tick + 1,
+            arrivals=position.arrivals,
+        )
+        on_honest_branch = Outcome(1 - follow, NOTHING, self._after_honest_block(position)) if follow < 1 else None
         if not follow:
-            return Outcome(1.0, NOTHING, found), against, None
+            return Outcome(1.0, NOTHING, attacker_mined), on_honest_branch, None
         block, arrivals = self._honest_block(position, ours[:shown])
         _, _, paid, after = self._win(position._replace(arrivals=arrivals))
         after = after._replace(theirs=(block,), is_fresh=True, tick=tick + 1)
-        return Outcome(1.0, NOTHING, found), against, Outcome(follow, paid, after)
+        return Outcome(1.0, NOTHING, attacker_mined), on_honest_branch, Outcome(follow, paid, after)
 
     def draws(self, before: Position, after: Position) -> list[tuple[float, Position]]:
         """Return the positions among which the new block's hash chooses, with their probabilities."""
         return [(1.0, after)]
 
-    def _honest_finds(self, position: Position) -> Position:
+    def _after_honest_block(self, position: Position) -> Position:
         base, ours, theirs, stale, shown, _, _, tick, _, _ = position
         block, arrivals = self._honest_block(position, theirs)
-        return Position(base, ours, (*theirs, block), stale, shown, 0.0, True, tick + 1, arrivals)
+        return Position(
+            base, ours, (*theirs, block), stale, shown, follow=0.0, is_fresh=True, tick=tick + 1, arrivals=arrivals
+        )
 
     def _honest_block(
         self, position: Position, branch: tuple[ModelBlock, ...]
     ) -> tuple[ModelBlock, dict[int, Arrival]]:
         block = self._mine(position, branch, HONEST)
         is_first = len(branch) >= max(position.shown, len(position.theirs))
-        return block, self._arrive(position.arrivals, block, block.tick, block.number - 1, is_first)
+        return block, self._with_arrival(position.arrivals, block, block.tick, block.number - 1, is_first)
 
     def _mine(self, position: Position, branch: tuple[ModelBlock, ...], miner: bytes) -> ModelBlock:
+        """Create the next block on `branch`, with the uncles and rewards that the rule chooses."""
         self.arrivals, self.floor = position.arrivals, position.base.number
         parent = branch[-1] if branch else position.base
-        block = ModelBlock(self, position.tick + 1, parent.number + 1, parent, miner)
+        block = ModelBlock(self, tick=position.tick + 1, number=parent.number + 1, below=parent, finder=miner)
         if self.rule.references_max:
             public = (*position.stale, *position.theirs, *position.ours[: position.shown])
             block.references = decisions.references(self.rule, parent, self._candidates(position, parent, *public))
-        attacker, total, blocks, references = parent.paid
+        attacker_rewards, total_rewards, blocks, references = parent.paid
         payments = self._payments(block)
         try:
             self.has_own_difficulty = self.has_own_difficulty or decisions.difficulty(self.rule, parent, USUAL) != USUAL
         except Needs:
             self.has_own_difficulty = True
-        for paid, amount in payments:
-            total += float(amount)
-            attacker += float(amount) if paid.finder == ATTACKER else 0.0
-        block.paid = Paid(attacker, total, blocks + 1, references + len(block.references))
+        for payee, amount in payments:
+            total_rewards += float(amount)
+            attacker_rewards += float(amount) if payee.finder == ATTACKER else 0.0
+        block.paid = Paid(attacker_rewards, total_rewards, blocks + 1, references + len(block.references))
         return block
 
     def _payments(self, block: ModelBlock) -> list[tuple[ModelBlock, Number]]:
-        """Return whom a block pays.
+        """Return the rewards that a block pays, as (block whose miner is paid, amount).
 
-        If all blocks pay their ancestors alike, each block of the chain will receive what it pays. It is credited that
-        at once, so that states need not record who mined the ancestors.
+        If all blocks pay their ancestors alike, each block later receives from its descendants what it pays to its
+        ancestors. That amount is credited to it at once, so that states need not record who mined the ancestors.
         """
         payments = cast("list[tuple[ModelBlock, Number]]", decisions.payments(self.rule, block))
         self.has_own_rewards |= payments != [(block, 1)]
         if self.detail.irregular or block.number <= ANCESTORS:
             return payments
         credited, to_ancestors = [], []
-        for paid, amount in payments:
-            is_ancestor = paid is not block and _ancestor(block, paid.number) == paid
-            credited.append((block if is_ancestor else paid, amount))
+        for payee, amount in payments:
+            is_ancestor = payee is not block and _ancestor(block, payee.number) == payee
+            credited.append((block if is_ancestor else payee, amount))
             if is_ancestor:
-                to_ancestors.append((block.number - paid.number, amount))
+                to_ancestors.append((block.number - payee.number, amount))
         if self._to_ancestors not in (None, to_ancestors):
             raise Needs("irregular")
         self._to_ancestors = to_ancestors
@@ -333,23 +393,23 @@ class Races(Reads):
     def _referable(self, parent: ModelBlock, blocks: tuple[ModelBlock, ...]) -> Iterator[ModelBlock]:
         """Yield the `blocks` that a child of `parent` may reference."""
         reads_heights = self.reads_heights
-        near = decisions.unreferenced(self.rule, parent, blocks)
+        unreferenced = decisions.unreferenced(self.rule, parent, blocks)
         self.reads_heights = reads_heights  # `unreferenced` has read them, not the rule
-        for block in near:
+        for block in unreferenced:
             # The rule sees a stale block's parent only if that is on the referencing chain.
-            seen = block if block.below == _ancestor(parent, block.number - 1) else replace(block, below=None)
-            if decisions.may_reference(self.rule, parent, seen):
-                yield seen
+            candidate = block if block.below == _ancestor(parent, block.number - 1) else replace(block, below=None)
+            if decisions.may_reference(self.rule, parent, candidate):
+                yield candidate
 
-    def _arrive(
+    def _with_arrival(
         self, arrivals: dict[int, Arrival], block: ModelBlock, tick: int, head_height: int, is_first: bool
     ) -> dict[int, Arrival]:
-        """Add the arrival of a block: with the first of its height, or else one interval later."""
+        """Return `arrivals` with the block added. Its delay is 0 if it `is_first` at its height, else one interval."""
         if not self.detail.arrivals:
             return arrivals
-        kind = Arrival if self.detail.times else Timeless
+        arrival_type = Arrival if self.detail.times else Timeless
         interval_ms = 1000 * INTERVAL_S
-        return {**arrivals, block.tick: kind(tick * interval_ms, head_height, 0 if is_first else interval_ms)}
+        return {**arrivals, block.tick: arrival_type(tick * interval_ms, head_height, 0 if is_first else interval_ms)}
 
 
 def _ancestor(block: ModelBlock, number: int) -> ModelBlock:

@@ -1,4 +1,7 @@
-"""The search for the best attack on a rule: the depth that it can afford, the policy, its bounds and the threshold.
+"""The search for the most profitable block-withholding attack on a mining rule (`raclette lab attack`).
+
+It enumerates a Markov decision process (`process.py`) as deep as the limits on states allow, solves it (`solver.py`),
+and confirms the policy in a simulation. The *threshold* is the smallest share with which an attack is profitable.
 
 A *rule* is a variant of Bitcoin's fork choice and rewards. A *race* is a fork between the attacker and the honest
 miners, and the *depth* limits its branches' length. `share` is the attacker's fraction of the hash power, and `gamma`
@@ -32,10 +35,11 @@ T = TypeVar("T")
 # Depths that are enumerated in turn, to predict the next one's size. Sapirshtein et al. use the last.
 DEPTHS = (2, 3, 4, 5, 6, 8, 12, 20, 40, 95)
 DEPTH_MAX = 200
-# Limits on states: if the search chooses the depth; for the longer races that it then adds; if the user gives a depth.
-STATES_USUAL, STATES_ADDED, STATES_MAX = 30_000, 16_000, 250_000
-# Rounds in which races are added, and the frequency of a state below which none is added for it.
-_ROUNDS_MAX, _RARE = 24, 1e-7
+STATES_USUAL = 30_000  # limit on states if the search chooses the depth
+STATES_ADDED = 16_000  # further states for the longer races that it then adds
+STATES_MAX = 250_000  # limit on states if the user gives a depth
+# Longer races are added in at most this many rounds, and only after states that occur more often than this.
+_ROUNDS_MAX, _FREQUENCY_MIN = 24, 1e-7
 # At a share of 1/3, a race of 40 blocks changes the threshold by less than the bisection's width.
 THRESHOLD_DEPTH = 40
 # The most blocks below a fork that a state may record.
@@ -105,8 +109,8 @@ class Search:
         self._progress = progress
         self._solvers: dict[int, Solver] = {}  # by depth, like `_enumerations`
         self._enumerations: dict[int, Enumeration] = {}
-        self._checked: Races | None = None  # the model that has passed `_check_keys`
-        self._retrying(lambda: None)  # only tests the keys
+        self._checked_races: Races | None = None  # the model that has passed `_check_keys`
+        self._retry_with_more_detail(lambda: None)  # runs only `_check_keys`
 
     def attack(self, share: float, depth: int | None = None, *, threshold: bool = True) -> Attack:
         """Solve for this share, in races of up to `depth` blocks; without it, in as many as the search can afford."""
@@ -114,53 +118,57 @@ class Search:
         depth_max = DEPTH_MAX if isinstance(self._races.rule, Bitcoin) else decisions.RACE_MAX
         if depth is not None and not DEPTHS[0] <= depth <= depth_max:
             raise ConfigError(f"depth: {depth}; accepted are {DEPTHS[0]} to {depth_max}")
-        return self._retrying(lambda: self._attack(share, depth, threshold))
+        return self._retry_with_more_detail(lambda: self._attack(share, depth, threshold))
 
     def confirm(self, attack: Attack) -> Attack:
-        """Run the policy among the rule's engines, where it must earn its revenue unless a note says why not."""
+        """Simulate the policy on real engines, and add the measured revenue to `attack`.
+
+        A revenue outside the tolerance raises RuleError, or adds a note if a known limit of the model can explain it.
+        """
         self._progress(f"running the policy for {ENGINE_BLOCKS:,} blocks")
         races = self._races
-        earned, error = engines_revenue(
+        earned, standard_error = engines_revenue(
             attack.strategy(), self.name, self._parameters, attack.share, attack.gamma, ENGINE_BLOCKS, seed=1
         )
-        tolerance = max(sampling_tolerance(error), binomial_tolerance(attack.revenue, ENGINE_BLOCKS))
+        tolerance = max(sampling_tolerance(standard_error), binomial_tolerance(attack.revenue, ENGINE_BLOCKS))
         attack = replace(attack, simulated=earned, tolerance=tolerance)
         if abs(earned - attack.revenue) <= tolerance:
             return attack
         difference = f"the policy earns {earned:.3f} among engines, and {attack.revenue:.3f} in the model"
         if races.has_own_difficulty or races.detail.times or (races.detail.arrivals and races.gamma > 0):
             return replace(attack, notes=(f"The model does not fit this rule: {difference}.", *attack.notes))
-        raise self._unfit(difference)
+        raise self._cannot_model_error(difference)
 
     def threshold(self, depth: int = THRESHOLD_DEPTH) -> float | None:
         """Return the least share with which a policy of this depth pays, rounded up; None if none below 1/2 does."""
-        return self._retrying(lambda: least_share(self._deepen(depth).pays))
+        return self._retry_with_more_detail(lambda: least_share(self._solver_for_depth(depth).pays))
 
     def chain_of(self, strategy: Strategy, depth: int, model: type[Races] = Races) -> Solver:
         """Return the process of a stateless strategy in races of up to `depth` blocks."""
 
         def build() -> Solver:
-            kind = HashRaces if isinstance(self._races, HashRaces) else model
-            races = kind(self._races.rule, self._races.gamma, detail=self._races.detail)
+            races_type = HashRaces if isinstance(self._races, HashRaces) else model
+            races = races_type(self._races.rule, self._races.gamma, detail=self._races.detail)
             return Solver(Enumeration(races, depth, STATES_MAX, strategy=strategy).process())
 
-        return self._retrying(build)
+        return self._retry_with_more_detail(build)
 
-    def _attack(self, share: float, wanted: int | None, needs_threshold: bool) -> Attack:
-        """Solve at the depth `wanted`. Without one, go as deep as fits, and then add the likeliest longer races."""
+    def _attack(self, share: float, requested_depth: int | None, needs_threshold: bool) -> Attack:
+        """Solve at `requested_depth`. Without one, go as deep as fits, and then add the likeliest longer races."""
         self._check_honest_mining(share)
-        races, solver = self._races, self._deepen(wanted)
+        races, solver = self._races, self._solver_for_depth(requested_depth)
         depth, threshold = solver.process.depth, None
-        is_partial = wanted is None and depth < DEPTHS[-1]
-        states = self._enumerations.pop(depth) if is_partial else None
-        if needs_threshold:  # first, so that it does not depend on the share
+        # If the limit on states has cut the depth short, the enumeration is taken out of the cache and extended below.
+        is_partial = requested_depth is None and depth < DEPTHS[-1]
+        enumeration = self._enumerations.pop(depth) if is_partial else None
+        if needs_threshold:  # before races are added for `share`, so that the threshold does not depend on it
             self._progress("searching the threshold")
-            threshold = least_share(self._deepen(min(depth, THRESHOLD_DEPTH)).pays)
-            if states is not None and threshold is not None:
-                solver = self._lengthen(states, solver, threshold, len(states) + STATES_ADDED // 2)
+            threshold = least_share(self._solver_for_depth(min(depth, THRESHOLD_DEPTH)).pays)
+            if enumeration is not None and threshold is not None:
+                solver = self._extend_likely_races(enumeration, solver, threshold, len(enumeration) + STATES_ADDED // 2)
                 threshold = least_share(solver.pays)
-        if states is not None:
-            solver = self._lengthen(states, solver, share, len(states) + STATES_ADDED)
+        if enumeration is not None:
+            solver = self._extend_likely_races(enumeration, solver, share, len(enumeration) + STATES_ADDED)
             del self._solvers[depth]  # its states have grown
         process = solver.process
         self._progress(f"solving {len(process.states):,} states")
@@ -180,57 +188,62 @@ class Search:
             states=len(process.states),
             cut_off=fsum(earned.frequencies[process.is_cut]),
             notes=self._notes(depth, is_partial),
-            policy=_states(solver, policy, earned),
+            policy=_policy_states(solver, policy, earned),
         )
 
     def _check_honest_mining(self, share: float) -> None:
         """Refuse a model in which honest mining does not earn its share, since attacks are measured against that."""
-        chain = Solver(Enumeration(self._races, DEPTHS[0], STATES_MAX, strategy=Honest()).process())
+        solver = Solver(Enumeration(self._races, DEPTHS[0], STATES_MAX, strategy=Honest()).process())
         # Each state has only the strategy's move, so `first_move` is the policy.
-        earned = chain.earnings(share, chain.process.first_move).revenue
+        earned = solver.earnings(share, solver.process.first_move).revenue
         if abs(earned - share) > 1e-6:
-            raise self._unfit(f"honest mining with a share of {share:g} earns {earned:.4f} in the model")
+            raise self._cannot_model_error(f"honest mining with a share of {share:g} earns {earned:.4f} in the model")
 
-    def _unfit(self, difference: str) -> RuleError:
+    def _cannot_model_error(self, difference: str) -> RuleError:
         advice = "The fixed strategies run on any rule (raclette docs attacks)"
         return RuleError(" ".join((f"the search cannot model {self.name}: {difference}.", *self._notes(), advice)))
 
-    def _deepen(self, wanted: int | None) -> Solver:
+    def _solver_for_depth(self, requested_depth: int | None) -> Solver:
         """Return the solver for all races of this depth, or of the greatest of `DEPTHS` that fits."""
-        done: list[Process] = []
-        for depth in (*(each for each in DEPTHS if each < wanted), wanted) if wanted else DEPTHS:
-            states_max = STATES_MAX if wanted else STATES_USUAL if depth >= THRESHOLD_DEPTH else STATES_USUAL * 2 // 5
+        processes: list[Process] = []
+        for depth in (
+            (*(each for each in DEPTHS if each < requested_depth), requested_depth) if requested_depth else DEPTHS
+        ):
+            states_max = (
+                STATES_MAX if requested_depth else STATES_USUAL if depth >= THRESHOLD_DEPTH else STATES_USUAL * 2 // 5
+            )
             try:
-                if (predicted := _predict(done, wanted or depth)) > states_max:
+                if (predicted := _predict_state_count(processes, requested_depth or depth)) > states_max:
                     raise TooLarge(f"about {float(f'{predicted:.1g}'):,.0f} states or more")
                 if depth not in self._solvers:
                     self._enumerations[depth] = self._enumerate(depth, states_max)
                     self._solvers[depth] = Solver(self._enumerations[depth].process())
             except TooLarge as error:
-                if done and not wanted:
+                if processes and not requested_depth:
                     break
-                fits = f" (depth {done[-1].depth} has {len(done[-1].states):,})" if done else ""
+                last_size = f" (depth {processes[-1].depth} has {len(processes[-1].states):,})" if processes else ""
                 raise TooLarge(
-                    f"the state space of {self.name} is too large: depth {wanted or depth} has {error}{fits}; accepted "
+                    f"the state space of {self.name} is too large: "
+                    f"depth {requested_depth or depth} has {error}{last_size}; accepted "
                     f"are {states_max:,}. Lower or omit --depth, or give the rule a summary (raclette docs attacks)"
                 ) from None
-            done.append(self._solvers[depth].process)
-        return self._solvers[done[-1].depth]
+            processes.append(self._solvers[depth].process)
+        return self._solvers[processes[-1].depth]
 
-    def _lengthen(self, states: Enumeration, solver: Solver, share: float, most: int) -> Solver:
-        """Let those races go on that the best policy must cut off most often, in rounds, up to `most` states."""
+    def _extend_likely_races(self, enumeration: Enumeration, solver: Solver, share: float, states_max: int) -> Solver:
+        """Repeatedly extend the races that the best policy most often has to cut off, up to `states_max` states."""
         revenue = share
         for _ in range(_ROUNDS_MAX):
             earned, process = solver.improve(share, revenue), solver.process
             revenue = max(revenue, earned.revenue)
             # Columns 0 and 1 are the lengths of both branches.
-            may_go_on = process.is_cut & (process.states[:, :2].max(axis=1) < DEPTHS[-1])
-            frequencies = solver.approaches(share, earned.frequencies) * may_go_on
-            chosen = np.flatnonzero(frequencies > max(frequencies.max() / 100, _RARE)).tolist()
-            if not chosen or len(states) >= most:
+            is_extendable = process.is_cut & (process.states[:, :2].max(axis=1) < DEPTHS[-1])
+            frequencies = solver.approaches(share, earned.frequencies) * is_extendable
+            chosen = np.flatnonzero(frequencies > max(frequencies.max() / 100, _FREQUENCY_MIN)).tolist()
+            if not chosen or len(enumeration) >= states_max:
                 break
-            states.lengthen(sorted(chosen, key=lambda state: -frequencies[state]), most)
-            solver = Solver(states.process(), solver)
+            enumeration.lengthen(sorted(chosen, key=lambda state: -frequencies[state]), states_max)
+            solver = Solver(enumeration.process(), solver)
         return solver
 
     def _enumerate(self, depth: int, states_max: int) -> Enumeration:
@@ -241,13 +254,13 @@ class Search:
             lambda count: self._progress(f"depth {depth}: {count:,} states of at most {states_max:,}"),
         )
 
-    def _retrying(self, work: Callable[[], T]) -> T:
-        """Test the keys of states, then do `work`; start again with more detail whenever the rule reads more."""
+    def _retry_with_more_detail(self, work: Callable[[], T]) -> T:
+        """Check the model and return `work()`. If the rule reads an omitted property, add it to the model and retry."""
         while True:
             try:
-                if self._checked is not self._races:
+                if self._checked_races is not self._races:
                     self._check_keys()
-                    self._checked = self._races
+                    self._checked_races = self._races
                 return work()
             except Needs as need:
                 races = self._races
@@ -258,7 +271,10 @@ class Search:
                 self._solvers.clear()
 
     def _check_keys(self) -> None:
-        """Record more blocks below the fork until races with equal keys have equal futures. Raises RuleError."""
+        """Test that races which share a state (an equal `Races.key`) behave alike. Raises RuleError.
+
+        If they do not, and the rule has no summary of its own, states record one more block below the fork.
+        """
         self._progress("testing short races")
         while example := counterexample(self._races):
             races, name = self._races, type(self._races.rule).__name__
@@ -275,14 +291,15 @@ class Search:
     def _notes(self, depth: int = 0, is_partial: bool = False) -> tuple[str, ...]:
         """Return the caveats of the model that apply to this rule."""
         races = self._races
-        tested = _HISTORY_MAX + (races.rule.reference_depth if races.rule.references_max else 0)
+        modelled_ancestors = _HISTORY_MAX + (races.rule.reference_depth if races.rule.references_max else 0)
+        # Each note is mapped to the condition under which it applies.
         notes = {
             f"The state space is too large to search whole. Searched were all races of up to {depth} blocks and the "
             "likeliest longer ones. A better attack may exist.": is_partial,
             f"The rule reads heights; all races begin just above height {ANCESTORS}. If it changes at another height, "
             "search each version alone.": races.reads_heights,
             f"The rule reads {races.reach} blocks below a fork. The search includes payments that every block makes "
-            "to its ancestors alike, and no other effect of those blocks.": races.reach > tested,
+            "to its ancestors alike, and no other effect of those blocks.": races.reach > modelled_ancestors,
             "The rule reads miners; the search gives one account to the attacker and one to all honest miners. An "
             "attacker with more accounts may earn more.": races.reads_miners,
             "Hashes decide ties. The attacker knows who wins a tie, and roughly how good the next contested hash is; "
@@ -313,16 +330,16 @@ def check_share(share: float) -> None:
         raise ConfigError(f"share: {share}; accepted are numbers above 0 and below 0.5{why}")
 
 
-def _predict(done: list[Process], depth: int) -> float:
+def _predict_state_count(shallower: list[Process], depth: int) -> float:
     """Extrapolate the number of states by a power law, which underestimates exponential growth."""
-    if len(done) < 3:
+    if len(shallower) < 3:
         return 0.0
-    small, large = done[-2:]
+    small, large = shallower[-2:]
     power = log(len(large.states) / len(small.states)) / log(large.depth / small.depth)
     return len(large.states) * float((depth / large.depth) ** power)
 
 
-def _states(solver: Solver, policy: Array, earned: Earnings) -> tuple[State, ...]:
+def _policy_states(solver: Solver, policy: Array, earned: Earnings) -> tuple[State, ...]:
     """Return the states that the policy reaches, in the order in which races reach them."""
     process, reached = solver.process, solver.reached(policy)
     index_of = {state: number for number, state in enumerate(reached)}

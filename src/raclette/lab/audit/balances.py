@@ -106,19 +106,23 @@ def compute_books(
     history = [[balance] for balance in initial]
     # By the same key: (block number, raw bytes) of the first such payment on the chain.
     spent: dict[tuple[int, Any], tuple[int, bytes]] = {}
-    strange: dict[int, None] = {}  # an ordered set of block numbers
+    unsigned_blocks: dict[int, None] = {}  # an ordered set of block numbers
     for block in blocks:
         for raw in block.payments:
             payment = signed.get(raw)
             if payment is None:
-                strange[block.number] = None
+                unsigned_blocks[block.number] = None
                 continue
-            _book(rows, block, payment)
+            _apply_payment(rows, block, payment)
             key = payment.payer, payment.spends
             if key in spent:
-                number, other = spent[key]
-                what = "the same payment" if raw == other else "payments that spend the same money"
-                where = f"blocks {number} and {block.number} have" if number < block.number else f"block {number} has"
+                first_number, first_raw = spent[key]
+                what = "the same payment" if raw == first_raw else "payments that spend the same money"
+                where = (
+                    f"blocks {first_number} and {block.number} have"
+                    if first_number < block.number
+                    else f"block {first_number} has"
+                )
                 rows[payment.payer].reasons.append(f"{where} {what}")
             else:
                 spent[key] = block.number, raw
@@ -129,12 +133,12 @@ def compute_books(
     for row, balance in zip(rows, final, strict=True):
         row.final = balance
         if balance != row.computed:
-            reason = f"the state has {format_amount(balance)}, the payments add up to {_signed(row.computed)}"
+            reason = f"the state has {format_amount(balance)}, the payments add up to {_format_with_sign(row.computed)}"
             row.reasons.append(reason)
-    return Books(tuple(rows), tuple(map(tuple, history)), tuple(strange))
+    return Books(tuple(rows), tuple(map(tuple, history)), tuple(unsigned_blocks))
 
 
-def _book(rows: Sequence[Row], block: PaidBlock, payment: Payment) -> None:
+def _apply_payment(rows: Sequence[Row], block: PaidBlock, payment: Payment) -> None:
     """Add a payment to the totals of payer, receiver and miner, and note if the payer overspends."""
     payer = rows[payment.payer]
     payer.paid += payment.amount + payment.fee
@@ -144,6 +148,6 @@ def _book(rows: Sequence[Row], block: PaidBlock, payment: Payment) -> None:
     rows[block.miner].earned += payment.fee
 
 
-def _signed(amount: int) -> str:
+def _format_with_sign(amount: int) -> str:
     """Format an amount that may be negative."""
     return f"-{format_amount(-amount)}" if amount < 0 else format_amount(amount)

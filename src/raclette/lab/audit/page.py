@@ -61,22 +61,25 @@ def write_page(audited: Audited, directory: Path, command: str) -> Path:
     document = Document("Is every balance legal?", f"{plan.protocol} with {plan.ledger}, seed {plan.seed}")
     document.verdict(audited.legal, verdict_of(audited))
     document.table(HEAD, rows_of(audited))
-    for text in (*reasons_of(audited), *(f"{each['checker']}: {each['detail']}" for each in audited.report.violations)):
+    for text in (
+        *reasons_of(audited),
+        *(f"{violation['checker']}: {violation['detail']}" for violation in audited.report.violations),
+    ):
         document.text(text)
     document.figure(_figure(audited))
     document.text(METHOD)
     document.code(command)
     directory.mkdir(parents=True, exist_ok=True)
-    numbers = orjson.dumps(audited.to_json(), option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
-    (directory / "audit.json").write_bytes(numbers)
+    json_bytes = orjson.dumps(audited.to_json(), option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
+    (directory / "audit.json").write_bytes(json_bytes)
     return document.write(directory)
 
 
 def _figure(audited: Audited) -> Figure:
-    honest = audited.plan.nodes - audited.plan.spenders
+    honest_count = audited.plan.nodes - audited.plan.spenders
 
     def line(node: int, balances: Sequence[int]) -> Line:
-        name = f"n{node:02d}" if node < honest else f"n{node:02d}, double spender"
+        name = f"n{node:02d}" if node < honest_count else f"n{node:02d}, double spender"
         return Line(name, range(len(balances)), [balance / ETHER for balance in balances], steps=True)
 
     return Figure(

@@ -30,8 +30,9 @@ from raclette.sim.simulate import SimReport, Simulation, view_of
 NODES_MAX, BLOCKS_MAX = 100, 10_000
 # Interval between payments; nodes pay in turn. It is short, since in slow protocols simulating a second takes more CPU
 # time than a payment.
-PAY_EVERY = 2 * SECOND
-# A payment moves 1 to COINS_MAX coins and pays 1 to FEES_MAX times FEE, which is 0.021 coins and a whole gas price.
+PAYMENT_INTERVAL_NS = 2 * SECOND
+# A payment moves 1 to COINS_MAX coins and pays 1 to FEES_MAX times FEE. FEE is 0.021 coins, and is a multiple of
+# a transfer's gas so that the gas price is an integer.
 COINS_MAX, FEES_MAX = 9, 3
 FEE = GAS_PER_TRANSACTION * 10**12
 # Separates the audit's random numbers from others with the same seed.
@@ -120,14 +121,14 @@ class AuditRun(Simulation):
         self.plan = plan
         self.signed: dict[bytes, Payment] = {}
         # Raw payments by (payer, nonce or output that they spend): one, or two for a double spend.
-        self._orders: dict[tuple[int, Any], list[bytes]] = {}
+        self._raws_by_spend: dict[tuple[int, Any], list[bytes]] = {}
         super().__init__(plan.config())
-        wallet = WALLETS[traits_of(plan.ledger).model]
-        self._wallets = [wallet(self._ledger, self.genesis.chain_id, n) for n in range(plan.nodes)]
+        wallet_type = WALLETS[traits_of(plan.ledger).model]
+        self._wallets = [wallet_type(self._ledger, self.genesis.chain_id, n) for n in range(plan.nodes)]
         # Node numbers by the account that receives the node's block rewards.
         self._miners = {beneficiary_of(signer.public_key): node for node, signer in enumerate(self._signers)}
         self._random = Random(plan.seed, _STREAM)
-        self.world.plan(PAY_EVERY, Kind.CLIENT, node=0, content=0, action=self._pay, argument=0)
+        self.world.plan(PAYMENT_INTERVAL_NS, Kind.CLIENT, node=0, content=0, action=self._pay, argument=0)
 
     def _sent(self, raw: bytes) -> bool:
         """Return whether a client signed this transaction; the audit's wallets count as clients."""
@@ -149,19 +150,20 @@ class AuditRun(Simulation):
         """Let the next node pay, or resubmit its payment that is not in a block yet."""
         if not self._too_low():  # the chain has reached `plan.blocks`
             return
-        # Schedule the next turn. Its number is both the event's content for the run's digest and the argument.
-        self.world.plan(self.world.kernel.now + PAY_EVERY, Kind.CLIENT, 0, turn + 1, self._pay, turn + 1)
+        # Schedule the next turn. `content` represents the event in the run's digest.
+        next_time = self.world.kernel.now + PAYMENT_INTERVAL_NS
+        self.world.plan(next_time, Kind.CLIENT, node=0, content=turn + 1, action=self._pay, argument=turn + 1)
         node = turn % self.plan.nodes
         view = view_of(self.world.hosts[node])
         state = view.state(view.head.hash)
-        pending = {spends for payer, spends in self._orders if payer == node}
-        funds = self._wallets[node].funds(state, pending) if state is not None else None
+        signed_spends = {spends for payer, spends in self._raws_by_spend if payer == node}
+        funds = self._wallets[node].funds(state, signed_spends) if state is not None else None
         if funds is None:
             return
-        if (node, funds.spends) not in self._orders and not self._sign(node, funds):
+        if (node, funds.spends) not in self._raws_by_spend and not self._sign(node, funds):
             return
         # The first payment goes to the payer's node, and a conflicting one to the node half-way round the list.
-        for index, raw in enumerate(self._orders[node, funds.spends]):
+        for index, raw in enumerate(self._raws_by_spend[node, funds.spends]):
             self._submit((node + index * (self.plan.nodes // 2)) % self.plan.nodes, raw)
 
     def _sign(self, node: int, funds: Funds) -> bool:
@@ -170,10 +172,10 @@ class AuditRun(Simulation):
         amount, fee = ETHER * random.between(1, COINS_MAX), FEE * random.between(1, FEES_MAX)
         if amount + fee > funds.amount:
             return False
-        cheats = node >= self.plan.nodes - self.plan.spenders
+        is_double_spender = node >= self.plan.nodes - self.plan.spenders
         others = [other for other in range(self.plan.nodes) if other != node]
-        raws = self._orders[node, funds.spends] = []
-        for to in random.sample(others, 2 if cheats else 1):
+        raws = self._raws_by_spend[node, funds.spends] = []
+        for to in random.sample(others, 2 if is_double_spender else 1):
             raw = self._wallets[node].sign(funds, to, amount, fee)
             self.signed[raw] = Payment(node, to, amount, fee, funds.spends)
             raws.append(raw)

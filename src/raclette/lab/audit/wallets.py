@@ -86,7 +86,7 @@ class CoinWallet:
 
     def funds(self, state: StateReader, signed: Collection[Key]) -> Funds | None:
         """Return the largest unspent output among those in `signed`, or else the largest of all."""
-        coins = [read_coin(shown) for shown in self._ledger.query("outputs", [self._key.address], state)]
+        coins = [read_coin(output_json) for output_json in self._ledger.query("outputs", [self._key.address], state)]
         coins.sort(key=lambda coin: (coin.outpoint not in signed, -coin.output.amount, coin.outpoint))
         return Funds(coins[0].outpoint, coins[0].output.amount, coins[0]) if coins else None
 
@@ -103,5 +103,5 @@ WALLETS: Mapping[str, Callable[[Ledger, int, int], Wallet]] = {"accounts": Accou
 def check_ledger(name: str) -> None:
     """Raise ConfigError if the ledger's transactions move no money."""
     if traits_of(name).model not in WALLETS:
-        able = ledgers_with(lambda traits: traits.model in WALLETS)
-        raise ConfigError(f"ledger: {name!r} has no payments to audit; accepted are {able}")
+        supported = ledgers_with(lambda traits: traits.model in WALLETS)
+        raise ConfigError(f"ledger: {name!r} has no payments to audit; accepted are {supported}")

@@ -49,27 +49,27 @@ PROCESSOR = 5_000
 PORTIONS = 24
 # With finality by depth: the length of a run in blocks, and the loads as fractions of the limit. They stay below 1,
 # since at the limit the queue of transactions has no steady state.
-MINED, MINED_PARTS = 32, (0.5, 0.85)
-# Resolution of the search, as a share of the limit.
+MINED_BLOCKS, MINED_PARTS = 32, (0.5, 0.85)
+# The bisection for the highest sustainable load stops at this resolution, as a fraction of the limit.
 STEP = 0.16
 # Share of an uplink left for votes and blocks at the highest load.
-LEFT = 0.04
+UPLINK_RESERVE = 0.04
 # A latency is steady if it grows by no more than the first factor within a run (`steady.growth`). A load is over the
 # limit if it still grows by the second factor in the longest run.
-STEADY, UNBOUNDED = 1.04, 1.25
+STEADY_GROWTH, OVERLOAD_GROWTH = 1.04, 1.25
 # A latency above this multiple of the idle one indicates a queue. It may grow too slowly to show in a short run, so the
 # run is extended.
-QUEUED = 1.75
+QUEUEING_FACTOR = 1.75
 # Fraction of the offered rate that the throughput must reach in a run that was extended twice or more.
-CARRIED = 0.95
+SUSTAINED_FRACTION = 0.95
 # Virtual time after the last arrival at which a run is abandoned. With finality by depth it is scaled by block time.
-DEADLINE = 900 * SECOND
+DEADLINE_NS = 900 * SECOND
 # Seconds of a run with a faulty leader, each with one transaction. A crash lasts for the middle third.
 TROUBLED = 39
 # Most replicas that run as whole nodes, and most executions (replicas times transactions) of such a run.
 WHOLE_NODES_MAX, EXECUTIONS_MAX = 20, 30_000
 # A run of whole nodes at the user's rate lasts at least this many idle latencies, seconds and transactions.
-ASKED_SPAN, ASKED_SECONDS, ASKED_COUNT = 8, 2, PORTIONS
+USER_RUN_LATENCIES, USER_RUN_SECONDS, USER_RUN_TRANSACTIONS = 8, 2, PORTIONS
 
 
 class Schedule(NamedTuple):
@@ -84,11 +84,14 @@ class Schedule(NamedTuple):
 
 
 # Simulating n replicas costs n**2, or n**3 if all propose, so more than `FEW_MAX` replicas get shorter runs.
-FEW, FEW_MAX = Schedule(16, 24, (0.4, 0.7, 0.85, 1.0), 9, 0.8, (1, 4, 12, 32)), 30
-MANY = Schedule(full=4, single=4, parts=(0.4, 0.8), span=0, carried=0.65, lengths=(1, 3, 8))
+FEW_MAX = 30
+SMALL_NETWORK_SCHEDULE = Schedule(
+    full=16, single=24, parts=(0.4, 0.7, 0.85, 1.0), span=9, carried=0.8, lengths=(1, 4, 12, 32)
+)
+LARGE_NETWORK_SCHEDULE = Schedule(full=4, single=4, parts=(0.4, 0.8), span=0, carried=0.65, lengths=(1, 3, 8))
 # Factor by which the longer runs for a steady state raise the declared `effort` of a protocol (measured).
 STEADY_EFFORT = 2.4
-# The same for the two runs with a faulty leader, and the CPU seconds of an execution at the user's rate.
+# The further factor for the runs with a faulty leader, and the CPU seconds for one node to execute one transaction.
 TROUBLE_EFFORT, EXECUTION_S = 1, 0.001
 
 
@@ -103,8 +106,8 @@ class Place:
 
     @property
     def schedule(self) -> Schedule:
-        """The schedule for its size."""
-        return FEW if self.nodes <= FEW_MAX else MANY
+        """The run lengths and loads for this number of replicas."""
+        return SMALL_NETWORK_SCHEDULE if self.nodes <= FEW_MAX else LARGE_NETWORK_SCHEDULE
 
     def left(self, speed: float) -> float:
         """Return the bits per second left of an uplink after gossiping `speed` transactions per second."""
@@ -112,7 +115,7 @@ class Place:
 
     @property
     def network(self) -> NetworkSpec:
-        """Its links, for whole nodes."""
+        """The network's settings for a simulation of whole nodes."""
         return NetworkSpec("constant", latency=self.delay_ms * MILLISECOND, bits_per_s=self.mbit_s * 10**6)
 
     def __str__(self) -> str:
@@ -120,12 +123,12 @@ class Place:
 
     @property
     def most(self) -> float:
-        """The highest rate of transactions that the uplinks can gossip while the fraction `LEFT` of them stays free."""
+        """The highest rate of transactions that the uplinks can gossip while keeping `UPLINK_RESERVE` free."""
         # The divisor is the number of bits that one transaction costs each uplink.
-        return (1 - LEFT) * self.mbit_s * 1e6 / (self.left(0) - self.left(1))
+        return (1 - UPLINK_RESERVE) * self.mbit_s * 1e6 / (self.left(0) - self.left(1))
 
 
-COUNTRY = Place("ten in one country", 10, 10, 100)
+COUNTRY = Place("ten in one country", nodes=10, delay_ms=10, mbit_s=100)
 PLACES = (
     Place("four machines in a rack", 4, 1, 1_000),
     COUNTRY,
@@ -159,7 +162,7 @@ class Load:
 
     @property
     def bounds(self) -> tuple[float, float]:
-        """The interval in ms; the latency itself without one."""
+        """The confidence interval in ms. If there is none, both bounds are the mean latency."""
         if self.low_ms is None or self.high_ms is None:
             return self.latency_ms, self.latency_ms
         return self.low_ms, self.high_ms
@@ -186,7 +189,7 @@ class Curve:
 
     @property
     def most(self) -> float:
-        """Transactions a second at its limit."""
+        """The highest sustained rate, in transactions per second."""
         return max(load.speed for load in self.loads)
 
     def to_json(self) -> dict[str, Any]:
@@ -220,7 +223,10 @@ class Trouble:
 
 @dataclass(frozen=True)
 class Outcome:
-    """A run with `items` arrivals every `pace` ns. `ends`: each block's first finality (ns) and transaction count."""
+    """The result of a run in which `items` transactions arrived every `pace` ns.
+
+    `ends` has a pair for each block: the time (ns) when it first became final, and its number of transactions.
+    """
 
     ends: tuple[tuple[int, int], ...]
     items: int
@@ -280,7 +286,7 @@ class Trial:
 
     @property
     def _deadline(self) -> int:
-        return DEADLINE * self._block_time // (MINING_INTERVAL_S * SECOND) if self.by_depth else DEADLINE
+        return DEADLINE_NS * self._block_time // (MINING_INTERVAL_S * SECOND) if self.by_depth else DEADLINE_NS
 
     def _engine(self) -> Engine:
         """Build a run without starting it, and return one of its engines."""
@@ -317,10 +323,16 @@ class Trial:
         return Outcome(ends, items, pace) if any(number for _, number in ends) else None
 
     def measure(self) -> Curve:
-        """Measure the curve from idle to the limit."""
+        """Measure the curve from the idle network to the throughput limit.
+
+        A burst of full blocks estimates the limit, and single transactions give the idle latency. Then rising fractions
+        of the limit are run, with a bisection below the first that is not sustained. The user's rate comes last.
+        """
         by_depth, schedule, block_ns = self.by_depth, self.place.schedule, self._block_time
-        burst = self.run(MINED if by_depth else schedule.full, BLOCK_ITEMS, pace=0)
-        idle = burst and (self.run(MINED, 1, block_ns) if by_depth else self.run(schedule.single, 1, _idle_pace(burst)))
+        burst = self.run(MINED_BLOCKS if by_depth else schedule.full, BLOCK_ITEMS, pace=0)
+        idle = burst and (
+            self.run(MINED_BLOCKS, 1, block_ns) if by_depth else self.run(schedule.single, 1, _idle_pace(burst))
+        )
         if burst is None or idle is None:
             why = f"nothing was final after {self._deadline // SECOND:,} virtual seconds"
             return Curve(self.protocol, self.place, why=why)
@@ -330,30 +342,35 @@ class Trial:
         if not by_depth and idle.count > schedule.single:  # waits are matched by their order, and would be too short
             why = f"the final blocks counted {idle.count} transactions, although {schedule.single} were sent"
             return Curve(self.protocol, self.place, why=why)
-        limit = min(burst.speed or self.place.most, self.place.most)
-        span = schedule.span * fmean(idle.waits) or burst.ends[-1][0]
+        rate_limit = min(burst.speed or self.place.most, self.place.most)
+        burst_duration, _ = burst.ends[-1]
+        duration_ns = schedule.span * fmean(idle.waits) or burst_duration
         # In a shorter run, a single pause would look like an overload.
-        span = max(span, burst.longest_pause / (1 - schedule.carried))
-        pace = round(MINED * block_ns if by_depth else span) // PORTIONS
-        loads, sustained = [self._load(idle)], 0.0
+        duration_ns = max(duration_ns, burst.longest_pause / (1 - schedule.carried))
+        pace = round(MINED_BLOCKS * block_ns if by_depth else duration_ns) // PORTIONS
+        loads, sustained = [self._curve_point(idle)], 0.0
         # The first load is the processor's limit, if that is lower than the schedule's.
-        for fraction in MINED_PARTS if by_depth else (min(schedule.parts[0], PROCESSOR / limit), *schedule.parts[1:]):
-            load = self._measure_steady(fraction * limit, pace, loads[0])
+        for fraction in (
+            MINED_PARTS if by_depth else (min(schedule.parts[0], PROCESSOR / rate_limit), *schedule.parts[1:])
+        ):
+            load = self._measure_steady(fraction * rate_limit, pace, loads[0])
             if load is None:
-                loads += self._bisect(sustained, fraction, limit, pace, loads[0])
+                loads += self._bisect(sustained, fraction, rate_limit, pace, loads[0])
                 break
             loads.append(load)
             sustained = fraction
         curve = Curve(self.protocol, self.place, tuple(loads), by_depth)
         # Try the user's rate up to one `STEP` above the highest sustained load, since the true limit may lie there.
         # With finality by depth there is no such margin: those runs are too noisy to show an overload.
-        is_possible = self.rate <= (curve.most if by_depth else min(self.place.most, curve.most + STEP * limit))
+        is_possible = self.rate <= (curve.most if by_depth else min(self.place.most, curve.most + STEP * rate_limit))
         return replace(curve, asked=self._asked(pace, loads[0])) if self.rate and is_possible else curve
 
     def _asked(self, pace: int, idle: Load) -> Load | None:
         """Run the user's rate, on whole nodes if that is affordable; return None if it is not sustained."""
         rate, nodes = self.rate, self.place.nodes
-        count = max(ASKED_COUNT, ceil(rate * max(ASKED_SECONDS, ASKED_SPAN * idle.latency_ms / 1_000)))
+        count = max(
+            USER_RUN_TRANSACTIONS, ceil(rate * max(USER_RUN_SECONDS, USER_RUN_LATENCIES * idle.latency_ms / 1_000))
+        )
         if self.by_depth or nodes > WHOLE_NODES_MAX or nodes * count > EXECUTIONS_MAX:
             items = max(1, round(rate * pace / SECOND))
             return self._measure_steady(rate, items * SECOND // rate, idle)
@@ -368,9 +385,9 @@ class Trial:
         _, record = run_until_final(Simulation(config, record=True), depth=0, load_end=0)
         transaction_times = measures.confirmations(record, depth=0)
         waits = [(final - start) / MILLISECOND for start, final in transaction_times if final != NEVER]
-        if len(waits) < count or (factor := growth(waits)) > UNBOUNDED:
+        if len(waits) < count or (latency_growth := growth(waits)) > OVERLOAD_GROWTH:
             return None
-        return replace(_load_of(rate, waits, count / rate), growing=factor > STEADY, whole_nodes=True)
+        return replace(_load_of(rate, waits, count / rate), growing=latency_growth > STEADY_GROWTH, whole_nodes=True)
 
     def _bisect(self, low: float, high: float, limit: float, pace: int, idle: Load) -> Iterator[Load]:
         """Bisect between a sustainable and an unsustainable share of `limit`, yielding the sustainable loads."""
@@ -389,22 +406,24 @@ class Trial:
         if self.by_depth:
             # Random block times hide a trend in a run of affordable length; the interval shows that noise.
             outcome = self.run(PORTIONS, items, pace)
-            return self._load(outcome) if outcome is not None and outcome.waits else None
+            return self._curve_point(outcome) if outcome is not None and outcome.waits else None
+        # Repeat with longer runs until the latency stops growing. From the third run on, the throughput must be closer
+        # to the offered rate. A latency that suggests a queue is accepted only from the last two runs.
         lengths = schedule.lengths
         for length in lengths:
             outcome = self.run(length * PORTIONS, items, pace)
             if outcome is None or outcome.count < length * PORTIONS * items:
                 return None
-            if outcome.speed < (CARRIED if length > lengths[1] else schedule.carried) * outcome.sent:
+            if outcome.speed < (SUSTAINED_FRACTION if length > lengths[1] else schedule.carried) * outcome.sent:
                 return None
-            load, factor = self._load(outcome), growth(outcome.waits)
-            if length < lengths[-2] and load.latency_ms > QUEUED * idle.latency_ms:
+            load, latency_growth = self._curve_point(outcome), growth(outcome.waits)
+            if length < lengths[-2] and load.latency_ms > QUEUEING_FACTOR * idle.latency_ms:
                 continue
-            if factor <= (UNBOUNDED if length == lengths[-1] else STEADY):
-                return replace(load, growing=factor > STEADY)
+            if latency_growth <= (OVERLOAD_GROWTH if length == lengths[-1] else STEADY_GROWTH):
+                return replace(load, growing=latency_growth > STEADY_GROWTH)
         return None
 
-    def _load(self, outcome: Outcome) -> Load:
+    def _curve_point(self, outcome: Outcome) -> Load:
         """Convert a run of engines into a point of the curve, adding one hop for the gossip of each transaction."""
         waits = [wait / MILLISECOND + self.place.delay_ms for wait in outcome.waits]
         return _load_of(outcome.sent, waits, len(waits) * outcome.pace / SECOND)
@@ -415,16 +434,20 @@ class Trial:
         settings = replace(
             self.comparison, nodes=place.nodes, network=place.network, seconds=TROUBLED, rate=1, warm_up=0
         )
-        died, lied = (run_job(settings, Job(self.protocol, case, settings.first_seed)) for case in ("crash", "liar"))
+        crash_row, equivocation_row = (
+            run_job(settings, Job(self.protocol, case, settings.first_seed)) for case in ("crash", "liar")
+        )
         return Trouble(
             self.protocol,
-            died.latency_quantiles_ms[-1],  # the 100th percentile: the longest wait
-            lied.latency_quantiles_ms[-1],
-            lied.timeout_ms,
-            lied.timeout_parameter,
+            crash_row.latency_quantiles_ms[-1],  # the 100th percentile: the longest wait
+            equivocation_row.latency_quantiles_ms[-1],
+            equivocation_row.timeout_ms,
+            equivocation_row.timeout_parameter,
             place=place,
-            virtual_s=min((row.virtual_s or 0 for row in (died, lied) if not row.recovered), default=None),
-            beyond=lied.beyond,
+            virtual_s=min(
+                (row.virtual_s or 0 for row in (crash_row, equivocation_row) if not row.recovered), default=None
+            ),
+            beyond=equivocation_row.beyond,
         )
 
 
@@ -444,16 +467,16 @@ def _load_of(speed: float, waits_ms: Sequence[float], seconds: float) -> Load:
 
 
 def _run_task(task: tuple[Trial, bool]) -> Curve | Trouble:
-    trial, troubled = task
+    trial, has_faulty_leader = task
     try:
-        return trial.trouble() if troubled else trial.measure()
+        return trial.trouble() if has_faulty_leader else trial.measure()
     except RacletteError as error:
-        return _failed(trial, troubled, str(error))
+        return _failure_result(trial, has_faulty_leader, str(error))
 
 
-def _failed(trial: Trial, troubled: bool, why: str) -> Curve | Trouble:
-    if troubled:
-        return Trouble(trial.protocol, None, None, why=why, place=trial.place)
+def _failure_result(trial: Trial, has_faulty_leader: bool, why: str) -> Curve | Trouble:
+    if has_faulty_leader:
+        return Trouble(trial.protocol, died_ms=None, lied_ms=None, why=why, place=trial.place)
     return Curve(trial.protocol, trial.place, why=why)
 
 
@@ -474,38 +497,40 @@ def measure_all(
     # `each_run` checks this fingerprint around every run, so that all of them use the same code.
     code = measured_code(comparison.protocols, [comparison.ledger])
     longest_first = sorted(tasks, key=lambda task: -task[0].place.nodes)
-    for (trial, troubled), result in each_run(code, _run_task, longest_first, jobs):
+    for (trial, has_faulty_leader), result in each_run(code, _run_task, longest_first, jobs):
         if isinstance(result, Died):
-            result = _failed(trial, troubled, str(result))
+            result = _failure_result(trial, has_faulty_leader, str(result))
         results.append(result)
         progress(result)
     return in_order(comparison, places, results)
 
 
 def in_order(
-    comparison: Comparison, places: Sequence[Place], found: Sequence[Curve | Trouble]
+    comparison: Comparison, places: Sequence[Place], results: Sequence[Curve | Trouble]
 ) -> tuple[list[Curve], list[Trouble]]:
     """Split the results into curves and troubles, sorted by place and protocol."""
     names = list(comparison.protocols)
     curves = sorted(
-        (one for one in found if isinstance(one, Curve)),
+        (result for result in results if isinstance(result, Curve)),
         key=lambda curve: (places.index(curve.place), names.index(curve.protocol)),
     )
-    troubles = sorted((one for one in found if isinstance(one, Trouble)), key=lambda one: names.index(one.protocol))
+    troubles = sorted(
+        (result for result in results if isinstance(result, Trouble)), key=lambda result: names.index(result.protocol)
+    )
     return curves, troubles
 
 
 def effort(comparison: Comparison, places: Sequence[Place], rate: int = 0) -> float:
     """Estimate the CPU seconds of `measure_all`."""
     total_s = 0.0
-    for trial, troubled in orders_of(comparison, places):
+    for trial, has_faulty_leader in orders_of(comparison, places):
         # A protocol declares its CPU seconds for ten replicas, and the exponent by which they grow with their number.
         seconds, exponent = declaration_of(trial.protocol).effort
-        schedule_factor = 1 if trial.place.nodes <= FEW_MAX else 0.3  # the runs of `MANY` are shorter
+        schedule_factor = 1 if trial.place.nodes <= FEW_MAX else 0.3  # the runs of `LARGE_NETWORK_SCHEDULE` are shorter
         size = max(0.5, schedule_factor * (trial.place.nodes / 10) ** exponent)
-        total_s += seconds * size * STEADY_EFFORT * (TROUBLE_EFFORT if troubled else 1)
-        if not troubled:
-            total_s += EXECUTION_S * min(EXECUTIONS_MAX, trial.place.nodes * rate * ASKED_SECONDS)
+        total_s += seconds * size * STEADY_EFFORT * (TROUBLE_EFFORT if has_faulty_leader else 1)
+        if not has_faulty_leader:
+            total_s += EXECUTION_S * min(EXECUTIONS_MAX, trial.place.nodes * rate * USER_RUN_SECONDS)
     return total_s
 
 
@@ -513,5 +538,5 @@ def orders_of(comparison: Comparison, places: Sequence[Place], rate: int = 0) ->
     """Yield each trial, and whether it has a faulty leader. Faults are run in the only place, or else in `COUNTRY`."""
     for place in places:
         yield from ((Trial(comparison, name, place, rate), False) for name in comparison.protocols)
-    troubled = replace(places[0], nodes=min(places[0].nodes, WHOLE_NODES_MAX)) if len(places) == 1 else COUNTRY
-    yield from ((Trial(comparison, name, troubled), True) for name in comparison.protocols)
+    fault_place = replace(places[0], nodes=min(places[0].nodes, WHOLE_NODES_MAX)) if len(places) == 1 else COUNTRY
+    yield from ((Trial(comparison, name, fault_place), True) for name in comparison.protocols)

@@ -21,20 +21,20 @@ from raclette.lab.figures.amounts import say
 from raclette.lab.report.names import capital
 
 # In pixels: the picture's width (that of a documentation page), a panel's height, and the gap between panels.
-WIDTH, HEIGHT, GAP = 880, 310, 20
-PANEL = (WIDTH - GAP) // 2
+WIDTH, PANEL_HEIGHT, GAP = 880, 310, 20
+PANEL_WIDTH = (WIDTH - GAP) // 2
 # Margins around a panel's axes. The right one holds the protocols' names.
 _LEFT, _RIGHT, _TOP, _BOTTOM = 52, 74, 46, 40
 # Height of a row in the strip, and the minimum distance between two names.
-_ROW = 15
+_ROW_HEIGHT = 15
 # Multiple of the lowest latency above which a curve goes into the strip.
-_FAR = 5
+_SLOW_FACTOR = 5
 # Transactions a second at the left edge: an idle network.
-_IDLE = 10
+_IDLE_RATE = 10
 # Matches (number, colour) of a series in `report.css`, which has eight for light pages and then eight for dark ones.
-_SERIES = re.compile(r"--s(\d): (#\w{6})")
+_SERIES_COLOUR = re.compile(r"--s(\d): (#\w{6})")
 # Colours of (text, secondary text, grid, background), for light and for dark pages.
-_INK = (("#22252b", "#636a76", "#d9dce1", "#ffffff"), ("#e8e6e3", "#a5a19b", "#3d3f45", "#16181d"))
+_THEME_COLOURS = (("#22252b", "#636a76", "#d9dce1", "#ffffff"), ("#e8e6e3", "#a5a19b", "#3d3f45", "#16181d"))
 
 
 class _Axes(NamedTuple):
@@ -47,15 +47,15 @@ class _Axes(NamedTuple):
 
     def x(self, speed: float) -> float:
         """Return the pixels from the panel's left edge."""
-        part = log10(max(speed, _IDLE) / _IDLE) / log10(self.right / _IDLE)
-        return _LEFT + part * (PANEL - _LEFT - _RIGHT)
+        fraction = log10(max(speed, _IDLE_RATE) / _IDLE_RATE) / log10(self.right / _IDLE_RATE)
+        return _LEFT + fraction * (PANEL_WIDTH - _LEFT - _RIGHT)
 
     def y(self, latency_ms: float) -> float:
         """Return the pixels from the panel's top."""
         return (
-            HEIGHT
+            PANEL_HEIGHT
             - _BOTTOM
-            - log10(latency_ms / self.low) / log10(self.high / self.low) * (HEIGHT - _BOTTOM - self.top)
+            - log10(latency_ms / self.low) / log10(self.high / self.low) * (PANEL_HEIGHT - _BOTTOM - self.top)
         )
 
 
@@ -64,15 +64,15 @@ def draw(curves: Sequence[Curve], troubles: Sequence[Trouble]) -> str:
     curves = [curve for curve in curves if curve.loads]
     names = list(dict.fromkeys([curve.protocol for curve in curves] + [trouble.protocol for trouble in troubles]))
     series = {name: number % 8 for number, name in enumerate(names)}
-    right = 1.2 * max((curve.most for curve in curves), default=PROCESSOR)
+    rate_max = 1.2 * max((curve.most for curve in curves), default=PROCESSOR)
     panels = [
-        _place_panel(place, [curve for curve in curves if curve.place == place], series, right)
+        _place_panel(place, [curve for curve in curves if curve.place == place], series, rate_max)
         for place in dict.fromkeys(curve.place for curve in curves)
     ]
     panels += [_trouble_panel(troubles, series)] if troubles else []
-    height = ceil(len(panels) / 2) * (HEIGHT + GAP) - GAP
+    height = ceil(len(panels) / 2) * (PANEL_HEIGHT + GAP) - GAP
     body = "".join(
-        f'<g transform="translate({index % 2 * (PANEL + GAP)} {index // 2 * (HEIGHT + GAP)})">{panel}</g>'
+        f'<g transform="translate({index % 2 * (PANEL_WIDTH + GAP)} {index // 2 * (PANEL_HEIGHT + GAP)})">{panel}</g>'
         for index, panel in enumerate(panels)
     )
     return (
@@ -88,8 +88,8 @@ def _style() -> str:
 
     The classes "sN" and "fN" stroke and fill in colour N, "to" is a thin line, and "core" the dashed CPU limit.
     """
-    palette = _SERIES.findall(text_of("report.css"))
-    light, dark = (_colours(palette[begin : begin + 8], ink) for begin, ink in zip((0, 8), _INK, strict=True))
+    palette = _SERIES_COLOUR.findall(text_of("report.css"))
+    light, dark = (_colours(palette[begin : begin + 8], ink) for begin, ink in zip((0, 8), _THEME_COLOURS, strict=True))
     return (
         ".choice{max-width:100%;height:auto}.choice path{fill:none;stroke-width:2}.choice .grid{stroke-width:1}"
         ".choice .core{stroke-width:1;stroke-dasharray:3 3}.choice .to{stroke-width:1}"
@@ -119,23 +119,24 @@ def _title(title: str, subtitle: str) -> str:
 # A place
 
 
-def _place_panel(place: Place, curves: Sequence[Curve], series: Mapping[str, int], right: float) -> str:
-    limit = _FAR * min(curve.latency_ms for curve in curves)
-    slow = [curve for curve in curves if curve.latency_ms > limit]
-    quick = [curve for curve in curves if curve.latency_ms <= limit]
+def _place_panel(place: Place, curves: Sequence[Curve], series: Mapping[str, int], rate_max: float) -> str:
+    slow_above_ms = _SLOW_FACTOR * min(curve.latency_ms for curve in curves)
+    slow = [curve for curve in curves if curve.latency_ms > slow_above_ms]
+    quick = [curve for curve in curves if curve.latency_ms <= slow_above_ms]
     latencies = [load.latency_ms for curve in quick for load in curve.loads]
-    axes = _Axes(right, min(latencies) / 1.3, max(latencies) * 1.2, _TOP + _ROW * len(slow) + 6 * bool(slow))
+    axes = _Axes(rate_max, min(latencies) / 1.3, max(latencies) * 1.2, _TOP + _ROW_HEIGHT * len(slow) + 6 * bool(slow))
     parts = [_title(place.name, str(place)), *_grid(axes)]
     for row, curve in enumerate(slow):
-        y, end = _TOP + _ROW * row + 6, axes.x(curve.most)
+        y, end = _TOP + _ROW_HEIGHT * row + 6, axes.x(curve.most)
         parts.append(f'<path class="s{series[curve.protocol]}" d="M{_LEFT} {y}H{end:.1f}"/>')
         parts.append(_text(end + 6, y + 4, f"{curve.protocol}, after {say(curve.latency_ms, 'ms')}"))
     for curve in quick:
         points = [(axes.x(load.speed), axes.y(load.latency_ms)) for load in curve.loads]
-        line = "L".join(f"{x:.1f} {y:.1f}" for x, y in [(_LEFT, points[0][1]), *points[1:]])
+        _, idle_y = points[0]  # the idle point is drawn at the left edge
+        line = "L".join(f"{x:.1f} {y:.1f}" for x, y in [(_LEFT, idle_y), *points[1:]])
         parts.append(f'<path class="s{series[curve.protocol]}" d="M{line}"/>')
         parts += _error_bars(curve, axes, series[curve.protocol])
-    return "".join([*parts, *_names(quick, axes, series)])
+    return "".join([*parts, *_curve_labels(quick, axes, series)])
 
 
 def _error_bars(curve: Curve, axes: _Axes, colour: int) -> Iterator[str]:
@@ -150,17 +151,19 @@ def _error_bars(curve: Curve, axes: _Axes, colour: int) -> Iterator[str]:
 
 def _grid(axes: _Axes) -> Iterator[str]:
     """Draw grid lines, axis labels, and a line at `PROCESSOR`, the rate that one CPU core is assumed to execute."""
-    bottom, end = HEIGHT - _BOTTOM, PANEL - _RIGHT
+    bottom, right_x = PANEL_HEIGHT - _BOTTOM, PANEL_WIDTH - _RIGHT
     for value in _ticks(axes.low, axes.high):
         y = axes.y(value)
-        yield f'<path class="grid" d="M{_LEFT} {y:.1f}H{end}"/>' + _text(_LEFT - 6, y + 4, say(value, "ms"), "soft end")
-    for power in range(round(log10(_IDLE)), floor(log10(axes.right)) + 1):
-        text = "idle" if 10**power == _IDLE else f"{10**power:,}"
+        yield f'<path class="grid" d="M{_LEFT} {y:.1f}H{right_x}"/>' + _text(
+            _LEFT - 6, y + 4, say(value, "ms"), "soft end"
+        )
+    for power in range(round(log10(_IDLE_RATE)), floor(log10(axes.right)) + 1):
+        text = "idle" if 10**power == _IDLE_RATE else f"{10**power:,}"
         yield _text(axes.x(10**power), bottom + 16, text, "soft middle")
-    core = axes.x(PROCESSOR)
-    yield f'<path class="core" d="M{core:.1f} {axes.top:.1f}V{bottom}"/>'
-    yield _text(core - 4, bottom - 5, "one core, assumed", "soft end")
-    yield _text((_LEFT + end) / 2, bottom + 32, "transactions a second", "soft middle")
+    cpu_limit_x = axes.x(PROCESSOR)
+    yield f'<path class="core" d="M{cpu_limit_x:.1f} {axes.top:.1f}V{bottom}"/>'
+    yield _text(cpu_limit_x - 4, bottom - 5, "one core, assumed", "soft end")
+    yield _text((_LEFT + right_x) / 2, bottom + 32, "transactions a second", "soft middle")
 
 
 def _ticks(low: float, high: float) -> list[float]:
@@ -170,13 +173,13 @@ def _ticks(low: float, high: float) -> list[float]:
     return [value for value in values if low <= value <= high]
 
 
-def _names(curves: Sequence[Curve], axes: _Axes, series: Mapping[str, int]) -> Iterator[str]:
+def _curve_labels(curves: Sequence[Curve], axes: _Axes, series: Mapping[str, int]) -> Iterator[str]:
     """Label the ends of the lines without overlap."""
     ends = sorted(
         (axes.y(curve.loads[-1].latency_ms), axes.x(curve.loads[-1].speed), curve.protocol) for curve in curves
     )
     for (y, x, name), label_y in zip(
-        ends, spread([y for y, _, _ in ends], _ROW, axes.top, HEIGHT - _BOTTOM), strict=True
+        ends, spread([y for y, _, _ in ends], _ROW_HEIGHT, axes.top, PANEL_HEIGHT - _BOTTOM), strict=True
     ):
         colour = series[name]
         yield f'<circle class="f{colour}" cx="{x:.1f}" cy="{y:.1f}" r="3.5"/>'
@@ -201,9 +204,9 @@ def spread(wanted: Sequence[float], apart: float, low: float, high: float) -> li
 
 def _trouble_panel(troubles: Sequence[Trouble], series: Mapping[str, int]) -> str:
     """Draw the longest waits as dots on a logarithmic axis: filled if the leader crashes, hollow if it equivocates."""
-    times = [time for each in troubles for time in (each.died_ms, each.lied_ms, each.timeout_ms) if time]
+    times = [time for trouble in troubles for time in (trouble.died_ms, trouble.lied_ms, trouble.timeout_ms) if time]
     low, high = min(times, default=1) / 1.5, max(times, default=10) * 1.2
-    left, right, bottom = 74, PANEL - 130, HEIGHT - _BOTTOM
+    left, right, bottom = 74, PANEL_WIDTH - 130, PANEL_HEIGHT - _BOTTOM
 
     def x(time: float) -> float:
         return left + log10(time / low) / log10(high / low) * (right - left)
@@ -214,9 +217,9 @@ def _trouble_panel(troubles: Sequence[Trouble], series: Mapping[str, int]) -> st
     for value in _ticks(low, high)[:: 2 if high < 200 * low else 1]:
         parts.append(f'<path class="grid" d="M{x(value):.1f} {_TOP}V{bottom}"/>')
         parts.append(_text(x(value), bottom + 16, say(value, "ms"), "soft middle"))
-    height = (bottom - _TOP) / max(8, len(troubles))
+    row_height = (bottom - _TOP) / max(8, len(troubles))
     for row, trouble in enumerate(troubles):
-        y, colour = _TOP + (row + 0.5) * height, series[trouble.protocol]
+        y, colour = _TOP + (row + 0.5) * row_height, series[trouble.protocol]
         parts.append(_text(left - 8, y + 4, trouble.protocol, "end"))
         if trouble.timeout_ms:
             parts.append(f'<path class="to s{colour}" d="M{x(trouble.timeout_ms):.1f} {y - 10:.1f}v20"/>')

@@ -46,11 +46,11 @@ def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0
         yield f"{_winner_sentence(best, wins, len(places))}."
     for place in places:
         latency, throughput = _best_in(place, curves, rate)
-        load = f" at {_about(rate)} transactions/s" if rate else ""
+        load = f" at {_format_rate(rate)} transactions/s" if rate else ""
         yield f"{capital(place.name)}: lowest latency{load}: {latency}; highest throughput: {throughput}."
-        yield from _undecided(place, curves, rate)
+        yield from _undecided_sentences(place, curves, rate)
     if places:
-        yield _processor(curves)
+        yield _cpu_sentence(curves)
     yield from _caveats(curves)
     if troubles:
         yield trouble_conditions(troubles)
@@ -72,8 +72,8 @@ def _rank_by_latency(place: Place, curves: Sequence[Curve], rate: float) -> tupl
 
     `Leaders` are the winners of the ranking: the `best` protocols, and the `undecided` ones that none clearly beats.
     """
-    here = [curve for curve in curves if curve.place == place and curve.loads]
-    loads = {curve.protocol: load for curve in here if (load := curve.asked if rate else curve.loads[0])}
+    place_curves = [curve for curve in curves if curve.place == place and curve.loads]
+    loads = {curve.protocol: load for curve in place_curves if (load := curve.asked if rate else curve.loads[0])}
     # A latency that was still growing when its run ended has no upper bound.
     latencies = {
         name: Estimate(load.latency_ms, load.bounds[0], inf if load.growing else load.bounds[1])
@@ -82,11 +82,11 @@ def _rank_by_latency(place: Place, curves: Sequence[Curve], rate: float) -> tupl
     return leaders(latencies, tie=TIE), loads
 
 
-def _undecided(place: Place, curves: Sequence[Curve], rate: float) -> Iterator[str]:
+def _undecided_sentences(place: Place, curves: Sequence[Curve], rate: float) -> Iterator[str]:
     """Name the protocols whose latency is too uncertain to be called the lowest or a higher one."""
     ranking, loads = _rank_by_latency(place, curves, rate)
     if ranking.undecided:
-        values = listed([f"{_latency(loads[name])} for {name}" for name in ranking.undecided])
+        values = listed([f"{_format_latency(loads[name])} for {name}" for name in ranking.undecided])
         yield f"Undecided, {place.name}: the latency is too uncertain to rank, with {values}."
 
 
@@ -96,18 +96,18 @@ def _best_in(place: Place, curves: Sequence[Curve], rate: float) -> tuple[str, s
     latency = "undecided" if loads else "none was seen to sustain this load"
     if ranking.best:
         # Without `low_ms`, a latency is formatted without its interval.
-        values = _range([_latency(replace(loads[name], low_ms=None)) for name in ranking.best])
+        values = _format_range([_format_latency(replace(loads[name], low_ms=None)) for name in ranking.best])
         others = f", with {len(ranking.undecided)} undecided" if ranking.undecided else ""
         latency = f"{listed(ranking.best)} ({values}){others}"
     limits = {curve.protocol: curve.most for curve in curves if curve.place == place and curve.loads}
     # Limits are found only to within the fraction `STEP`, so those that close to the highest are tied. `leaders`
     # prefers low values, hence the reciprocal; `single` makes an estimate without an interval.
     highest = leaders({name: single(1 / limit) for name, limit in limits.items()}, tie=1 / (1 - STEP)).best
-    amount = _range([_about(limits[name]) for name in reversed(highest)])
+    amount = _format_range([_format_rate(limits[name]) for name in reversed(highest)])
     return latency, f"{listed([name for name in limits if name in highest])} ({amount} transactions/s)"
 
 
-def _range(ascending: Sequence[str]) -> str:
+def _format_range(ascending: Sequence[str]) -> str:
     return ascending[0] if ascending[0] == ascending[-1] else f"{ascending[0]} to {ascending[-1]}"
 
 
@@ -115,16 +115,16 @@ def _caveats(curves: Sequence[Curve]) -> Iterator[str]:
     """Name the protocols that were not loaded to their limit, and those of which only engines ran at the rate."""
     # Protocols whose blocks are final by depth are loaded only to the fractions `MINED_PARTS` of their limit.
     if mined := dict.fromkeys(curve.protocol for curve in curves if curve.by_depth):
-        part = f"{100 * MINED_PARTS[-1]:.0f} %"
-        yield f"The loads of {listed(list(mined))} end at {part} of what full blocks carried in one run."
+        percentage = f"{100 * MINED_PARTS[-1]:.0f} %"
+        yield f"The loads of {listed(list(mined))} end at {percentage} of what full blocks carried in one run."
     if names := dict.fromkeys(curve.protocol for curve in curves if curve.asked and not curve.asked.whole_nodes):
         yield f"At that rate only the engines of {listed(list(names))} ran; whole nodes can be slower."
 
 
 def trouble_conditions(troubles: Sequence[Trouble]) -> str:
     """Describe the runs with a faulty leader."""
-    beyond = [trouble.protocol for trouble in troubles if trouble.beyond]
-    excess = f" One liar is more than {listed(beyond)} can tolerate there." if beyond else ""
+    over_tolerance = [trouble.protocol for trouble in troubles if trouble.beyond]
+    excess = f" One liar is more than {listed(over_tolerance)} can tolerate there." if over_tolerance else ""
     # A run lasts `TROUBLED` seconds, and the crash its middle third.
     return (
         f"Faults were run on whole nodes with {troubles[0].place}, at one transaction a second. The faulty leader "
@@ -133,22 +133,26 @@ def trouble_conditions(troubles: Sequence[Trouble]) -> str:
     )
 
 
-def _processor(curves: Sequence[Curve]) -> str:
+def _cpu_sentence(curves: Sequence[Curve]) -> str:
     """State the assumed throughput of one CPU core, and name the protocols that never reach it."""
     peak_rates: dict[str, float] = {}
     for curve in curves:
         if curve.loads:
             peak_rates[curve.protocol] = max(peak_rates.get(curve.protocol, 0), curve.most)
-    weak = [name for name, speed in peak_rates.items() if speed < PROCESSOR]
-    below = f"; {listed(weak)} {'stays' if len(weak) == 1 else 'stay'} below that in every network" if weak else ""
-    return f"Assumed, not simulated: one core executes {_about(PROCESSOR)} transactions/s{below}."
+    below_cpu_limit = [name for name, speed in peak_rates.items() if speed < PROCESSOR]
+    below = (
+        f"; {listed(below_cpu_limit)} {'stays' if len(below_cpu_limit) == 1 else 'stay'} below that in every network"
+        if below_cpu_limit
+        else ""
+    )
+    return f"Assumed, not simulated: one core executes {_format_rate(PROCESSOR)} transactions/s{below}."
 
 
 def _most_often_fastest(curves: Sequence[Curve], places: Sequence[Place], rate: float) -> tuple[list[str], int]:
     """Return the protocols that are fastest in the most places, and the number of those places."""
     wins = Counter(name for place in places for name in _rank_by_latency(place, curves, rate)[0].best)
-    times = max(wins.values(), default=0)
-    return [name for name, count in wins.items() if count == times], times
+    most_wins = max(wins.values(), default=0)
+    return [name for name, count in wins.items() if count == most_wins], most_wins
 
 
 def _fault_sentences(
@@ -158,9 +162,8 @@ def _fault_sentences(
     waits = sorted((wait, trouble.protocol) for trouble in troubles if (wait := wait_of(trouble)) is not None)
     if waits:
         timeout = {trouble.protocol: timeouts.beside(trouble.timeout_ms) for trouble in troubles}
-        phrases = [
-            f"{say(wait, 'ms')} with {name}{timeout[name]}" for wait, name in waits if name in (waits[0][1], *best)
-        ]
+        _, quickest = waits[0]
+        phrases = [f"{say(wait, 'ms')} with {name}{timeout[name]}" for wait, name in waits if name in (quickest, *best)]
         yield f"When the leader {fault}, the longest wait is {listed(phrases)}."
     if stuck := [trouble for trouble in troubles if wait_of(trouble) is None and not trouble.why]:
         names = listed([trouble.protocol for trouble in stuck])
@@ -173,12 +176,12 @@ def _winner_sentence(names: list[str], wins: int, places: int) -> str:
     return f"{listed(names)} {verb} the lowest latency, alone or tied, in {wins} of {places} networks"
 
 
-def _about(speed: float) -> str:
+def _format_rate(speed: float) -> str:
     """Format with two significant digits."""
     return f"{float(f'{speed:.2g}'):,.0f}"
 
 
-def _latency(load: Load) -> str:
+def _format_latency(load: Load) -> str:
     """Format the latency, with its interval unless that disappears in rounding."""
     value, (low, high) = say(load.latency_ms, "ms"), (say(bound, "ms") for bound in load.bounds)
     if load.growing:
@@ -192,9 +195,9 @@ def table(curves: Sequence[Curve]) -> list[tuple[str, ...]]:
         (
             curve.place.name,
             curve.protocol,
-            _latency(curve.loads[0]) if curve.loads else "-",
-            _latency(curve.loads[-1]) if curve.loads else "-",
-            _about(curve.most) if curve.loads else "-",
+            _format_latency(curve.loads[0]) if curve.loads else "-",
+            _format_latency(curve.loads[-1]) if curve.loads else "-",
+            _format_rate(curve.most) if curve.loads else "-",
         )
         for curve in curves
     ]
@@ -206,7 +209,7 @@ def asked_table(curves: Sequence[Curve], rate: float = 0) -> list[tuple[str, ...
     def cells(curve: Curve) -> tuple[str, str]:
         if (load := curve.asked) is None:
             return f"above the {int(curve.most):,}/s measured" if rate > curve.most else "not sustained", "-"
-        return _latency(load), "whole nodes" if load.whole_nodes else "engines"
+        return _format_latency(load), "whole nodes" if load.whole_nodes else "engines"
 
     return [(curve.place.name, curve.protocol, *cells(curve)) for curve in curves if curve.loads]
 
@@ -223,11 +226,11 @@ def trouble_table(troubles: Sequence[Trouble]) -> list[tuple[str, ...]]:
     """Return the longest waits as rows of text."""
     return [
         (
-            each.protocol,
-            *("-" if wait is None else say(wait, "ms") for wait in (each.died_ms, each.lied_ms)),
-            timeouts.cell(each.timeout_ms, each.timeout_parameter),
+            trouble.protocol,
+            *("-" if wait is None else say(wait, "ms") for wait in (trouble.died_ms, trouble.lied_ms)),
+            timeouts.cell(trouble.timeout_ms, trouble.timeout_parameter),
         )
-        for each in troubles
+        for trouble in troubles
     ]
 
 

@@ -54,10 +54,10 @@ def renew_block(path: Path, name: str, text: str) -> None:
 
 def table(rows: Sequence[Row]) -> str:
     """Return the totals of the runs, and a Markdown table with the fastest protocol first."""
-    summaries = {(each.protocol, each.case): each for each in summarise(rows)}
-    calm = [each for each in summaries.values() if each.case == "calm"]
+    summaries = {(summary.protocol, summary.case): summary for summary in summarise(rows)}
+    calm = [summary for summary in summaries.values() if summary.case == "calm"]
     # An estimate is (value, low, high). A protocol without a measured latency comes last.
-    calm.sort(key=lambda each: each.estimates.get("latency_p50_ms", (float("inf"),))[0])
+    calm.sort(key=lambda summary: summary.estimates.get("latency_p50_ms", (float("inf"),))[0])
     lines = [
         f"{_version_note()} {sum(row.held for row in rows)} of {counted(len(rows), 'run')} had no violation, and in "
         f"{sum(row.recovered for row in rows)} all transactions became final.",
@@ -65,15 +65,15 @@ def table(rows: Sequence[Row]) -> str:
         _HEAD,
         "|---|---|" + "---:|" * 10,
     ]
-    for each in calm:
+    for summary in calm:
         cells = [
-            f"`{each.protocol}`",
-            each.finality,  # how blocks become final, such as "certificate"
-            number(each, "latency_p50_ms", interval=True),
-            *(number(each, name) for name in ("latency_p99_ms", "messages_per_block", "bytes_per_block")),
-            timeouts.cell(each.timeout_ms, each.timeout_parameter),
-            *(number(summaries[each.protocol, case], "pause_s") for case in CASES),
-            number(summaries[each.protocol, "liar"], "latency_p50_ms"),
+            f"`{summary.protocol}`",
+            summary.finality,  # how blocks become final, such as "certificate"
+            number(summary, "latency_p50_ms", interval=True),
+            *(number(summary, name) for name in ("latency_p99_ms", "messages_per_block", "bytes_per_block")),
+            timeouts.cell(summary.timeout_ms, summary.timeout_parameter),
+            *(number(summaries[summary.protocol, case], "pause_s") for case in CASES),
+            number(summaries[summary.protocol, "liar"], "latency_p50_ms"),
         ]
         lines.append(f"| {' | '.join(cells)} |")
     return "\n".join(lines)
@@ -90,12 +90,12 @@ def choice(best: Sequence[Sequence[str]], advice: Sequence[str]) -> str:
 
 def with_medians(overview: str, found: Sequence[Summary]) -> str:
     """Replace the time at the start of the last cell in each protocol's row of the overview."""
-    for each in found:
-        if each.case == "calm" and "latency_p50_ms" in each.estimates:
+    for summary in found:
+        if summary.case == "calm" and "latency_p50_ms" in summary.estimates:
             # Group 1 is the row from "| [`protocol`]" up to its last cell. The time after it is like "80 ms" or "1 min
             # 5 s".
-            row = rf"(?m)^(\| \[`{re.escape(each.protocol)}`\].*\| )[\d.]+ (?:ms|s|min(?: \d+ s)?)(?=[^|]*\|$)"
-            overview = re.sub(row, rf"\g<1>{number(each, 'latency_p50_ms')}", overview)
+            row = rf"(?m)^(\| \[`{re.escape(summary.protocol)}`\].*\| )[\d.]+ (?:ms|s|min(?: \d+ s)?)(?=[^|]*\|$)"
+            overview = re.sub(row, rf"\g<1>{number(summary, 'latency_p50_ms')}", overview)
     return overview
 
 

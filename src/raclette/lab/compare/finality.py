@@ -34,7 +34,7 @@ class FinalWatch:
         self._view_of = view_of
         self._depth = depth
         # For each node: hashes of the blocks that are final there, from block 1 on.
-        self._final: dict[int, list[bytes]] = {}
+        self._final_hashes: dict[int, list[bytes]] = {}
 
     @property
     def reverted(self) -> int:
@@ -47,23 +47,23 @@ class FinalWatch:
             return
         if isinstance(notice, NewFinal):
             self.said += 1
-            self._extend(world, host, notice.header.number)
+            self._finalise_up_to(world, host, notice.header.number)
         elif isinstance(notice, NewHead):
-            self._cut(host, notice.removed)
+            self._revert_removed(host, notice.removed)
             if self._depth and notice.added:
-                self._extend(world, host, notice.added[-1].number - self._depth)
+                self._finalise_up_to(world, host, notice.added[-1].number - self._depth)
 
-    def _cut(self, host: Host, removed: tuple[Header, ...]) -> None:
+    def _revert_removed(self, host: Host, removed: tuple[Header, ...]) -> None:
         """Count as reverted the final blocks that a reorganisation has `removed` from the host's chain."""
-        final = self._final.get(host.index, [])
+        final = self._final_hashes.get(host.index, [])
         for header in removed:
             if header.number <= len(final):
                 self._reverted.update(final[header.number - 1 :])
                 del final[header.number - 1 :]
 
-    def _extend(self, world: World, host: Host, number: int) -> None:
+    def _finalise_up_to(self, world: World, host: Host, number: int) -> None:
         """Mark the host's blocks up to height `number` as final, stopping at the first that it does not have."""
-        final = self._final.setdefault(host.index, [])
+        final = self._final_hashes.setdefault(host.index, [])
         view = self._view_of(host)
         while len(final) < number:
             header = view.canonical(len(final) + 1)

@@ -1,9 +1,8 @@
 """The results of `raclette lab compare` as tables, figures and an HTML page.
 
 Each protocol runs in four *cases*: "calm" (no fault), "crash", "liar" (a Byzantine node, whose behaviour is its *lie*)
-and "partition". A `Row` is one run. A `Summary` combines the seeds of one protocol and case, and `found` is always a
-list of summaries. A run *held* if no invariant was violated and no final block reverted, and it *recovered* if all its
-transactions became final. `number` formats a summary's mean of a quantity, and `say` a value with its unit.
+and "partition". A `Row` is one run. A `Summary` combines the seeds of one protocol and case. A run *held* if no
+invariant was violated and no final block reverted, and it *recovered* if all its transactions became final.
 """
 
 from collections.abc import Iterator, Sequence
@@ -50,7 +49,7 @@ TROUBLE_HEAD = (
 # With fewer blocks than this during the load, the report warns that throughput and traffic are unreliable.
 STEADY_BLOCKS = 5
 # The label of each case in a figure's legend.
-_IN_CASE = {
+_CASE_LABELS = {
     "calm": "nothing wrong",
     "crash": "node 0 down",
     "liar": "one node that lies",
@@ -58,7 +57,7 @@ _IN_CASE = {
 }
 
 
-def costs(found: Sequence[Summary]) -> list[tuple[str, ...]]:
+def costs(summaries: Sequence[Summary]) -> list[tuple[str, ...]]:
     """Return the rows below `COSTS_HEAD`: each protocol's latency and traffic without faults."""
     names = (
         "latency_p50_ms",
@@ -70,45 +69,45 @@ def costs(found: Sequence[Summary]) -> list[tuple[str, ...]]:
         "bytes_per_transaction",
     )
     return [
-        (each.protocol, each.finality, *(number(each, name, interval=name == names[0]) for name in names))
-        for each in found
-        if each.case == "calm"
+        (summary.protocol, summary.finality, *(number(summary, name, interval=name == names[0]) for name in names))
+        for summary in summaries
+        if summary.case == "calm"
     ]
 
 
-def trouble(found: Sequence[Summary]) -> list[tuple[str, ...]]:
+def trouble(summaries: Sequence[Summary]) -> list[tuple[str, ...]]:
     """Return the rows below `TROUBLE_HEAD`: how each protocol fared in each case."""
     return [
         (
-            each.protocol,
-            each.case,
-            f"{each.held} of {each.runs}",
-            f"{each.final} of {each.submitted}",
-            number(each, "pause_s", interval=True),
-            timeouts.cell(each.timeout_ms, each.timeout_parameter),
-            number(each, "latency_p50_ms"),
-            number(each, "latency_p99_ms"),
-            str(each.evidence),
-            remark(each),
+            summary.protocol,
+            summary.case,
+            f"{summary.held} of {summary.runs}",
+            f"{summary.final} of {summary.submitted}",
+            number(summary, "pause_s", interval=True),
+            timeouts.cell(summary.timeout_ms, summary.timeout_parameter),
+            number(summary, "latency_p50_ms"),
+            number(summary, "latency_p99_ms"),
+            str(summary.evidence),
+            remark(summary),
         )
-        for each in found
+        for summary in summaries
     ]
 
 
-def answer(found: Sequence[Summary]) -> Iterator[str]:
+def answer(summaries: Sequence[Summary]) -> Iterator[str]:
     """Yield the rankings by latency, messages and pauses, and how many runs held."""
-    if not any(each.final for each in found):
+    if not any(summary.final for summary in summaries):
         yield "Nothing became final."
     else:
         for question in QUESTIONS:
-            yield from rank(found, question)
-    broken = sum(each.runs - each.held for each in found)
-    runs = counted(sum(each.runs for each in found), "run")
-    yield f"Something broke in {broken} of {runs}: see the remarks." if broken else f"Everything held in {runs}."
+            yield from rank(summaries, question)
+    broken = sum(summary.runs - summary.held for summary in summaries)
+    runs = counted(sum(summary.runs for summary in summaries), "run")
+    yield (f"Something broke in {broken} of {runs}: see the remarks." if broken else f"Everything held in {runs}.")
 
 
 def caveats(rows: Sequence[Row]) -> Iterator[str]:
-    """Yield what limits the figures: loads that were too short, and runs that were cut off."""
+    """Yield warnings about unreliable numbers: loads that were too short, and runs that were cut off."""
     calm = (row for row in rows if row.case == "calm" and row.blocks is not None)
     if short := dict.fromkeys(row.protocol for row in calm if (row.blocks or 0) < STEADY_BLOCKS):
         yield (
@@ -145,11 +144,13 @@ def remark(summary: Summary) -> str:
     return "; ".join(parts)
 
 
-def figures(found: Sequence[Summary], seeds: int) -> list[Figure]:
+def figures(summaries: Sequence[Summary], seeds: int) -> list[Figure]:
     """Return the figures of latency, its distribution, pauses, messages and bytes."""
     seeds_note = f"Mean of {seeds} runs with 95 % confidence intervals." if seeds > 1 else "One run, so no intervals."
-    calm = [each for each in found if each.case == "calm"]
-    timeouts_s = {each.protocol: each.timeout_ms / 1_000 for each in found if each.timeout_ms is not None}
+    calm = [summary for summary in summaries if summary.case == "calm"]
+    timeouts_s = {
+        summary.protocol: summary.timeout_ms / 1_000 for summary in summaries if summary.timeout_ms is not None
+    }
     # The arguments of a figure: name, title, x axis, y axis, layers (data series), caption.
     drawn = [
         Figure(
@@ -157,10 +158,10 @@ def figures(found: Sequence[Summary], seeds: int) -> list[Figure]:
             "How long until a transaction is final",
             Axis("protocol"),
             Axis("submission to finality, median", "log", unit="ms"),
-            _layers_by_case(found, "latency_p50_ms"),
+            _layers_by_case(summaries, "latency_p50_ms"),
             f"Half of the transactions submitted after the warm-up were final after that time. {seeds_note}",
             wide=True,
-            footnotes=_left_out(found, "latency_p50_ms"),
+            footnotes=_omission_notes(summaries, "latency_p50_ms"),
         ),
         Figure(
             "distribution",
@@ -168,9 +169,9 @@ def figures(found: Sequence[Summary], seeds: int) -> list[Figure]:
             Axis("percentile", limits=(0, 100)),
             Axis("submission to finality", "log", unit="ms"),
             [
-                Line(each.protocol, list(each.quantiles), *_columns(list(each.quantiles.values())))
-                for each in calm
-                if each.quantiles
+                Line(summary.protocol, list(summary.quantiles), *_columns(list(summary.quantiles.values())))
+                for summary in calm
+                if summary.quantiles
             ],
             f"A line ends early where the remaining transactions did not become final. {seeds_note}",
             wide=True,
@@ -181,12 +182,12 @@ def figures(found: Sequence[Summary], seeds: int) -> list[Figure]:
             Axis("protocol"),
             Axis("longest pause", "log", unit="s"),
             [
-                *_layers_by_case(found, "pause_s"),
+                *_layers_by_case(summaries, "pause_s"),
                 Dots("leader timeout (a setting)", list(timeouts_s), list(timeouts_s.values())),
             ],
             f"The longest time in which a transaction waited and none became final. {seeds_note}",
             wide=True,
-            footnotes=_left_out(found, "pause_s"),
+            footnotes=_omission_notes(summaries, "pause_s"),
         ),
         _traffic_figure(calm, "messages", "Messages sent", seeds_note),
         _traffic_figure(calm, "bytes", "Data sent", seeds_note),
@@ -201,10 +202,10 @@ def figures(found: Sequence[Summary], seeds: int) -> list[Figure]:
 
 def _columns(estimates: Sequence[Estimate]) -> tuple[list[float], list[float], list[float]]:
     """Return values, lows and highs; the last two are empty unless every estimate has an interval."""
-    values = [each.value for each in estimates]
-    if not all(each.has_interval for each in estimates):
+    values = [estimate.value for estimate in estimates]
+    if not all(estimate.has_interval for estimate in estimates):
         return values, [], []
-    return values, [max(0.0, each.low) for each in estimates], [each.high for each in estimates]
+    return values, [max(0.0, estimate.low) for estimate in estimates], [estimate.high for estimate in estimates]
 
 
 def _is_drawn(summary: Summary, quantity: str) -> bool:
@@ -212,18 +213,23 @@ def _is_drawn(summary: Summary, quantity: str) -> bool:
     return quantity in summary.estimates and not summary.is_lower_bound(quantity)
 
 
-def _layer(kind: type[Bars], name: str, found: Sequence[Summary], quantity: str) -> Bars:
+def _layer(kind: type[Bars], name: str, summaries: Sequence[Summary], quantity: str) -> Bars:
     """Return a series of bars or dots, with one value of `quantity` for each protocol."""
-    drawn = [each for each in found if _is_drawn(each, quantity)]
-    return kind(name, [each.protocol for each in drawn], *_columns([each.estimates[quantity] for each in drawn]))
+    drawn = [summary for summary in summaries if _is_drawn(summary, quantity)]
+    return kind(
+        name, [summary.protocol for summary in drawn], *_columns([summary.estimates[quantity] for summary in drawn])
+    )
 
 
-def _layers_by_case(found: Sequence[Summary], quantity: str) -> list[Bars]:
-    return [_layer(Dots, _IN_CASE[case], [each for each in found if each.case == case], quantity) for case in CASES]
+def _layers_by_case(summaries: Sequence[Summary], quantity: str) -> list[Bars]:
+    return [
+        _layer(Dots, _CASE_LABELS[case], [summary for summary in summaries if summary.case == case], quantity)
+        for case in CASES
+    ]
 
 
-def _left_out(found: Sequence[Summary], quantity: str) -> list[str]:
-    missing = [f"{each.protocol} ({each.case})" for each in found if not _is_drawn(each, quantity)]
+def _omission_notes(summaries: Sequence[Summary], quantity: str) -> list[str]:
+    missing = [f"{summary.protocol} ({summary.case})" for summary in summaries if not _is_drawn(summary, quantity)]
     return [f"Not drawn, since transactions were not final in the end: {listed(missing)}."] if missing else []
 
 
@@ -253,7 +259,7 @@ def to_json(comparison: Comparison, rows: Sequence[Row]) -> dict[str, Any]:
         "units": dict(QUANTITIES),
         "cases": dict(CASES),
         "notes": list(caveats(rows)),
-        "summary": [each.to_json() for each in summarise(rows)],
+        "summary": [summary.to_json() for summary in summarise(rows)],
         "runs": [row.to_json() for row in rows],
     }
 
@@ -265,13 +271,13 @@ def _parameters(rows: Sequence[Row]) -> list[tuple[str, str, str]]:
 
 def write_page(comparison: Comparison, rows: Sequence[Row], directory: Path, *, command: str = "") -> Path:
     """Write `report.html`, `figures/` and `comparison.json`; return the page's path. Raises OSError."""
-    found = summarise(rows)
+    summaries = summarise(rows)
     sent = "transfers" if comparison.ledger == DEFAULT_LEDGER else f"transactions of {comparison.ledger}"
     load = f"{comparison.rate} {sent} a second for {comparison.seconds} s"
     document = Document("Protocols side by side", f"{comparison.nodes} nodes, network {comparison.network}, {load}")
-    document.answer([*answer(found), *caveats(rows)])
+    document.answer([*answer(summaries), *caveats(rows)])
     document.text(method(comparison))
-    for figure in figures(found, comparison.seeds):
+    for figure in figures(summaries, comparison.seeds):
         document.figure(figure)
     with document.folded("All numbers"):
         document.text(
@@ -280,8 +286,8 @@ def write_page(comparison: Comparison, rows: Sequence[Row], directory: Path, *, 
             "better branch appears. Held: no checker objected, and nothing final was reverted."
         )
         document.pairs({capital(case): meaning for case, meaning in CASES.items()})
-        document.table(COSTS_HEAD, costs(found))
-        document.table(TROUBLE_HEAD, trouble(found))
+        document.table(COSTS_HEAD, costs(summaries))
+        document.table(TROUBLE_HEAD, trouble(summaries))
     with document.folded("Settings, and how to run it again"):
         if command:
             document.code(command)

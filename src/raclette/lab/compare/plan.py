@@ -32,7 +32,7 @@ RATE_DEFAULT = 2
 # Depth at which a block of proof of work is called final here: Bitcoin's habit.
 DEPTH_DEFAULT = 6
 # With finality by depth, a run goes on after the load for at most this multiple of the mean time to reach that depth.
-AFTERMATH = 10
+FINALITY_TIME_FACTOR = 10
 # The default warm-up is the load's duration divided by this.
 WARM_UP_PARTS = 10
 CASES: Mapping[str, str] = {
@@ -148,7 +148,7 @@ def case_of(comparison: Comparison, job: Job) -> Case:
     elif job.case == "partition":
         half = comparison.nodes // 2
         groups = (tuple(range(half)), tuple(range(half, comparison.nodes)))
-        faults = (Partition(start + third, groups, third),)
+        faults = (Partition(start + third, groups, lasting=third),)
     elif job.case == "liar":
         liars = {_LEADER: LiarSpec(lie_in(job.protocol))}
     config = SimConfig(
@@ -163,8 +163,8 @@ def case_of(comparison: Comparison, job: Job) -> Case:
         liars=liars,
         duration=start + comparison.seconds * SECOND,
     )
-    power = [1] * comparison.nodes
-    return Case(config, too_many(job.protocol, liars, comparison.nodes, power, parameters))
+    hash_power = [1] * comparison.nodes
+    return Case(config, too_many(job.protocol, liars, comparison.nodes, hash_power, parameters))
 
 
 def block_time(protocol: str, parameters: Mapping[str, Any]) -> int:
@@ -175,7 +175,7 @@ def block_time(protocol: str, parameters: Mapping[str, Any]) -> int:
 
 def aftermath(protocol: str, parameters: Mapping[str, Any], depth: int) -> int:
     """Return the most virtual ns that a transaction may take to be mined, and to get `depth` blocks on top."""
-    return AFTERMATH * (depth + 1) * block_time(protocol, parameters)
+    return FINALITY_TIME_FACTOR * (depth + 1) * block_time(protocol, parameters)
 
 
 def parameters_of(comparison: Comparison, protocol: str) -> dict[str, Any]:

@@ -102,7 +102,10 @@ def cases_of(
     hops_ms: Sequence[int] = HOPS_MS,
     parameters: Mapping[str, Mapping[str, Any]] | None = None,
 ) -> Iterator[Case]:
-    """Yield each size with no and with the most tolerated offline members. Raises ConfigError."""
+    """Yield the cases for each protocol, size and hop. Raises ConfigError.
+
+    Each combination runs with all members online, and with as many offline as the protocol tolerates.
+    """
     for protocol in protocols:
         if problem := unknown_protocol(protocol):
             raise ConfigError(f"protocols: {problem}")
@@ -131,7 +134,7 @@ def measure_all(
     latencies: dict[tuple[str, int, int, int], Latency] = {}
     # `each_run` checks this fingerprint around every run, so that all of them use the same code.
     code = measured_code(case.protocol for case in cases)
-    for case, result in each_run(code, measure, sorted(cases, key=_effort, reverse=True), jobs):
+    for case, result in each_run(code, measure, sorted(cases, key=_relative_cost, reverse=True), jobs):
         if isinstance(result, Died):
             result = Latency(*_key(case), why=str(result))
         latencies[_key(case)] = result
@@ -139,11 +142,11 @@ def measure_all(
     return [latencies[_key(case)] for case in cases]
 
 
-def _key(of: Case | Latency) -> tuple[str, int, int, int]:
-    return of.protocol, of.nodes, of.offline, of.hop_ms
+def _key(run: Case | Latency) -> tuple[str, int, int, int]:
+    return run.protocol, run.nodes, run.offline, run.hop_ms
 
 
-def _effort(case: Case) -> int:
+def _relative_cost(case: Case) -> int:
     """Return the case's relative cost."""
     return case.nodes**2 * case.hop_ms
 
@@ -153,28 +156,32 @@ def _waits(case: Case) -> tuple[list[float], int]:
     # Engines say themselves whether certificates make their blocks final: for some it depends on the parameters.
     engine = EnginesRun.make(protocol=case.protocol, nodes=case.nodes, parameters=case.parameters).world.nodes[0].engine
     depth = 0 if engine.needs_certificate else case.depth
-    hop, block_ns = case.hop_ms * MILLISECOND, block_time(case.protocol, case.parameters)
-    pace = max(PACE_BLOCKS * block_ns if depth else PACE_MIN, PACE_HOPS * hop)
-    timeout = max(PATIENCE_MIN, PATIENCE_HOPS * hop, aftermath(case.protocol, case.parameters, depth) if depth else 0)
+    hop_ns, block_ns = case.hop_ms * MILLISECOND, block_time(case.protocol, case.parameters)
+    pace_ns = max(PACE_BLOCKS * block_ns if depth else PACE_MIN, PACE_HOPS * hop_ns)
+    timeout_ns = max(
+        PATIENCE_MIN, PATIENCE_HOPS * hop_ns, aftermath(case.protocol, case.parameters, depth) if depth else 0
+    )
     # Spread the offline members evenly, starting with node 0, the first leader.
     offline = [index * case.nodes // case.offline for index in range(case.offline)]
     report = run_engines(
         protocol=case.protocol,
         nodes=case.nodes,
-        network=Lan(hop, BITS_PER_SECOND),
+        network=Lan(hop_ns, BITS_PER_SECOND),
         parameters=case.parameters,
-        # The workload is `blocks` batches of `items` payments, `pace` ns apart, from the time `WORK_START` on.
+        # The workload is `blocks` batches of `items` payments, `pace_ns` ns apart, from the time `WORK_START` on.
         blocks=case.payments + depth,
         items=1,
-        pace=pace,
+        pace=pace_ns,
         seed=case.seed,
         faults=tuple(Crash(0, node) for node in offline),  # at time 0, without a restart
-        deadline=WORK_START + case.payments * pace + timeout,
+        deadline=WORK_START + case.payments * pace_ns + timeout_ns,
     )
     # `settled` has the times at which the members finalised or adopted a block. Dropping the first `depth` times pairs
     # block i with the time of block i + depth. `ends` then has (time of finality, payments) for each block.
-    final = [round(median(decision.settled)) - WORK_START for decision in report.decisions if decision.settled][depth:]
-    ends = [(end, decision.items) for end, decision in zip(final, report.decisions, strict=False)]
+    final_times = [round(median(decision.settled)) - WORK_START for decision in report.decisions if decision.settled][
+        depth:
+    ]
+    ends = [(end, decision.items) for end, decision in zip(final_times, report.decisions, strict=False)]
     # All engines are handed a payment at the same instant. Add the hop that gossip between whole nodes would take.
-    waits = [wait + hop for wait in measures.portion_waits(ends, items=1, pace=pace)][: case.payments]
-    return waits, report.virtual_ns - WORK_START - len(waits) * pace
+    waits = [wait + hop_ns for wait in measures.portion_waits(ends, items=1, pace=pace_ns)][: case.payments]
+    return waits, report.virtual_ns - WORK_START - len(waits) * pace_ns

@@ -44,20 +44,20 @@ QUESTIONS = (
     ),
 )
 # The cases whose pause lasts until a timeout replaces the leader.
-_TIMED_OUT = ("crash", "liar")
+_CASES_WITH_TIMEOUT = ("crash", "liar")
 # Number of protocols to list when there is only one seed, which allows no ranking.
-_NAMED = 3
+_LISTED_WITH_ONE_SEED = 3
 # Means without a significant difference are called about equal within this factor; otherwise more seeds are advised.
-_NEAR = 1.1
+_ABOUT_EQUAL_FACTOR = 1.1
 # An interval is wide if it reaches above this multiple of its value.
-_WIDE = 1.1
+_WIDE_INTERVAL_FACTOR = 1.1
 
 
 class Leaders(NamedTuple):
-    """The protocols that no other clearly beats, by ascending value, and those of them that may be called the best."""
+    """The top of a ranking, as names of protocols by ascending cost."""
 
-    unbeaten: list[str]
-    best: list[str]
+    unbeaten: list[str]  # no other protocol clearly beats these
+    best: list[str]  # the unbeaten protocols whose cost is low and certain enough to call them the best
 
     @property
     def undecided(self) -> list[str]:
@@ -84,61 +84,61 @@ def leaders(
     if len(unbeaten) <= 1:
         return Leaders(unbeaten, unbeaten)
     equal = [name for name in unbeaten if costs[name].value <= tie * costs[ordered[0]].value]
-    return Leaders(unbeaten, [name for name in equal if costs[name].high <= _WIDE * costs[name].value])
+    return Leaders(unbeaten, [name for name in equal if costs[name].high <= _WIDE_INTERVAL_FACTOR * costs[name].value])
 
 
-def number(summary: Summary, name: str, *, interval: bool = False) -> str:
+def number(summary: Summary, quantity: str, *, interval: bool = False) -> str:
     """Format the mean, with its `interval` if wanted and visible after rounding; a dash if it was not measured."""
-    estimate = summary.estimates.get(name)
+    estimate = summary.estimates.get(quantity)
     if estimate is None:
         return "-"
     # `say` formats a number with the unit from `QUANTITIES`. Throughput is shown without its unit.
-    value, low, high = (say(max(0.0, each), QUANTITIES[name].replace("1/s", "")) for each in estimate)
-    if summary.is_lower_bound(name):
+    value, low, high = (say(max(0.0, amount), QUANTITIES[quantity].replace("1/s", "")) for amount in estimate)
+    if summary.is_lower_bound(quantity):
         return f"at least {value}"
     return f"{value} [{low}, {high}]" if interval and estimate.has_interval and low != high else value
 
 
-def rank(found: Sequence[Summary], question: Question) -> Iterator[str]:
+def rank(summaries: Sequence[Summary], question: Question) -> Iterator[str]:
     """Yield the sentences that answer the question.
 
     A protocol wins only if each other one is beaten: the 95 % interval of its difference to a better one excludes zero.
     Protocols whose runs did not measure the quantity are named, not ranked.
     """
-    quantity, in_case = question.quantity, [each for each in found if each.case == question.case]
-    ranked = [each for each in in_case if quantity in each.samples and not each.is_lower_bound(quantity)]
-    ranked.sort(key=lambda each: each.estimates[quantity].value)
+    quantity, in_case = question.quantity, [summary for summary in summaries if summary.case == question.case]
+    ranked = [summary for summary in in_case if quantity in summary.samples and not summary.is_lower_bound(quantity)]
+    ranked.sort(key=lambda summary: summary.estimates[quantity].value)
     if ranked:
         yield f"{question.subject}: {_verdict(ranked, question)}."
-    if others := [each.protocol for each in in_case if each not in ranked]:
+    if others := [summary.protocol for summary in in_case if summary not in ranked]:
         yield f"{question.subject}: unknown for {listed(others)}, where transactions were not final in the end."
 
 
 def _verdict(ranked: Sequence[Summary], question: Question) -> str:
     """Name the winner and the runner-up, or say why there is no winner. `ranked` is sorted best first."""
 
-    def value(each: Summary) -> str:
+    def describe(summary: Summary) -> str:
         # `beside` gives a suffix such as " (timeout 2 s)".
-        timeout = beside(each.timeout_ms) if question.case in _TIMED_OUT else ""
-        return number(each, question.quantity, interval=True) + timeout
+        timeout = beside(summary.timeout_ms) if question.case in _CASES_WITH_TIMEOUT else ""
+        return number(summary, question.quantity, interval=True) + timeout
 
-    def values(group: Sequence[Summary]) -> str:
-        return listed([f"{value(each)} for {each.protocol}" for each in group])
+    def describe_all(group: Sequence[Summary]) -> str:
+        return listed([f"{describe(summary)} for {summary.protocol}" for summary in group])
 
     best, *others = ranked
     if not others:
-        return values(ranked)
-    samples = {each.protocol: each.samples[question.quantity] for each in ranked}
+        return describe_all(ranked)
+    samples = {summary.protocol: summary.samples[question.quantity] for summary in ranked}
     if any(len(sample) == 1 for sample in samples.values()):
-        return f"undecided with one seed; {values(ranked[:_NAMED])}"
+        return f"undecided with one seed; {describe_all(ranked[:_LISTED_WITH_ONE_SEED])}"
     ranking = leaders(
-        {each.protocol: each.estimates[question.quantity] for each in ranked},
+        {summary.protocol: summary.estimates[question.quantity] for summary in ranked},
         is_below=lambda one, other: difference(samples[one], samples[other]).high < 0,
     )
-    tied = [each for each in ranked if each.protocol in ranking.unbeaten]
+    tied = [summary for summary in ranked if summary.protocol in ranking.unbeaten]
     if len(tied) > 1:
-        names = listed([each.protocol for each in tied])
-        if tied[-1].estimates[question.quantity].value <= _NEAR * best.estimates[question.quantity].value:
-            return f"undecided, {names} {question.tie} in these runs; {values(tied)}"
-        return f"undecided between {names}, which needs more seeds; {values(tied)}"
-    return f"{best.protocol} {question.wins}, {value(best)}; next is {others[0].protocol}, {value(others[0])}"
+        names = listed([summary.protocol for summary in tied])
+        if tied[-1].estimates[question.quantity].value <= _ABOUT_EQUAL_FACTOR * best.estimates[question.quantity].value:
+            return f"undecided, {names} {question.tie} in these runs; {describe_all(tied)}"
+        return f"undecided between {names}, which needs more seeds; {describe_all(tied)}"
+    return f"{best.protocol} {question.wins}, {describe(best)}; next is {others[0].protocol}, {describe(others[0])}"

@@ -106,14 +106,14 @@ def run_job(comparison: Comparison, job: Job) -> Row:
     transactions = measures.confirmations(record, depth)
     waits, reverted = measures.latencies(record, transactions), len(measures.reverted_blocks(record, depth))
     quantiles = dict(zip(PERCENTS, latency_quantiles(waits, PERCENTS), strict=True))
-    per_block = measures.traffic_per_block(record) or (None, None)  # (messages, bytes)
-    per_transaction = measures.traffic_per_transaction(record) or (None, None)
+    messages_per_block, bytes_per_block = measures.traffic_per_block(record) or (None, None)
+    messages_per_transaction, bytes_per_transaction = measures.traffic_per_transaction(record) or (None, None)
     timeout_ms, timeout_parameter = timeout_of(job.protocol, record.conditions.parameters)
     return Row(
         protocol=job.protocol,
         case=job.case,
         seed=job.seed,
-        finality=_finality(depth, record),
+        finality=_describe_finality(depth, record),
         lie=", ".join(report.liars.values()),
         beyond=case.beyond,
         submitted=report.submitted,
@@ -123,10 +123,10 @@ def run_job(comparison: Comparison, job: Job) -> Row:
         latency_p99_ms=quantiles[99],
         throughput=measures.throughput(record),
         pause_s=measures.longest_pause(transactions, record.end) / SECOND,
-        messages_per_block=per_block[0],
-        bytes_per_block=per_block[1],
-        messages_per_transaction=per_transaction[0],
-        bytes_per_transaction=per_transaction[1],
+        messages_per_block=messages_per_block,
+        bytes_per_block=bytes_per_block,
+        messages_per_transaction=messages_per_transaction,
+        bytes_per_transaction=bytes_per_transaction,
         evidence=report.evidence,
         reverted=reverted,
         held=not report.violations and not reverted,
@@ -158,8 +158,8 @@ def world_of(comparison: Comparison, config: SimConfig) -> tuple[Simulation, int
     nodes = (host.node for host in simulation.world.hosts if host.honest)
     if any(isinstance(node, Node) and node.engine.needs_certificate for node in nodes):
         return simulation, 0
-    longer = load_end + aftermath(config.protocol, config.parameters, comparison.depth)
-    return simulation_of(replace(config, duration=longer)), comparison.depth
+    extended_duration = load_end + aftermath(config.protocol, config.parameters, comparison.depth)
+    return simulation_of(replace(config, duration=extended_duration)), comparison.depth
 
 
 def run_until_final(simulation: Simulation, depth: int, load_end: int) -> tuple[SimReport, RunRecord]:
@@ -169,7 +169,12 @@ def run_until_final(simulation: Simulation, depth: int, load_end: int) -> tuple[
     """
     world = simulation.world
     for _ in simulation.steps():
-        if depth and world.kernel.now >= load_end and _is_buried(simulation, depth) and not simulation.missing(world):
+        if (
+            depth
+            and world.kernel.now >= load_end
+            and _are_all_at_depth(simulation, depth)
+            and not simulation.missing(world)
+        ):
             break
     report = simulation.finish()
     if simulation.record is None:
@@ -177,7 +182,7 @@ def run_until_final(simulation: Simulation, depth: int, load_end: int) -> tuple[
     return report, simulation.record
 
 
-def _is_buried(simulation: Simulation, depth: int) -> bool:
+def _are_all_at_depth(simulation: Simulation, depth: int) -> bool:
     """Return whether all transactions were executed, and none is in the top `depth` blocks of an honest node."""
     host = next(host for host in simulation.world.hosts if host.honest and host.alive)
     top = islice(simulation.archive.branch(view_of(host).head), depth)
@@ -191,7 +196,7 @@ def is_by_depth(comparison: Comparison) -> bool:
     return any(world_of(comparison, case.config)[1] for case in calm)
 
 
-def _finality(depth: int, record: RunRecord) -> str:
+def _describe_finality(depth: int, record: RunRecord) -> str:
     """Describe how blocks became final. "Its own word" means that nodes declared them final without a certificate."""
     if not depth:
         return "certificate"
@@ -231,8 +236,8 @@ class Summary:
     """A protocol in a case, over all seeds.
 
     `estimates` are means with 95 % confidence intervals (Student's t) of the `samples`. Both have only the quantities
-    that every run measured: a mean over the other runs alone would leave out the worst. `quantiles` are such means for
-    each of `PERCENTS`.
+    that every run measured: if some runs lack a value, a mean over the rest would leave out the worst runs.
+    `quantiles` are such means for each of `PERCENTS`.
 
     `held` and `recovered` count runs. `final`, `submitted` and `reverted` are sums of the rows' fields, and `evidence`
     is their maximum.
@@ -283,7 +288,9 @@ def summarise(rows: Sequence[Row]) -> list[Summary]:
 
 def _summary(rows: Sequence[Row]) -> Summary:
     first = rows[0]
-    samples = {name: values for name in QUANTITIES if (values := _complete([getattr(row, name) for row in rows]))}
+    samples = {
+        name: values for name in QUANTITIES if (values := _values_if_complete([getattr(row, name) for row in rows]))
+    }
     columns = zip(PERCENTS, zip(*(row.latency_quantiles_ms for row in rows), strict=True), strict=False)
     return Summary(
         protocol=first.protocol,
@@ -301,13 +308,13 @@ def _summary(rows: Sequence[Row]) -> Summary:
         violated=", ".join(dict.fromkeys(row.violated for row in rows if row.violated)),
         estimates={name: mean(values) for name, values in samples.items()},
         samples=samples,
-        quantiles={percent: mean(values) for percent, column in columns if (values := _complete(column))},
+        quantiles={percent: mean(values) for percent, column in columns if (values := _values_if_complete(column))},
         timeout_ms=first.timeout_ms,
         timeout_parameter=first.timeout_parameter,
     )
 
 
-def _complete(values: Sequence[float | None]) -> list[float]:
+def _values_if_complete(values: Sequence[float | None]) -> list[float]:
     """Return the values, or an empty list if one is missing."""
     return [] if None in values else [value for value in values if value is not None]
 

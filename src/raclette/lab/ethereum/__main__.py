@@ -19,7 +19,7 @@ from raclette.system.shell import quote
 from raclette.system.usage import usable_cores
 
 # Most failures printed.
-_SHOWN = 20
+_FAILURES_SHOWN = 20
 
 
 def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
@@ -70,7 +70,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     tasks = [Task(path, *settings) for path in paths]
     reports = list(_run_files(tasks, options.jobs))
     failures = [(path, *failure) for path, report in reports for failure in report.failures]
-    for path, name, message in failures[:_SHOWN]:
+    for path, name, message in failures[:_FAILURES_SHOWN]:
         rerun_command = f"make evm-tests MACHINE={options.machine} FOLDER={quote(str(path))} ONLY={quote(name)}"
         print(f"\n{name}\n  {message[:500]}\n  {rerun_command}")
     passed = sum(report.passed for _, report in reports)
@@ -84,7 +84,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if total and not any(FORKS.get(fork) == NEWEST for _, report in reports for fork in report.forks):
         print(f"note: no case ran under {NEWEST.name.title()}, the fork that new chains use")
     with_cases = {path for path, report in reports if report.passed or report.failures}
-    empty = [folder for folder, found in files.items() if not found & with_cases]
+    empty = [folder for folder, folder_files in files.items() if not folder_files & with_cases]
     for folder in empty:
         print(f"no cases in {folder}")
     return 2 if empty else int(bool(failures))

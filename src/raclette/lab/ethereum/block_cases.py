@@ -27,7 +27,7 @@ from raclette.primitives.hashing import keccak256
 
 _ETHER, _GWEI = 10**18, 10**9
 # Transition networks switch forks at a height, at a time, or at the first block without difficulty.
-_CHANGE = re.compile(r"(?P<before>\w+)To(?P<after>\w+)At(?P<what>Time|Diff)?(?P<when>\w+)")
+_TRANSITION = re.compile(r"(?P<before>\w+)To(?P<after>\w+)At(?P<what>Time|Diff)?(?P<when>\w+)")
 _BEACON_ROOTS = octets("000f3df6d732807ef1319fb7b8bb8522d0beac02")  # EIP-4788
 # System contracts for block hashes (EIP-2935), and for requests (EIP-7002, EIP-7251). The second half of each tuple
 # has their addresses in a draft of Prague, which a few fixtures use.
@@ -43,7 +43,7 @@ _REQUESTS = (
 )
 
 
-class _Head(NamedTuple):
+class _Header(NamedTuple):
     """The fields of a header that matter here."""
 
     hash: bytes
@@ -73,44 +73,44 @@ def block_cases(name: str, test: Json) -> Iterator[Case]:
     yield Case(f"{name} {test['network']}", partial(_run, test), test["network"])
 
 
-def _run(test: Json, make: MachineFactory) -> str | None:
+def _run(test: Json, make_machine: MachineFactory) -> str | None:
     """Execute each block on its parent's state; return the first mismatch with the fixture, or None."""
     genesis = octets(test["genesisBlockHeader"]["hash"])
     by_hash = {genesis: _ChainState(state_of(test["pre"]), (genesis,))}
     for index, block in enumerate(test["blocks"]):
-        expected = block.get("expectException")
-        if expected and "TransactionException" not in expected:
+        expected_exception = block.get("expectException")
+        if expected_exception and "TransactionException" not in expected_exception:
             continue
         fields: list[Any] = rlp.decode_list(octets(block["rlp"]))
-        header, transactions, uncles, *withdrawals = fields
-        head = _head(header)
-        parent = by_hash[head.parent]
+        header_fields, transactions, uncles, *withdrawals = fields
+        header = _parse_header(header_fields)
+        parent = by_hash[header.parent]
         state = parent.state.copy()
         state.block_hash = parent.hashes.__getitem__
-        fork = _fork_at(test["network"], head)
+        fork = _fork_at(test["network"], header)
         # The machine reads a copy of the state in a node's storage format, whose root is checked too.
         stored = StoredState(state)
-        machine = make(fork, _environment(head, fork, test), stored.reader)
-        refusal, gas_used = _execute(machine, fork, head, transactions)
-        error = judge_refusal(refusal, expected)
+        machine = make_machine(fork, _environment(header, fork, test), stored.reader)
+        refusal, gas_used = _execute(machine, fork, header, transactions)
+        error = judge_refusal(refusal, expected_exception)
         if error is None and refusal is None:
-            _finish(machine, fork, head, uncles, withdrawals)
+            _finish_block(machine, fork, header, uncles, withdrawals)
             changes = machine.changes()
             state.apply(changes)
-            by_hash[head.hash] = _ChainState(state, (*parent.hashes, head.hash))
-            if gas_used != head.gas_used:
-                error = f"{gas_used} gas used instead of {head.gas_used}"
-            elif state.root() != head.state_root:
-                is_last = head.hash == octets(test["lastblockhash"])
+            by_hash[header.hash] = _ChainState(state, (*parent.hashes, header.hash))
+            if gas_used != header.gas_used:
+                error = f"{gas_used} gas used instead of {header.gas_used}"
+            elif state.root() != header.state_root:
+                is_last = header.hash == octets(test["lastblockhash"])
                 error = f"another state: {difference(state, test.get('postState') if is_last else None)}"
             else:
-                error = stored.write_and_compare(changes, head.state_root)
+                error = stored.write_and_compare(changes, header.state_root)
         if error is not None:
             return f"block {index}: {error}"
     return None
 
 
-def _head(fields: list[Any]) -> _Head:
+def _parse_header(fields: list[Any]) -> _Header:
     """Parse a header's RLP fields. Those that its fork does not have yet are empty or 0."""
 
     def bytes_at(index: int) -> bytes:
@@ -119,7 +119,7 @@ def _head(fields: list[Any]) -> _Head:
     def number_at(index: int) -> int:
         return int.from_bytes(bytes_at(index))
 
-    return _Head(
+    return _Header(
         hash=keccak256(rlp.encode(fields)),
         parent=bytes_at(0),
         beneficiary=bytes_at(2),
@@ -136,40 +136,40 @@ def _head(fields: list[Any]) -> _Head:
     )
 
 
-def _fork_at(network: str, head: _Head) -> Fork:
+def _fork_at(network: str, header: _Header) -> Fork:
     """Return the block's fork on a network such as "Cancun" or "ShanghaiToCancunAtTime15k"."""
-    change = _CHANGE.fullmatch(network)
-    if change is None:
+    transition = _TRANSITION.fullmatch(network)
+    if transition is None:
         return FORKS[network]
-    if change["what"] == "Diff":
-        is_after = not head.difficulty
+    if transition["what"] == "Diff":
+        is_after = not header.difficulty
     else:
-        reached = head.timestamp if change["what"] else head.number
-        is_after = reached >= int(change["when"].replace("k", "000"))
-    return FORKS[change["after"] if is_after else change["before"]]
+        reached = header.timestamp if transition["what"] else header.number
+        is_after = reached >= int(transition["when"].replace("k", "000"))
+    return FORKS[transition["after"] if is_after else transition["before"]]
 
 
-def _environment(head: _Head, fork: Fork, test: Json) -> Environment:
+def _environment(header: _Header, fork: Fork, test: Json) -> Environment:
     schedule = test.get("config", {}).get("blobSchedule", {})
     return Environment(
-        number=head.number,
-        timestamp=head.timestamp,
-        beneficiary=head.beneficiary,
-        gas_limit=head.gas_limit,
-        base_fee=head.base_fee,
-        random=head.random,
-        difficulty=head.difficulty,
-        blob_base_fee=blob_base_fee(head.excess_blob_gas, fork.name.capitalize(), schedule),
+        number=header.number,
+        timestamp=header.timestamp,
+        beneficiary=header.beneficiary,
+        gas_limit=header.gas_limit,
+        base_fee=header.base_fee,
+        random=header.random,
+        difficulty=header.difficulty,
+        blob_base_fee=blob_base_fee(header.excess_blob_gas, fork.name.capitalize(), schedule),
     )
 
 
-def _execute(machine: Machine, fork: Fork, head: _Head, transactions: list[Any]) -> tuple[Refusal | None, int]:
+def _execute(machine: Machine, fork: Fork, header: _Header, transactions: list[Any]) -> tuple[Refusal | None, int]:
     """Execute a block's transactions; return (first refusal or None, total gas used)."""
     if fork >= Fork.CANCUN:
-        machine.system_call(_BEACON_ROOTS, head.beacon_root)
+        machine.system_call(_BEACON_ROOTS, header.beacon_root)
     if fork >= Fork.PRAGUE:
         for contract in _BLOCK_HASHES:
-            machine.system_call(contract, head.parent)
+            machine.system_call(contract, header.parent)
     gas_used = 0
     for item in transactions:
         # A typed transaction is embedded as bytes, a legacy one as a list.
@@ -187,7 +187,7 @@ def _execute(machine: Machine, fork: Fork, head: _Head, transactions: list[Any])
     return None, gas_used
 
 
-def _finish(machine: Machine, fork: Fork, head: _Head, uncles: list[Any], withdrawals: list[Any]) -> None:
+def _finish_block(machine: Machine, fork: Fork, header: _Header, uncles: list[Any], withdrawals: list[Any]) -> None:
     """Pay rewards and withdrawals, and make the system calls that end a block.
 
     `withdrawals` is empty before Shanghai. Later its only item is the list of (index, validator, address, gwei).
@@ -195,9 +195,9 @@ def _finish(machine: Machine, fork: Fork, head: _Head, uncles: list[Any], withdr
     if fork < Fork.PARIS:
         # Yellow Paper, 11.3; EIP-649, EIP-1234.
         reward = (5 if fork < Fork.BYZANTIUM else 3 if fork < Fork.CONSTANTINOPLE else 2) * _ETHER
-        for uncle in map(_head, uncles):
-            machine.credit(uncle.beneficiary, reward * (8 + uncle.number - head.number) // 8)
-        machine.credit(head.beneficiary, reward + len(uncles) * reward // 32)
+        for uncle in map(_parse_header, uncles):
+            machine.credit(uncle.beneficiary, reward * (8 + uncle.number - header.number) // 8)
+        machine.credit(header.beneficiary, reward + len(uncles) * reward // 32)
     for _, _, address, amount in withdrawals[0] if withdrawals else ():
         machine.credit(address, int.from_bytes(amount) * _GWEI)  # EIP-4895
     if fork >= Fork.PRAGUE:

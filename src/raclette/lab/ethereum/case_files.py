@@ -64,16 +64,16 @@ def run(task: Task) -> Report:
         fence(task.fence)
     if task.machine == "native":
         enable_compiled_functions()  # also test the compiled trie; runs of the plain machine test the Python one
-    make, began = machine_called(task.machine), time.process_time()
+    make_machine, began = machine_called(task.machine), time.process_time()
     passed, failures = 0, []
     try:
         chosen = [case for case in _cases_in(task.path) if task.only in case.name]
     except ValueError as error:
         return Report(passed=0, failures=[("", f"cannot be read: {error}")], seconds=0)
-    kept = [case for case in chosen if not any(text in case.name for text in task.without)]
-    skipped, chosen = len(chosen) - len(kept), kept[task.every - 1 :: task.every]
+    not_skipped = [case for case in chosen if not any(text in case.name for text in task.without)]
+    skipped, chosen = len(chosen) - len(not_skipped), not_skipped[task.every - 1 :: task.every]
     for case in chosen:
-        failure = _judge(case, make, task.seconds)
+        failure = _run_case(case, make_machine, task.seconds)
         if failure is None:
             passed += 1
         else:
@@ -82,11 +82,11 @@ def run(task: Task) -> Report:
     return Report(passed, failures, time.process_time() - began, forks, skipped)
 
 
-def _judge(case: Case, make: MachineFactory, seconds: float) -> str | None:
+def _run_case(case: Case, make_machine: MachineFactory, seconds: float) -> str | None:
     """Run a case within its CPU time limit; return an error text, or None if it passes."""
     try:
         with alarm(seconds, _TooSlow, counts_cpu=True):
-            return case.run(make)
+            return case.run(make_machine)
     except _TooSlow:
         return f"not done after {seconds:g} s"
     except Exception as error:  # count it as a failure and continue

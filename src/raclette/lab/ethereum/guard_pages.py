@@ -15,11 +15,11 @@ from raclette.ledgers.evm.native.layout import STEP_BYTES
 from raclette.ledgers.evm.native.regions import Region
 
 SIDES = ("before", "after")
-_PAGE = mmap.PAGESIZE
+_PAGE_BYTES = mmap.PAGESIZE
 _NO_ACCESS = 0
 # Records begin at addresses divisible by 8.
 _ALIGNMENT = 8
-_allot_usual = Region.allot
+_allocate_unguarded = Region.allot
 
 
 def fence(side: str) -> None:
@@ -30,16 +30,16 @@ def fence(side: str) -> None:
     memory_pool.BUFFER_BYTES = memory_pool.CHUNK_BYTES = memory_pool.INDEX_BYTES = 2 * STEP_BYTES
     memory_pool.SPARE_BYTES = STEP_BYTES
     protect = ctypes.CDLL(None, use_errno=True).mprotect
-    Region.allot = staticmethod(partial(_allot, side, protect))  # type: ignore[method-assign]
+    Region.allot = staticmethod(partial(_allocate_guarded, side, protect))  # type: ignore[method-assign]
 
 
-def _allot(side: str, protect: Callable[..., int], size: int) -> memoryview:
+def _allocate_guarded(side: str, protect: Callable[..., int], size: int) -> memoryview:
     """Allocate `size` bytes between two inaccessible pages, as close to the one on `side` as alignment allows."""
-    rounded_size = -(-size // _PAGE) * _PAGE
-    mapping = _allot_usual(rounded_size + 2 * _PAGE)
+    rounded_size = -(-size // _PAGE_BYTES) * _PAGE_BYTES
+    mapping = _allocate_unguarded(rounded_size + 2 * _PAGE_BYTES)
     address = ctypes.addressof(ctypes.c_char.from_buffer(mapping))
-    for page in (address, address + _PAGE + rounded_size):
-        if protect(ctypes.c_void_p(page), ctypes.c_size_t(_PAGE), _NO_ACCESS):
+    for page in (address, address + _PAGE_BYTES + rounded_size):
+        if protect(ctypes.c_void_p(page), ctypes.c_size_t(_PAGE_BYTES), _NO_ACCESS):
             raise OSError(ctypes.get_errno(), "mprotect")
-    start = _PAGE + (rounded_size - size) // _ALIGNMENT * _ALIGNMENT * (side == "after")
+    start = _PAGE_BYTES + (rounded_size - size) // _ALIGNMENT * _ALIGNMENT * (side == "after")
     return memoryview(mapping)[start : start + size]

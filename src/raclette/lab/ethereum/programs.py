@@ -3,7 +3,7 @@
 A program is a sequence of *pieces*. Each leaves the stack unchanged and uses only relative jumps within itself, so
 shrinking can remove any of them. Arguments are mostly small, and sometimes near a limit.
 
-`differential_fuzzing` runs each case (a *plot*) on two EVM interpreters (*machines*) and compares their results.
+`differential_fuzzing` runs each case on two EVM interpreters (*machines*) and compares their results.
 """
 
 from collections.abc import Callable
@@ -18,13 +18,13 @@ from raclette.ledgers.evm.schedule import Opcode, opcodes_of
 from raclette.primitives.randomness import Random
 
 # Accounts without code, which send the transactions.
-PEOPLE = tuple(bytes([0xA0 + index]) * 20 for index in range(4))
+SENDERS = tuple(bytes([0xA0 + index]) * 20 for index in range(4))
 CONTRACTS = tuple((0xC0DE00 + index).to_bytes(20) for index in range(4))
 MINER = bytes([0xC0]) * 20
 _BASE_FEE = 7
 # What the arguments of an opcode are, the top one first: o(ffset), s(ize), k(ey), a(ddress), w(ei), g(as), b(lock),
 # i(ndex), r(eturned bytes), and v for any value.
-_ROLES = {
+_ARGUMENT_KINDS = {
     "KECCAK256": "os",
     "MLOAD": "o",
     "MSTORE": "ov",
@@ -57,11 +57,23 @@ _ROLES = {
     "REVERT": "os",
     **{f"LOG{topics}": "os" + topics * "v" for topics in range(5)},
 }
-_ENDS = ("STOP", "RETURN", "REVERT", "SELFDESTRUCT")
+_HALTING = ("STOP", "RETURN", "REVERT", "SELFDESTRUCT")
 _JUMPS = ("JUMP", "JUMPI")
-_EDGES = (2**32 - 32, 2**32 - 1, 2**32, 2**63, 2**64 - 32, 2**64 - 1, 2**64, 2**160, 2**255, 2**256 - 32, 2**256 - 1)
+_EDGE_VALUES = (
+    2**32 - 32,
+    2**32 - 1,
+    2**32,
+    2**63,
+    2**64 - 32,
+    2**64 - 1,
+    2**64,
+    2**160,
+    2**255,
+    2**256 - 32,
+    2**256 - 1,
+)
 # The size limits of deployed code (EIP-170) and of init code (EIP-3860), and one byte more.
-_SIZES = (24_576, 24_577, 49_152, 49_153)
+_CODE_SIZE_EDGES = (24_576, 24_577, 49_152, 49_153)
 # Code deployed by creations: self-destructing, two that store, a reserved prefix, an EIP-7702 delegation.
 _DEPLOYED_CODES = (b"\x33\xff", b"\x34\x60\x01\x55", b"\x58\x80\x55", b"\xef\x01", b"\xef\x01\x00" + CONTRACTS[0])
 
@@ -94,9 +106,9 @@ class RandomCase(NamedTuple):
     def start(self) -> MemoryState:
         """Return the state before the first block. Block N's hash is N."""
         state = MemoryState(block_hash=lambda number: number.to_bytes(32))
-        for owner in self.owners:
-            code, storage = b"".join(owner.pieces), dict(enumerate(owner.storage))
-            state.put(owner.address, nonce=owner.nonce, balance=owner.balance, code=code, storage=storage)
+        for account in self.owners:
+            code, storage = b"".join(account.pieces), dict(enumerate(account.storage))
+            state.put(account.address, nonce=account.nonce, balance=account.balance, code=code, storage=storage)
         return state
 
 
@@ -104,26 +116,32 @@ def plot_of(seed: int) -> RandomCase:
     """Generate the test case of a seed, deterministically."""
     random = Random(seed)
     fork = random.choice((NEWEST, NEWEST, *Fork))
-    author = _Generator(random, fork)
+    generator = _Generator(random, fork)
     environment = Environment(
         number=random.choice((1, 1_000)),
         timestamp=1_700_000_000,
-        beneficiary=random.choice((MINER, MINER, PEOPLE[0], CONTRACTS[0])),
+        beneficiary=random.choice((MINER, MINER, SENDERS[0], CONTRACTS[0])),
         gas_limit=300_000 if random.chance(1, 20) else 30_000_000,
         base_fee=_BASE_FEE,
         random=random.bytes(32),
         difficulty=131_072,
         burns=random.chance(1, 2),  # whether the base fee is burnt or goes to the beneficiary
     )
-    people = [InitialAccount(address, 10**6 if random.chance(1, 20) else 10**18) for address in PEOPLE]
+    senders = [InitialAccount(address, 10**6 if random.chance(1, 20) else 10**18) for address in SENDERS]
     contracts = [
-        InitialAccount(address, random.below(3), random.below(3), author.program(12), (0, random.below(3), 2**256 - 1))
+        InitialAccount(
+            address,
+            balance=random.below(3),
+            nonce=random.below(3),
+            pieces=generator.program(12),
+            storage=(0, random.below(3), 2**256 - 1),
+        )
         for address in CONTRACTS
     ]
     blocks = tuple(
-        tuple(author.transaction() for _ in range(random.between(1, 4))) for _ in range(random.between(1, 2))
+        tuple(generator.transaction() for _ in range(random.between(1, 4))) for _ in range(random.between(1, 2))
     )
-    return RandomCase(fork, environment, (*people, *contracts), blocks)
+    return RandomCase(fork, environment, (*senders, *contracts), blocks)
 
 
 def push(number: int) -> bytes:
@@ -141,18 +159,18 @@ class _Generator:
     def __init__(self, random: Random, fork: Fork) -> None:
         self._random, self._fork = random, fork
         # PUSH0 to 0x9F are the PUSH, DUP and SWAP opcodes.
-        usual = [
+        ordinary = [
             opcode
             for opcode in opcodes_of(fork)
-            if opcode and opcode.name not in (*_ENDS, *_JUMPS, "JUMPDEST") and not Op.PUSH0 <= opcode.number <= 0x9F
+            if opcode and opcode.name not in (*_HALTING, *_JUMPS, "JUMPDEST") and not Op.PUSH0 <= opcode.number <= 0x9F
         ]
         # An opcode pops `takes` words and pushes `leaves` words.
-        self._expressions = [opcode for opcode in usual if opcode.leaves]
-        self._statements = [opcode for opcode in usual if not opcode.leaves]
-        self._ends = [opcode for opcode in opcodes_of(fork) if opcode and opcode.name in _ENDS]
+        self._expressions = [opcode for opcode in ordinary if opcode.leaves]
+        self._statements = [opcode for opcode in ordinary if not opcode.leaves]
+        self._halting = [opcode for opcode in opcodes_of(fork) if opcode and opcode.name in _HALTING]
         # Calls and creations get extra weight, since bugs in them are costly.
         self._calls = [opcode for opcode in self._expressions if opcode.number >= Op.CREATE]
-        # By letter of `_ROLES`: a function from the depth to code that pushes such an argument.
+        # By letter of `_ARGUMENT_KINDS`: a function from the depth to code that pushes such an argument.
         self._arguments: dict[str, Callable[[int], bytes]] = {
             "o": self._offset,
             "s": self._size,
@@ -163,22 +181,22 @@ class _Generator:
             # In block 1,000, BLOCKHASH knows the blocks 744 to 999.
             "b": lambda _: push(random.choice((0, 1, 743, 744, 999, 1_000, 1_001, 2**256 - 1))),
             "i": lambda _: push(random.choice((0, 0, 0, 1, 2, 30, 31, 32, 2**64))),
-            "r": self._returned,
+            "r": self._return_data_size,
             "v": self.value,
         }
-        self._nonces = dict.fromkeys(PEOPLE, 0)
+        self._nonces = dict.fromkeys(SENDERS, 0)
 
     # Code
 
     def program(self, length: int) -> tuple[bytes, ...]:
         """Generate at most `length` pieces, usually followed by a halting opcode."""
-        pieces = [self._piece(2) for _ in range(self._random.below(length + 1))]
+        pieces = [self._piece(depth=2) for _ in range(self._random.below(length + 1))]
         if self._random.chance(2, 3):
-            pieces.append(self._apply(self._random.choice(self._ends), 1))
+            pieces.append(self._with_arguments(self._random.choice(self._halting), depth=1))
         return tuple(pieces)
 
     def _piece(self, depth: int) -> bytes:
-        """Generate one piece. The number of values in a `case` is its weight; all others give a single statement."""
+        """Generate one piece. A draw that no `case` matches, and any call at depth 0, gives a single statement."""
         match self._random.below(24) if depth else 23:
             case 0 | 1:
                 return self._branch(self._piece(depth - 1))
@@ -187,7 +205,7 @@ class _Generator:
             case 4 | 5 | 6:
                 return self._create() + self._save_top()
             case 7 | 8 | 9 | 10:
-                return self._apply(self._random.choice(self._calls), 1) + self._save_top()
+                return self._with_arguments(self._random.choice(self._calls), depth=1) + self._save_top()
             case 11:
                 return self._shuffle_stack()
             case 18:
@@ -195,10 +213,10 @@ class _Generator:
             case 12 if self._random.chance(1, 3):
                 return self._random.bytes(self._random.between(1, 5))
             case 13 if self._random.chance(1, 2):
-                return self._apply(self._random.choice(self._ends), 1)
+                return self._with_arguments(self._random.choice(self._halting), depth=1)
             case 14 | 15 | 16 | 17:
-                return self.value(3) + self._save_top()
-        return self._apply(self._random.choice(self._statements), depth)
+                return self.value(depth=3) + self._save_top()
+        return self._with_arguments(self._random.choice(self._statements), depth)
 
     def _save_top(self) -> bytes:
         """Generate code that saves the top word, usually to memory since storage is expensive."""
@@ -206,19 +224,19 @@ class _Generator:
             return push(self._random.below(4)) + bytes([Op.SSTORE])
         return push(32 * self._random.below(4)) + bytes([Op.MSTORE])
 
-    def _apply(self, opcode: Opcode, depth: int) -> bytes:
+    def _with_arguments(self, opcode: Opcode, depth: int) -> bytes:
         """Generate code that pushes suitable arguments and executes the opcode."""
-        roles = _ROLES.get(opcode.name, opcode.takes * "v")
-        return b"".join(self._arguments[role](depth - 1) for role in reversed(roles)) + bytes([opcode.number])
+        kinds = _ARGUMENT_KINDS.get(opcode.name, opcode.takes * "v")
+        return b"".join(self._arguments[kind](depth - 1) for kind in reversed(kinds)) + bytes([opcode.number])
 
     def value(self, depth: int) -> bytes:
         """Generate code that pushes one word."""
         random = self._random
         if depth > 0 and random.chance(3, 4):
-            return self._apply(random.choice(self._expressions), depth)
+            return self._with_arguments(random.choice(self._expressions), depth)
         match random.below(8):
             case 0:
-                return push(random.choice(_EDGES) + random.below(2) & 2**256 - 1)
+                return push(random.choice(_EDGE_VALUES) + random.below(2) & 2**256 - 1)
             case 1:
                 return push(int.from_bytes(random.bytes(32)) >> random.below(256))
             case 2:
@@ -228,7 +246,7 @@ class _Generator:
     def _branch(self, body: bytes) -> bytes:
         """Generate code that skips `body` if a random value is not 0."""
         # condition PUSH2 distance PC ADD JUMPI body JUMPDEST; the distance counts from PC.
-        return self.value(1) + b"\x61" + (len(body) + 3).to_bytes(2) + b"\x58\x01\x57" + body + b"\x5b"
+        return self.value(depth=1) + b"\x61" + (len(body) + 3).to_bytes(2) + b"\x58\x01\x57" + body + b"\x5b"
 
     def _jump_over(self, data: bytes) -> bytes:
         """Generate a jump over arbitrary bytes, which may turn the following code into PUSH data."""
@@ -246,8 +264,8 @@ class _Generator:
         """Generate DUP and SWAP operations on deep stack positions."""
         height = self._random.between(2, 17)
         moves = [self._random.choice((Op.DUP1, Op.SWAP1)) + self._random.below(height - 1) for _ in range(4)]
-        left = height + sum(move < Op.SWAP1 for move in moves)
-        return b"".join(map(push, range(height))) + bytes(moves) + bytes([Op.ADD] * (left - 1) + [Op.POP])
+        final_height = height + sum(move < Op.SWAP1 for move in moves)
+        return b"".join(map(push, range(height))) + bytes(moves) + bytes([Op.ADD] * (final_height - 1) + [Op.POP])
 
     def _create(self) -> bytes:
         """Generate a contract creation that pushes the new address, or 0."""
@@ -263,19 +281,19 @@ class _Generator:
         return store + arguments + bytes([Op.CREATE])
 
     def _offset(self, _: int) -> bytes:
-        return self._number(200, 5_000)
+        return self._offset_or_size(usual=200, rare=5_000)
 
     def _size(self, _: int) -> bytes:
-        return self._number(100, 3_000)
+        return self._offset_or_size(usual=100, rare=3_000)
 
-    def _number(self, usual: int, rare: int) -> bytes:
+    def _offset_or_size(self, usual: int, rare: int) -> bytes:
         """Generate code that pushes an offset or size: mostly below `usual`, seldom up to `rare` or at a limit."""
         random = self._random
         match random.below(300):
             case 0:
-                return push(random.choice(_EDGES))
+                return push(random.choice(_EDGE_VALUES))
             case 1:
-                return push(random.choice(_SIZES))
+                return push(random.choice(_CODE_SIZE_EDGES))
             case 2:
                 return bytes([Op.MSIZE])
             case number if number < 10:
@@ -286,7 +304,7 @@ class _Generator:
                 return push(32 * random.below(4))
         return push(random.below(usual))
 
-    def _returned(self, _: int) -> bytes:
+    def _return_data_size(self, _: int) -> bytes:
         return bytes([Op.RETURNDATASIZE]) if self._random.chance(3, 4) else push(self._random.below(40))
 
     def _address(self, _: int) -> bytes:
@@ -301,7 +319,7 @@ class _Generator:
             case 5:
                 return bytes([random.choice((Op.ADDRESS, Op.CALLER, Op.ORIGIN, Op.COINBASE))])
             case 6 | 7:
-                return push(int.from_bytes(random.choice(PEOPLE)))
+                return push(int.from_bytes(random.choice(SENDERS)))
         return push(int.from_bytes(random.choice(CONTRACTS)))
 
     # Transactions
@@ -309,8 +327,8 @@ class _Generator:
     def transaction(self) -> RandomTransaction:
         """Generate a transaction, usually a valid one."""
         random, fork = self._random, self._fork
-        sender = random.choice(PEOPLE)
-        to = random.choice((*CONTRACTS, *CONTRACTS, random.choice(PEOPLE), random.below(18).to_bytes(20), None))
+        sender = random.choice(SENDERS)
+        to = random.choice((*CONTRACTS, *CONTRACTS, random.choice(SENDERS), random.below(18).to_bytes(20), None))
         pieces = self.program(8) if to is None else (random.bytes(random.choice((0, 4, 36, 100, 1_000))),)
         message = Message(
             sender=sender,
@@ -329,23 +347,23 @@ class _Generator:
             message = message._replace(authorizations=tuple(self._authorization() for _ in range(random.between(1, 3))))
         elif to is not None and fork >= Fork.CANCUN and random.chance(1, 8):
             message = message._replace(blobs=(b"\x01" + random.bytes(31),) * random.between(1, 3), max_blob_fee=1)
-        least = max(intrinsic_gas(message, fork), floor_gas(message, fork))
-        gas = random.choice((0, 2_300, 40_000, 300_000, 1_000_000, 1_000_000)) + random.below(2)
+        required_gas = max(intrinsic_gas(message, fork), floor_gas(message, fork))
+        spare_gas = random.choice((0, 2_300, 40_000, 300_000, 1_000_000, 1_000_000)) + random.below(2)
         # Subtracting the Boolean sometimes leaves the gas, like the fee above, one below what is required.
-        return RandomTransaction(message._replace(gas=least + gas - random.chance(1, 50)), pieces)
+        return RandomTransaction(message._replace(gas=required_gas + spare_gas - random.chance(1, 50)), pieces)
 
     def _access_list(self) -> tuple[tuple[bytes, tuple[bytes, ...]], ...]:
         random = self._random
-        owners = (*CONTRACTS, PEOPLE[0], bytes(19) + b"\x01")
+        addresses = (*CONTRACTS, SENDERS[0], bytes(19) + b"\x01")
         return tuple(
-            (random.choice(owners), tuple(random.below(4).to_bytes(32) for _ in range(random.below(3))))
+            (random.choice(addresses), tuple(random.below(4).to_bytes(32) for _ in range(random.below(3))))
             for _ in range(random.between(1, 3))
         )
 
     def _authorization(self) -> Authorization:
         """Generate an EIP-7702 delegation. Some have a foreign chain id (2) or an invalid signature (no authority)."""
         random = self._random
-        authority = random.choice((*PEOPLE, CONTRACTS[0], bytes([0xEE]) * 20))
+        authority = random.choice((*SENDERS, CONTRACTS[0], bytes([0xEE]) * 20))
         address = random.choice((*CONTRACTS, authority, bytes(20), bytes(19) + b"\x02"))
         nonce = self._nonces.get(authority, 0)
         self._nonces[authority] = nonce + 1

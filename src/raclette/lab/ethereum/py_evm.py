@@ -45,8 +45,8 @@ class PyEvm:
             for address, record in state.accounts.items()
         }
         chain = MiningChain.configure("Bench", vm_configuration=((0, PragueVM),), chain_id=1)
-        head = {"difficulty": 0, "gas_limit": 30_000_000, "timestamp": 1}
-        self._chain = chain.from_genesis(AtomicDB(), head, accounts)
+        genesis_header = {"difficulty": 0, "gas_limit": 30_000_000, "timestamp": 1}
+        self._chain = chain.from_genesis(AtomicDB(), genesis_header, accounts)
         self._machine = self._chain.get_vm()
 
     def prepare(self, messages: Sequence[Message]) -> Callable[[], list[int]]:
@@ -91,18 +91,18 @@ class PyEvm:
         state.lock_changes()
         transaction = _transaction(self._machine, message)
         try:
-            done = state.apply_transaction(transaction)
+            computation = state.apply_transaction(transaction)
         except ValidationError:
             return None
-        gas = message.gas - done.get_gas_remaining()
-        gas -= min(done.get_gas_refund(), gas // 5)
-        output = b"" if done.is_error and not isinstance(done.error, Revert) else done.output
+        gas = message.gas - computation.get_gas_remaining()
+        gas -= min(computation.get_gas_refund(), gas // 5)
+        output = b"" if computation.is_error and not isinstance(computation.error, Revert) else computation.output
         logs = tuple(
             Log(address, tuple(topic.to_bytes(32) for topic in topics), data)
-            for address, topics, data in done.get_log_entries()
+            for address, topics, data in computation.get_log_entries()
         )
         # `data_floor_gas` is the extra gas charged to reach the minimum price of calldata (EIP-7623).
-        return PyEvmResult(done.is_success, gas + done.data_floor_gas, output, logs)
+        return PyEvmResult(computation.is_success, gas + computation.data_floor_gas, output, logs)
 
     def account(self, address: bytes, slots: Sequence[int]) -> tuple[int, int, bytes, list[int]]:
         """Return an account's nonce, balance, code and these storage slots."""

@@ -1,6 +1,6 @@
 """Comparison of the native EVM with the independent py-evm on generated blocks.
 
-The *native* EVM is Raclette's compiled interpreter. A *plot* is a test case from `programs.py`: an initial state
+The *native* EVM is Raclette's compiled interpreter. A test case from `programs.py` has an initial state
 (`start()`) and blocks of transactions.
 """
 
@@ -16,11 +16,11 @@ from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.machines import machine_called
 
 
-def fair(plot: RandomCase) -> RandomCase:
+def restrict_to_py_evm(case: RandomCase) -> RandomCase:
     """Restrict a test case to what py-evm supports: Prague rules, paid gas, no authorisations and no blobs."""
     nonces: Counter[bytes] = Counter()
     blocks = []
-    for block in plot.blocks:
+    for block in case.blocks:
         transactions = []
         for transaction in block:
             # A `free` message pays no gas and uses no nonce. Authorisations use nonces too, so all are renumbered.
@@ -31,20 +31,20 @@ def fair(plot: RandomCase) -> RandomCase:
             nonces[message.sender] += 1
         blocks.append(tuple(transactions))
     # py-evm always burns the base fee.
-    environment = plot.environment._replace(burns=True, gas_limit=30_000_000)
-    return plot._replace(fork=Fork.PRAGUE, environment=environment, blocks=tuple(blocks))
+    environment = case.environment._replace(burns=True, gas_limit=30_000_000)
+    return case._replace(fork=Fork.PRAGUE, environment=environment, blocks=tuple(blocks))
 
 
-def difference_from_py_evm(plot: RandomCase) -> tuple[Any, Any] | None:
+def difference_from_py_evm(case: RandomCase) -> tuple[Any, Any] | None:
     """Return the first differing outputs as (py-evm, native), or None."""
-    plot = fair(plot)
-    state = plot.start()
+    case = restrict_to_py_evm(case)
+    state = case.start()
     py_evm = PyEvm(state)
-    make = machine_called("native")
-    for number, block in enumerate(plot.blocks, plot.environment.number):
-        environment = plot.environment._replace(number=number)
+    make_machine = machine_called("native")
+    for number, block in enumerate(case.blocks, case.environment.number):
+        environment = case.environment._replace(number=number)
         py_evm.begin(environment)
-        executor = make(plot.fork, environment, state)
+        executor = make_machine(case.fork, environment, state)
         for transaction in block:
             expected, actual = py_evm.transact(transaction.message), _native_result(executor, transaction.message)
             if expected != actual:

@@ -25,8 +25,8 @@ from raclette.primitives.keys import AccountKey
 FLOOR = 20
 _REPEATS = 3
 _CALLER, _CONTRACT, _OTHER = (number.to_bytes(20) for number in (0x1000, 0x2000, 0x3000))
-# The jobs "of new contracts" count up from the address `_LARGE`. Each address has different code of the maximum size.
-_LARGE, _LARGE_BYTES = 0x10000, 24_576
+# The jobs "of new contracts" count up from this address. Each address has different code of the maximum size.
+_LARGE_CONTRACTS_START, _LARGE_CODE_BYTES = 0x10000, 24_576
 # A job's body is repeated up to this size, so that the loop's jump hardly counts.
 _BODY_BYTES_MAX = 4_000
 
@@ -40,27 +40,32 @@ class Job(NamedTuple):
 
 
 # Operands: the largest word, another full word, a 128-bit divisor, and the largest signed word.
-_A, _B, _C, _D = f"0x{'ff' * 32}", f"0x{'ab' * 32}", f"0x{'f1' * 16}", f"0x7f{'ff' * 31}"
+_LARGEST, _FULL_WORD, _DIVISOR, _LARGEST_SIGNED = (
+    f"0x{'ff' * 32}",
+    f"0x{'ab' * 32}",
+    f"0x{'f1' * 16}",
+    f"0x7f{'ff' * 31}",
+)
 
 
-def _numbers(*numbers: int) -> bytes:
+def _encode_words(*numbers: int) -> bytes:
     return b"".join(number.to_bytes(32) for number in numbers)
 
 
-def _opcodes() -> dict[str, Job]:
+def _opcode_jobs() -> dict[str, Job]:
     """Return the opcode jobs by name, omitting opcodes that are as cheap as a listed one."""
     operands = {
-        **dict.fromkeys(("DIV", "MOD"), f"{_C} {_A}"),
-        **dict.fromkeys(("SDIV", "SMOD"), f"{_C} {_D}"),
-        **dict.fromkeys(("ADDMOD", "MULMOD"), f"{_C} {_A} {_B}"),
-        **dict.fromkeys(("ADD", "MUL", "EXP", "LT"), f"{_A} {_B}"),
-        **dict.fromkeys(("SIGNEXTEND", "BYTE", "SHL", "SAR"), f"{_A} 7"),
+        **dict.fromkeys(("DIV", "MOD"), f"{_DIVISOR} {_LARGEST}"),
+        **dict.fromkeys(("SDIV", "SMOD"), f"{_DIVISOR} {_LARGEST_SIGNED}"),
+        **dict.fromkeys(("ADDMOD", "MULMOD"), f"{_DIVISOR} {_LARGEST} {_FULL_WORD}"),
+        **dict.fromkeys(("ADD", "MUL", "EXP", "LT"), f"{_LARGEST} {_FULL_WORD}"),
+        **dict.fromkeys(("SIGNEXTEND", "BYTE", "SHL", "SAR"), f"{_LARGEST} 7"),
         **dict.fromkeys(("PUSH0", "CALLER", "GAS", "SELFBALANCE", "BLOBBASEFEE", "MSIZE"), ""),
     }
     jobs = {name: Job(f"{numbers} {name} POP") for name, numbers in operands.items()}
     for name in ("BALANCE", "EXTCODESIZE", "EXTCODEHASH"):
         jobs[f"{name} of itself"] = Job(f"ADDRESS {name} POP")
-        jobs[f"{name} of new contracts"] = Job(f"1 ADD DUP1 {name} POP", f"{_LARGE}")
+        jobs[f"{name} of new contracts"] = Job(f"1 ADD DUP1 {name} POP", f"{_LARGE_CONTRACTS_START}")
     return jobs | {
         "LOG0": Job("0 0 LOG0"),
         "LOG4": Job("0 0 0 0 0 0 LOG4"),
@@ -91,7 +96,7 @@ def _opcodes() -> dict[str, Job]:
         "EXTCODECOPY": Job("0 0 0 ADDRESS EXTCODECOPY"),
         "CALL": Job(f"0 0 0 0 0 {int.from_bytes(_OTHER)} GAS CALL POP"),
         "CALL with money": Job(f"0 0 0 0 1 {int.from_bytes(_OTHER)} GAS CALL POP"),
-        "CALL of new contracts": Job("1 ADD 0 0 0 0 0 DUP6 GAS CALL POP", f"{_LARGE}"),
+        "CALL of new contracts": Job("1 ADD 0 0 0 0 0 DUP6 GAS CALL POP", f"{_LARGE_CONTRACTS_START}"),
         "CALL that cannot pay": Job("0 0 32000 0 1 0 STATICCALL POP", "0 32000 MSTORE"),
         "CREATE": Job("0 0 0 CREATE POP"),
         "CREATE with much code": Job("49152 0 0 CREATE POP", "0 49120 MSTORE"),
@@ -108,7 +113,7 @@ def _padded(point: G1Point | G2Point) -> bytes:
 def precompile_inputs() -> dict[str, tuple[int, bytes]]:
     """Return (address, input) of successful precompile calls, by name."""
     r, s, parity = AccountKey(b"\1" * 32).sign_recoverable(b"\5" * 32)
-    field = 2**256 - 2**32 - 977  # the prime of secp256k1
+    prime = 2**256 - 2**32 - 977  # the prime of secp256k1
     # The generators of BN254's two groups.
     bn_g1 = (1, 2)
     bn_g2 = (
@@ -121,7 +126,7 @@ def precompile_inputs() -> dict[str, tuple[int, bytes]]:
     factor = b"\x73" + b"\xa5" * 31
     # A KZG opening of the constant polynomial 5 at the point 77. Its proof is the point at infinity.
     commitment, proof = (G1Point() * Scalar(5)).to_compressed_bytes(), G1Point.identity().to_compressed_bytes()
-    kzg_input = b"\1" + sha256(commitment)[1:] + _numbers(77, 5) + commitment + proof
+    kzg_input = b"\1" + sha256(commitment)[1:] + _encode_words(77, 5) + commitment + proof
     # A valid P-256 signature: hash, r, s and the public key's x and y.
     p256_input = bytes.fromhex(
         "4cee90eb86eaa050036147a12d49004b6b9c72bd725d39d4785011fe190f0b4da73bd4903f0ce3b639bbbf6e8e80d16931ff4bcf5993d58468e8"
@@ -129,19 +134,19 @@ def precompile_inputs() -> dict[str, tuple[int, bytes]]:
         "74b754204a3bb6060e44eff37618b065f9832de4ca6ca971a7a1adc826d0f7c00181a5fb2ddf79ae00b4e10e"
     )
     return {
-        "ecrecover": (1, b"\5" * 32 + _numbers(27 + parity, r, s)),
+        "ecrecover": (1, b"\5" * 32 + _encode_words(27 + parity, r, s)),
         "sha256 of nothing": (2, b""),
         "sha256 of 8,000 bytes": (2, bytes(8_000)),
         "ripemd160": (3, bytes(8_000)),
         "identity": (4, b""),
-        "modexp, small": (5, _numbers(1, 1, 1) + b"\3\3\7"),
-        "modexp, 256 bits": (5, _numbers(32, 32, 32) + _numbers(field - 2, field - 2, field)),
-        "modexp, 264 bits": (5, _numbers(33, 32, 33) + b"\x7f" * 33 + b"\xff" * 32 + b"\xef" * 33),
-        "modexp, 8,192 bits": (5, _numbers(1024, 1, 1024) + b"\x7f" * 1024 + b"\xff" + b"\xef" * 1024),
-        "bn254 sum": (6, _numbers(*bn_g1, *bn_g1)),
-        "bn254 product": (7, _numbers(*bn_g1, 2**253 - 1)),
+        "modexp, small": (5, _encode_words(1, 1, 1) + b"\3\3\7"),
+        "modexp, 256 bits": (5, _encode_words(32, 32, 32) + _encode_words(prime - 2, prime - 2, prime)),
+        "modexp, 264 bits": (5, _encode_words(33, 32, 33) + b"\x7f" * 33 + b"\xff" * 32 + b"\xef" * 33),
+        "modexp, 8,192 bits": (5, _encode_words(1024, 1, 1024) + b"\x7f" * 1024 + b"\xff" + b"\xef" * 1024),
+        "bn254 sum": (6, _encode_words(*bn_g1, *bn_g1)),
+        "bn254 product": (7, _encode_words(*bn_g1, 2**253 - 1)),
         "bn254 pairing of nothing": (8, b""),
-        "bn254 pairings": (8, _numbers(*bn_g1, *bn_g2) * 5),
+        "bn254 pairings": (8, _encode_words(*bn_g1, *bn_g2) * 5),
         "blake2f, one round": (9, (1).to_bytes(4) + bytes(209)),
         "blake2f, 1,000 rounds": (9, (1_000).to_bytes(4) + bytes(209)),
         "kzg": (10, kzg_input),
@@ -159,7 +164,7 @@ def precompile_inputs() -> dict[str, tuple[int, bytes]]:
     }
 
 
-def _precompiles() -> dict[str, Job]:
+def _precompile_jobs() -> dict[str, Job]:
     first = "CALLDATASIZE 0 0 CALLDATACOPY"
     return {
         name: Job(f"0 0 CALLDATASIZE 0 {number} GAS STATICCALL POP", first, data)
@@ -177,9 +182,12 @@ def _state(job: Job, gas: int) -> MemoryState:
     code = first + assemble("JUMPDEST") + body + assemble(f"{len(first)} JUMP")
     state.put(_CONTRACT, balance=10**9, code=code, nonce=1)
     state.put(_OTHER, code=b"\0", nonce=1)
-    if str(_LARGE) in job.first:
+    if str(_LARGE_CONTRACTS_START) in job.first:
         for index in range(gas // GAS_COLD_ACCOUNT):
-            state.put((_LARGE + 1 + index).to_bytes(20), code=b"\0" * 4 + index.to_bytes(4) * (_LARGE_BYTES // 4 - 1))
+            state.put(
+                (_LARGE_CONTRACTS_START + 1 + index).to_bytes(20),
+                code=b"\0" * 4 + index.to_bytes(4) * (_LARGE_CODE_BYTES // 4 - 1),
+            )
     return state
 
 
@@ -190,7 +198,7 @@ def measure_job(job: Job, gas: int) -> float:
     for _ in range(_REPEATS):
         machine = machine_called("native")(NEWEST, block, state)
         start = time.process_time()
-        result = machine.transact(Message(_CALLER, 0, _CONTRACT, 0, job.data, gas))  # nonce 0, no value
+        result = machine.transact(Message(_CALLER, nonce=0, to=_CONTRACT, value=0, data=job.data, gas=gas))
         machine.changes()  # collecting the state changes is part of the cost
         best = max(best, gas / (time.process_time() - start) / 1e6)
         if not isinstance(result, Result) or result.error != "out-of-gas":
@@ -200,5 +208,5 @@ def measure_job(job: Job, gas: int) -> float:
 
 def measure_slowest(gas: int = 1_000_000) -> dict[str, float]:
     """Measure every job with `gas` per run; return the results, slowest first."""
-    found = {name: measure_job(job, gas) for name, job in (_opcodes() | _precompiles()).items()}
-    return dict(sorted(found.items(), key=lambda entry: entry[1]))
+    mgas_per_s = {name: measure_job(job, gas) for name, job in (_opcode_jobs() | _precompile_jobs()).items()}
+    return dict(sorted(mgas_per_s.items(), key=lambda entry: entry[1]))

@@ -20,8 +20,8 @@ from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.hashing import keccak256
 
 _FORK = Fork.PRAGUE  # the newest that py-evm knows
-_PRICE = 10**9
-_BLOCK = Environment(number=1, timestamp=13, beneficiary=b"\xc0" * 20, gas_limit=2**62, base_fee=_PRICE)
+_GAS_PRICE = 10**9
+_BLOCK = Environment(number=1, timestamp=13, beneficiary=b"\xc0" * 20, gas_limit=2**62, base_fee=_GAS_PRICE)
 # Target speed-up of the native machine over py-evm.
 GOALS = {"token_transfers": 60, "swaps": 100, "hash_chain": 200, "sieve": 200, "ray_tracer": 200}
 # Compute-heavy contracts: name, function, and arguments that scale the run time with the block size.
@@ -44,7 +44,7 @@ class Throughput(NamedTuple):
     gas: float
 
 
-def _people(count: int) -> list[bytes]:
+def _addresses(count: int) -> list[bytes]:
     """Return the first `count` addresses of a fixed sequence."""
     return [keccak256(number.to_bytes(8))[12:] for number in range(count)]
 
@@ -52,30 +52,30 @@ def _people(count: int) -> list[bytes]:
 class BenchmarkState:
     """The benchmark's state: funded accounts, two tokens, an exchange and the compute-heavy contracts."""
 
-    def __init__(self, people: Sequence[bytes]) -> None:
+    def __init__(self, accounts: Sequence[bytes]) -> None:
         self.state = MemoryState()
-        self._owner = people[0]
-        for person in people:
-            self.state.put(person, balance=10**24)
-        self.token, other = self._create("Token", "Milk", "MLK"), self._create("Token", "Cheese", "CHS")
-        self.exchange = self._create("Exchange", self.token, other)
+        self._owner = accounts[0]
+        for account in accounts:
+            self.state.put(account, balance=10**24)
+        self.token, second_token = self._create("Token", "Milk", "MLK"), self._create("Token", "Cheese", "CHS")
+        self.exchange = self._create("Exchange", self.token, second_token)
         # Addresses of the compute-heavy contracts, by name.
-        self.places = {contract: self._create(contract) for contract, _, _ in _PROGRAMS.values()}
+        self.program_addresses = {contract: self._create(contract) for contract, _, _ in _PROGRAMS.values()}
         token_abi, exchange_abi = contract_called("Token").interface, contract_called("Exchange").interface
-        for token in (self.token, other):
+        for token in (self.token, second_token):
             self._send(self._owner, token, token_abi.call("mint", self._owner, 10**30))
             self._send(self._owner, token, token_abi.call("approve", self.exchange, 10**30))
         self._send(self._owner, self.exchange, exchange_abi.call("deposit", 10**24, 10**24, 10**24))
-        for person in people[1:]:
-            self._send(self._owner, self.token, token_abi.call("transfer", person, 10**20))
-            self._send(person, self.token, token_abi.call("approve", self.exchange, 10**20))
+        for account in accounts[1:]:
+            self._send(self._owner, self.token, token_abi.call("transfer", account, 10**20))
+            self._send(account, self.token, token_abi.call("approve", self.exchange, 10**20))
 
     def message(
         self, sender: bytes, to: bytes | None, data: bytes = b"", value: int = 0, gas: int = 5_000_000
     ) -> Message:
         """Return the sender's next transaction."""
         nonce = self.state.accounts[sender].nonce
-        return Message(sender, nonce, to, value, data, gas, max_fee=_PRICE, max_priority_fee=_PRICE)
+        return Message(sender, nonce, to, value, data, gas, max_fee=_GAS_PRICE, max_priority_fee=_GAS_PRICE)
 
     def _create(self, name: str, *arguments: Any) -> bytes:
         contract = contract_called(name)
@@ -83,33 +83,36 @@ class BenchmarkState:
 
     def _send(self, sender: bytes, to: bytes | None, data: bytes) -> Result:
         machine = machine_called("native")(_FORK, _BLOCK, self.state)
-        result = _succeed(machine.transact(self.message(sender, to, data)))
+        result = _require_success(machine.transact(self.message(sender, to, data)))
         self.state.apply(machine.changes())
         return result
 
 
-def _blocks(bench: BenchmarkState, people: Sequence[bytes]) -> dict[str, list[Message]]:
+def _blocks(bench: BenchmarkState, accounts: Sequence[bytes]) -> dict[str, list[Message]]:
     """Return one block for each workload.
 
     It has a transaction from each account but the tokens' owner, or one heavy call that scales with their number.
     """
     token_abi, exchange_abi = contract_called("Token").interface, contract_called("Exchange").interface
     # Recipients are new accounts, whose creation is half of a transfer's work.
-    pairs = list(zip(people[1:], _people(2 * len(people))[len(people) :], strict=False))
+    pairs = list(zip(accounts[1:], _addresses(2 * len(accounts))[len(accounts) :], strict=False))
     blocks = {
-        "transfers": [bench.message(who, other, value=1, gas=21_000) for who, other in pairs],
-        "token_transfers": [bench.message(who, bench.token, token_abi.call("transfer", to, 1)) for who, to in pairs],
+        "transfers": [bench.message(sender, recipient, value=1, gas=21_000) for sender, recipient in pairs],
+        "token_transfers": [
+            bench.message(sender, bench.token, token_abi.call("transfer", to, 1)) for sender, to in pairs
+        ],
         "swaps": [
-            bench.message(who, bench.exchange, exchange_abi.call("swap", bench.token, 10**15, 1)) for who, _ in pairs
+            bench.message(sender, bench.exchange, exchange_abi.call("swap", bench.token, 10**15, 1))
+            for sender, _ in pairs
         ],
     }
     for name, (contract, function, arguments) in _PROGRAMS.items():
         data = contract_called(contract).interface.call(function, *arguments(len(pairs)))
-        blocks[name] = [bench.message(people[0], bench.places[contract], data, gas=2**40)]
+        blocks[name] = [bench.message(accounts[0], bench.program_addresses[contract], data, gas=2**40)]
     return blocks
 
 
-def _succeed(result: Result | str) -> Result:
+def _require_success(result: Result | str) -> Result:
     """Return the result of a successful transaction. Raises InvariantBroken if it failed or was rejected (a text)."""
     if isinstance(result, str) or not result.succeeded:
         raise InvariantBroken(f"a transaction of the benchmark fails: {result}")
@@ -120,15 +123,15 @@ def _prepare(name: str, state: MemoryState) -> Prepare:
     """Return the `Prepare` function of a built-in machine."""
 
     def prepare(messages: Sequence[Message]) -> Callable[[], list[int]]:
-        make = machine_called(name)
-        machine = make(_FORK, _BLOCK, state)
+        factory = machine_called(name)
+        machine = factory(_FORK, _BLOCK, state)
         # `flaw` is the stateless validation that a node does when it decodes a transaction. The native machine caches
         # that work, which keeps it out of the timed part.
         for message in messages:
-            make.flaw(message, _FORK)
+            factory.flaw(message, _FORK)
 
         def run() -> list[int]:
-            results = [_succeed(machine.transact(message)) for message in messages]
+            results = [_require_success(machine.transact(message)) for message in messages]
             machine.changes()  # collecting the state changes is part of the cost
             return [result.gas_used for result in results]
 
@@ -142,18 +145,18 @@ def measure_works(size: int, seconds: float) -> dict[str, dict[str, Throughput]]
 
     The best of several runs counts, since other processes can only slow a run down.
     """
-    people = _people(size + 1)
-    bench = BenchmarkState(people)
+    accounts = _addresses(size + 1)
+    bench = BenchmarkState(accounts)
     machines = {name: _prepare(name, bench.state) for name in MACHINES}
     if find_spec("eth") is not None:
         from raclette.lab.ethereum.py_evm import PyEvm
 
         machines["py-evm"] = PyEvm(bench.state).prepare
-    blocks = _blocks(bench, people)
-    return {name: _race(messages, machines, seconds / len(blocks)) for name, messages in blocks.items()}
+    blocks = _blocks(bench, accounts)
+    return {name: _time_machines(messages, machines, seconds / len(blocks)) for name, messages in blocks.items()}
 
 
-def _race(messages: Sequence[Message], machines: dict[str, Prepare], seconds: float) -> dict[str, Throughput]:
+def _time_machines(messages: Sequence[Message], machines: dict[str, Prepare], seconds: float) -> dict[str, Throughput]:
     """Run the machines in turns, at least twice. Raises InvariantBroken if their gas use differs."""
     best = dict.fromkeys(machines, Throughput(0, 0))
     expected: list[int] = []
@@ -164,10 +167,10 @@ def _race(messages: Sequence[Message], machines: dict[str, Prepare], seconds: fl
             run = prepare(batch)
             start = time.process_time()
             gas = run()
-            spent = time.process_time() - start
+            cpu_seconds = time.process_time() - start
             expected = expected or gas  # the native machine runs first
             if gas != expected[: len(gas)]:
                 raise InvariantBroken(f"{name} uses other gas than the native machine")
-            best[name] = max(best[name], Throughput(len(batch) / spent, sum(gas) / spent))
+            best[name] = max(best[name], Throughput(len(batch) / cpu_seconds, sum(gas) / cpu_seconds))
         turns += 1
     return best

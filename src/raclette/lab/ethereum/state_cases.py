@@ -33,7 +33,7 @@ def state_cases(name: str, test: Json) -> Iterator[Case]:
             yield Case(f"{name} {fork} {index}", partial(_run, test, fork, expected), fork)
 
 
-def _run(test: Json, fork: str, expected: Json, make: MachineFactory) -> str | None:
+def _run(test: Json, fork: str, expected: Json, make_machine: MachineFactory) -> str | None:
     """Execute one case; return its first mismatch with `expected`, or None."""
     state = state_of(test["pre"])
     previous = test["env"].get("previousHash")
@@ -41,7 +41,7 @@ def _run(test: Json, fork: str, expected: Json, make: MachineFactory) -> str | N
     state.block_hash = lambda number: octets(previous) if previous else keccak256(str(number).encode())
     # The machine reads a copy of the state in a node's storage format, whose root is checked last.
     stored = StoredState(state)
-    machine = make(FORKS[fork], _environment(test, fork), stored.reader)
+    machine = make_machine(FORKS[fork], _environment(test, fork), stored.reader)
     result = _transact(test, FORKS[fork], expected["indexes"], machine.transact)
     changes = machine.changes() if isinstance(result, Result) else Changes({}, {})
     state.apply(changes)
@@ -55,17 +55,17 @@ def _run(test: Json, fork: str, expected: Json, make: MachineFactory) -> str | N
 
 
 def _environment(test: Json, fork: str) -> Environment:
-    head, config = test["env"], test.get("config", {})
+    env, config = test["env"], test.get("config", {})
     return Environment(
-        number=number(head["currentNumber"]),
-        timestamp=number(head["currentTimestamp"]),
-        beneficiary=octets(head["currentCoinbase"]),
-        gas_limit=number(head["currentGasLimit"]),
-        base_fee=number(head.get("currentBaseFee")),
-        random=number(head.get("currentRandom")).to_bytes(32),
-        difficulty=number(head.get("currentDifficulty")),
+        number=number(env["currentNumber"]),
+        timestamp=number(env["currentTimestamp"]),
+        beneficiary=octets(env["currentCoinbase"]),
+        gas_limit=number(env["currentGasLimit"]),
+        base_fee=number(env.get("currentBaseFee")),
+        random=number(env.get("currentRandom")).to_bytes(32),
+        difficulty=number(env.get("currentDifficulty")),
         chain_id=number(config.get("chainid", "0x1")),
-        blob_base_fee=blob_base_fee(number(head.get("currentExcessBlobGas")), fork, config.get("blobSchedule", {})),
+        blob_base_fee=blob_base_fee(number(env.get("currentExcessBlobGas")), fork, config.get("blobSchedule", {})),
     )
 
 

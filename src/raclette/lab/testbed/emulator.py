@@ -30,7 +30,7 @@ from raclette.system.network import open_tun
 
 # Largest packet; the devices split larger ones, so that a burst costs few system calls.
 MTU_BYTES = 16_000
-# Packets that wait at most; beyond it new ones are dropped, as a router's queue would.
+# The maximum number of queued packets. Further packets are dropped, as in a router.
 QUEUE_MAX = 200_000
 # Node number of the controller, the process that runs the test. Its packets are neither delayed nor lost.
 CONTROL = -1
@@ -49,22 +49,24 @@ class Emulator:
         self._addresses = dict(addresses)
         self._model = model
         self._seed = seed
-        # Heap of (monotonic ns, sequence number, receiver, packet). An entry without a packet calls `_serve`.
-        self._waiting: list[tuple[int, int, int, bytes | None]] = []
+        # Heap of (monotonic ns, sequence number, receiver, packet). An entry without a packet calls `_advance_port`.
+        self._due_heap: list[tuple[int, int, int, bytes | None]] = []
         # By receiver: its port, which shares the download bandwidth among senders, and the port's last wake-up time.
         self._ports: defaultdict[int, FairPort[bytes]] = defaultdict(FairPort)
         self._wake_at: dict[int, int] = {}
-        self._held = 0  # packets in the heap and in the ports
-        self._period = delay_period(model)  # ns for which a link keeps one random delay; 0: one for each packet
+        self._queued_packets = 0  # packets in the heap and in the ports
+        self._delay_period_ns = delay_period(
+            model
+        )  # ns for which a link keeps one random delay; 0: one for each packet
         # By link (sender, receiver): when its latest packet begins to arrive. `_last_arrival` has when that one is due.
         # Neither counts packets that a fault reorders, or the copies that it makes.
         self._last_begin: dict[tuple[int, int], int] = {}
         self._sequence = 0
-        self._free_at: dict[int, int] = {}  # by sender: when it has finished sending its earlier packets
+        self._sender_free_at: dict[int, int] = {}  # by sender: when it has finished sending its earlier packets
         self._last_arrival: dict[tuple[int, int], int] = {}
         # By link: the number of active faults that block it, and the delay (ns) that faults add.
-        self._shut: Counter[tuple[int, int]] = Counter()
-        self._extra: Counter[tuple[int, int]] = Counter()
+        self._blocked: Counter[tuple[int, int]] = Counter()
+        self._extra_delay_ns: Counter[tuple[int, int]] = Counter()
         self._impairments: list[Impairment] = []
         self._timer: asyncio.TimerHandle | None = None
 
@@ -74,24 +76,24 @@ class Emulator:
         for node, descriptor in self._devices.items():
             loop.add_reader(descriptor, self._read, node, descriptor)
 
-    def command(self, words: Mapping[str, Any]) -> dict[str, Any]:
+    def command(self, request: Mapping[str, Any]) -> dict[str, Any]:
         """Execute one command and return the packet counters. Raises KeyError for an unknown command.
 
-        `words` is the command's JSON object. Its "do" is "shut" (block links), "slow" (delay a link), "impair" (lose,
+        `request` is the command's JSON object. Its "do" is "shut" (block links), "slow" (delay a link), "impair" (lose,
         duplicate or reorder packets) or "count" (change nothing). With "undo", it reverts the same earlier command.
         """
-        kind = words["do"]
-        sign = -1 if words.get("undo") else 1
+        kind = request["do"]
+        sign = -1 if request.get("undo") else 1
         if kind == "shut":
-            for a, b in words["pairs"]:
-                self._shut[a, b] += sign
+            for a, b in request["pairs"]:
+                self._blocked[a, b] += sign
         elif kind == "slow":
-            self._extra[words["a"], words["b"]] += sign * words["extra"]
+            self._extra_delay_ns[request["a"], request["b"]] += sign * request["extra"]
         elif kind == "impair":
             impairment = Impairment(
-                LinkFaults(words["loss_ppm"], words["duplicate_ppm"], words["reorder_ppm"], words["late_ns"]),
-                frozenset(words["nodes"]),
-                tuple(words["link"]),
+                LinkFaults(request["loss_ppm"], request["duplicate_ppm"], request["reorder_ppm"], request["late_ns"]),
+                frozenset(request["nodes"]),
+                tuple(request["link"]),
             )
             if sign > 0:
                 self._impairments.append(impairment)
@@ -113,7 +115,7 @@ class Emulator:
             receiver = self._addresses.get(packet[16:20]) if len(packet) >= 20 and packet[0] >> 4 == 4 else None
             if receiver is not None:
                 self._send(now, node, receiver, packet)
-        self._wake()
+        self._deliver_due()
 
     def _send(self, now: int, sender: int, receiver: int, packet: bytes) -> None:
         """Apply the network model and the active faults to a packet, and queue it unless it is lost."""
@@ -123,19 +125,19 @@ class Emulator:
         self.counts["packets"] += 1
         self.counts["bytes"] += len(packet)
         model = self._model
-        # The ns that the packet takes at the sender's upload rate, at the receiver's download rate, and on an idle
-        # path.
-        sending, receiving, path = transfer_times(
-            len(packet), model.bandwidth(sender, receiver), port_rates(model, sender)[0], port_rates(model, receiver)[1]
-        )
-        start = max(now, self._free_at.get(sender, 0))
-        self._free_at[sender] = start + sending
+        link_rate = model.bandwidth(sender, receiver)
+        upload_rate, _ = port_rates(model, sender)
+        _, download_rate = port_rates(model, receiver)
+        # `path_ns` is the transfer time over the whole path if nothing else uses it.
+        upload_ns, download_ns, path_ns = transfer_times(len(packet), link_rate, upload_rate, download_rate)
+        send_start = max(now, self._sender_free_at.get(sender, 0))
+        self._sender_free_at[sender] = send_start + upload_ns
         draw = self._draw
-        if self._shut[sender, receiver] > 0:
+        if self._blocked[sender, receiver] > 0:
             self.counts["lost"] += 1
             return
-        delay = model.delay(sender, receiver, self._delay_draw(sender, receiver, start))
-        arrival = start + path + delay + self._extra[sender, receiver]
+        delay = model.delay(sender, receiver, self._delay_draw(sender, receiver, send_start))
+        arrival = send_start + path_ns + delay + self._extra_delay_ns[sender, receiver]
         reordered, copy_delay = False, 0
         for number, impairment in enumerate(self._impairments):
             if not impairment.covers(sender, receiver):
@@ -149,30 +151,36 @@ class Emulator:
                 reordered, arrival = True, arrival + (draw(8 * number + 3) * faults.reorder_ns >> 64)
             if draw(8 * number + 4) * MILLION >> 64 < faults.duplicate_ppm:
                 copy_delay = 1 + (draw(8 * number + 5) * faults.reorder_ns >> 64)
-        begin = arrival - receiving
+        receive_start = arrival - download_ns
         # Jitter alone must not let a packet overtake an earlier one on its link.
         if not reordered:
-            begin = self._last_begin[sender, receiver] = max(begin, self._last_begin.get((sender, receiver), 0))
+            receive_start = self._last_begin[sender, receiver] = max(
+                receive_start, self._last_begin.get((sender, receiver), 0)
+            )
             arrival = self._last_arrival[sender, receiver] = max(
                 arrival, self._last_arrival.get((sender, receiver), 0) + 1
             )
-        self._queue(begin, receiver, Transfer(sender, receiving, arrival, packet))
+        self._queue(receive_start, receiver, Transfer(sender, download_ns, arrival, packet))
         if copy_delay:
-            self._queue(begin + copy_delay, receiver, Transfer(sender, receiving, arrival + copy_delay, packet))
+            self._queue(
+                receive_start + copy_delay, receiver, Transfer(sender, download_ns, arrival + copy_delay, packet)
+            )
 
     def _delay_draw(self, sender: int, receiver: int, start: int) -> int:
         """Return the random bits for the delay of a packet sent at `start`; a link keeps them for one period."""
-        if not self._period:
-            return self._draw(0)
+        if not self._delay_period_ns:
+            return self._draw(purpose=0)
         stream = _STREAM_LINK | sender << 24 | receiver
-        return draw64(self._seed, stream, delay_number(draw64(self._seed, stream, 0), self._period, start, 0))
+        link_key = draw64(self._seed, stream, 0)
+        period_index = delay_number(link_key, self._delay_period_ns, start, number=0)
+        return draw64(self._seed, stream, period_index)
 
     def _queue(self, begin: int, receiver: int, transfer: Transfer[bytes]) -> None:
         """Hold a packet until it is due and the receiving port, which it reaches at `begin`, has finished it."""
-        if self._held >= QUEUE_MAX:
+        if self._queued_packets >= QUEUE_MAX:
             self.counts["overflow"] += 1
             return
-        self._held += 1
+        self._queued_packets += 1
         # `left` is the time that the packet needs at the receiving port. With 0 it bypasses the port.
         if transfer.left:
             self._ports[receiver].add(begin, transfer)
@@ -180,25 +188,25 @@ class Emulator:
 
     def _schedule(self, time_ns: int, receiver: int, packet: bytes | None) -> None:
         self._sequence += 1
-        heappush(self._waiting, (time_ns, self._sequence, receiver, packet))
+        heappush(self._due_heap, (time_ns, self._sequence, receiver, packet))
 
-    def _wake(self) -> None:
+    def _deliver_due(self) -> None:
         """Deliver the packets that are due and set a timer for the rest."""
-        waiting = self._waiting
+        heap = self._due_heap
         now = time.monotonic_ns()
-        while waiting and waiting[0][0] <= now:
-            _, _, receiver, packet = heappop(waiting)
-            for ready in self._serve(now, receiver) if packet is None else [packet]:
-                self._held -= 1
+        while heap and heap[0][0] <= now:
+            _, _, receiver, packet = heappop(heap)
+            for ready in self._advance_port(now, receiver) if packet is None else [packet]:
+                self._queued_packets -= 1
                 self._write(receiver, ready)
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-        if waiting:
-            wait = (waiting[0][0] - now) / SECOND
-            self._timer = asyncio.get_running_loop().call_later(wait, self._wake)
+        if heap:
+            wait = (heap[0][0] - now) / SECOND
+            self._timer = asyncio.get_running_loop().call_later(wait, self._deliver_due)
 
-    def _serve(self, now: int, receiver: int) -> list[bytes]:
+    def _advance_port(self, now: int, receiver: int) -> list[bytes]:
         """Return the packets that a receiving port has finished.
 
         If congestion has made the packet in service overdue, schedule another call for the time when it will finish.
@@ -231,15 +239,15 @@ async def serve(setup: Mapping[str, Any]) -> None:
     model = make_model(network_from_json(setup["network"]), setup["nodes"], setup["seed"])
     emulator = Emulator(devices, addresses, model, setup["seed"])
     emulator.listen()
-    _answer({"ready": True})
+    _write_reply({"ready": True})
     reader = asyncio.StreamReader(limit=1 << 20)
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
     while line := await reader.readline():
-        _answer(emulator.command(json.loads(line)))
+        _write_reply(emulator.command(json.loads(line)))
 
 
-def _answer(reply: Mapping[str, Any]) -> None:
+def _write_reply(reply: Mapping[str, Any]) -> None:
     sys.stdout.write(json.dumps(reply) + "\n")
     sys.stdout.flush()
 

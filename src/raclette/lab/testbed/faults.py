@@ -15,7 +15,7 @@ from raclette.deploy.local_network import LocalNode
 from raclette.primitives.units import SECOND
 from raclette.sim.faults import Churn, Crash, CutLink, Fault, Impair, Partition, Pause, SlowLink, Standstill
 
-Act = Callable[[], Awaitable[None]]
+Action = Callable[[], Awaitable[None]]
 
 
 @dataclass(frozen=True)
@@ -53,12 +53,12 @@ class FaultPlan:
     """Fault schedule: `acts` are (seconds since the start, action); `skipped` lists what cannot be injected."""
 
     def __init__(self, faults: Sequence[Fault], nodes: Sequence[LocalNode], wires: Wires) -> None:
-        self.acts: list[tuple[float, Act]] = []
-        done, self.skipped = split_faults(faults, emulates=wires.emulates)
+        self.acts: list[tuple[float, Action]] = []
+        injected, self.skipped = split_faults(faults, emulates=wires.emulates)
         self.crashes = 0
         self._nodes = nodes
         self._wires = wires
-        for fault in done:
+        for fault in injected:
             self._add(fault)
         self.acts.sort(key=lambda act: act[0])
 
@@ -69,55 +69,55 @@ class FaultPlan:
             await asyncio.sleep(max(0.0, start + at - asyncio.get_running_loop().time()))
             await act()
 
-    def _at(self, time: int, act: Act) -> None:
-        self.acts.append((time / SECOND, act))
+    def _schedule(self, time_ns: int, act: Action) -> None:
+        self.acts.append((time_ns / SECOND, act))
 
     def _add(self, fault: Fault) -> None:
         end = fault.at + fault.lasting
         match fault:
             case Crash():
-                self._crash(fault.node, fault.at, end if fault.lasting else None, wipe=fault.wipe)
+                self._schedule_crash(fault.node, fault.at, end if fault.lasting else None, wipe=fault.wipe)
             case Churn():
-                self._churn(fault)
+                self._schedule_churn(fault)
             case Pause() | Standstill():
-                self._at(fault.at, lambda: self._suspend(fault.node))
-                self._at(end, lambda: self._resume(fault.node))
+                self._schedule(fault.at, lambda: self._suspend(fault.node))
+                self._schedule(end, lambda: self._resume(fault.node))
             case Partition():
-                self._on_wires(fault, {"do": "shut", "pairs": fault.pairs()})
+                self._schedule_network_fault(fault, {"do": "shut", "pairs": fault.pairs()})
             case CutLink():
-                self._on_wires(fault, {"do": "shut", "pairs": [(fault.a, fault.b), (fault.b, fault.a)]})
+                self._schedule_network_fault(fault, {"do": "shut", "pairs": [(fault.a, fault.b), (fault.b, fault.a)]})
             case SlowLink():
-                self._on_wires(fault, {"do": "slow", "a": fault.a, "b": fault.b, "extra": fault.extra})
+                self._schedule_network_fault(fault, {"do": "slow", "a": fault.a, "b": fault.b, "extra": fault.extra})
             case Impair():
                 rates = {"loss_ppm": fault.loss_ppm, "duplicate_ppm": fault.duplicate_ppm}
                 rates |= {"reorder_ppm": fault.reorder_ppm, "late_ns": fault.late_ns}
-                self._on_wires(fault, {"do": "impair", **rates, "nodes": fault.nodes, "link": fault.link})
+                self._schedule_network_fault(fault, {"do": "impair", **rates, "nodes": fault.nodes, "link": fault.link})
             case _:
                 raise NotImplementedError(f"the fault {fault.kind} declares on_processes, but has no action")
 
-    def _on_wires(self, fault: Fault, command: dict[str, Any]) -> None:
+    def _schedule_network_fault(self, fault: Fault, command: dict[str, Any]) -> None:
         """Schedule a command to the emulator for the fault's start, and its reversal for the fault's end."""
-        self._at(fault.at, lambda: self._command(command))
+        self._schedule(fault.at, lambda: self._command(command))
         if fault.lasting:
-            self._at(fault.at + fault.lasting, lambda: self._command(command | {"undo": True}))
+            self._schedule(fault.at + fault.lasting, lambda: self._command(command | {"undo": True}))
 
     async def _command(self, command: dict[str, Any]) -> None:
         await self._wires.command(command)
 
-    def _crash(self, node: int, at: int, restart_at: int | None, *, wipe: bool = False) -> None:
+    def _schedule_crash(self, node: int, at: int, restart_at: int | None, *, wipe: bool = False) -> None:
         """Schedule a kill, and a restart unless `restart_at` is None. With `wipe` the node loses its database."""
-        self._at(at, lambda: self._kill(node))
+        self._schedule(at, lambda: self._kill(node))
         if restart_at is not None:
-            self._at(restart_at, lambda: self._restart(node, wipe=wipe))
+            self._schedule(restart_at, lambda: self._restart(node, wipe=wipe))
 
-    def _churn(self, fault: Churn) -> None:
+    def _schedule_churn(self, fault: Churn) -> None:
         """Crash and restart one node after another until the fault ends, as the simulator does."""
         nodes = fault.nodes or tuple(range(len(self._nodes)))
         at, turn, until = fault.at, 0, fault.at + fault.lasting
         while at < until:
-            back = min(until, at + max(1, fault.away_ns))
-            self._crash(nodes[turn % len(nodes)], at, back)
-            at, turn = back, turn + 1
+            restart_at = min(until, at + max(1, fault.away_ns))
+            self._schedule_crash(nodes[turn % len(nodes)], at, restart_at)
+            at, turn = restart_at, turn + 1
 
     async def _kill(self, node: int) -> None:
         self.crashes += 1

@@ -22,9 +22,9 @@ from raclette.store.files import make_folder, write_file
 # Lists the run's process folders and the SHA-256 of its genesis file, one a line.
 MARKER = "testbed.sha256"
 _GENESIS = "genesis.json"
-_PROCESS = re.compile(r"node-\d+|tracker")
+_PROCESS_FOLDER = re.compile(r"node-\d+|tracker")
 # The files that a run writes into the folder of a node or of the tracker (the server for peer discovery).
-_OF_PROCESS = ("db", "log", "log.1", METADATA, "node.key", "node.toml", "tracker.key", "tracker.toml")
+_PROCESS_FILES = ("db", "log", "log.1", METADATA, "node.key", "node.toml", "tracker.key", "tracker.toml")
 
 
 @contextmanager
@@ -51,30 +51,30 @@ def marking(folder: Path) -> Iterator[None]:
     try:
         yield
     finally:
-        write_file(folder / MARKER, "\n".join(sorted({_entry(path) for path in _network_files(folder)})))
+        write_file(folder / MARKER, "\n".join(sorted({_marker_line(path) for path in _network_files(folder)})))
 
 
-def _processes(folder: Path) -> list[Path]:
-    return [path for path in sorted(folder.iterdir()) if _PROCESS.fullmatch(path.name)]
+def _process_folders(folder: Path) -> list[Path]:
+    return [path for path in sorted(folder.iterdir()) if _PROCESS_FOLDER.fullmatch(path.name)]
 
 
 def _network_files(folder: Path) -> list[Path]:
     """Return the existing files that a run would write, the genesis file last."""
-    paths = [*(process / name for process in _processes(folder) for name in _OF_PROCESS), folder / _GENESIS]
+    paths = [*(process / name for process in _process_folders(folder) for name in _PROCESS_FILES), folder / _GENESIS]
     return [path for path in paths if os.path.lexists(path)]
 
 
-def _entry(path: Path) -> str:
+def _marker_line(path: Path) -> str:
     """Return the marker's line that covers a network file."""
     return sha256(path.read_bytes()).hex() if path.name == _GENESIS else path.parent.name
 
 
 def _clear(folder: Path) -> None:
     """Delete an earlier run's files. If any is a symbolic link or not in the marker, raise and delete nothing."""
-    processes, files, marker = _processes(folder), _network_files(folder), folder / MARKER
+    processes, files, marker = _process_folders(folder), _network_files(folder), folder / MARKER
     listed = marker.read_bytes().splitlines() if marker.is_file() else []
     links = [path for path in (*processes, *files) if path.is_symlink()]
-    foreign = links or [path for path in files if _entry(path).encode() not in listed]
+    foreign = links or [path for path in files if _marker_line(path).encode() not in listed]
     if foreign:
         raise ConfigError(
             f"--keep {folder}: {foreign[0].relative_to(folder)} is not marked as a testbed's file, and is not "

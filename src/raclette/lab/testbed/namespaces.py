@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 PREFIX = "rclt"
 # Nodes in one testbed: an address holds the number in two bytes, and each node is a process.
 NODES_MAX = 1_000
-_START_TIMEOUT_S = 20.0
+_REPLY_TIMEOUT_S = 20.0
 _NETNS_FOLDER = Path("/run/netns")
 
 
@@ -62,21 +62,21 @@ class Namespaces:
         self.nodes = nodes
         self._tag = f"{PREFIX}{os.getpid()}"
         # The /16 network depends on the process id, so that concurrent testbeds are unlikely to share addresses.
-        self._net = f"10.{64 + os.getpid() % 128}"
+        self._subnet = f"10.{64 + os.getpid() % 128}"
         self._emulator: asyncio.subprocess.Process | None = None
 
     def address(self, node: int) -> str:
-        return f"{self._net}.255.254" if node == CONTROL else f"{self._net}.{node // 250}.{node % 250 + 1}"
+        return f"{self._subnet}.255.254" if node == CONTROL else f"{self._subnet}.{node // 250}.{node % 250 + 1}"
 
     def prefix(self, node: int) -> list[str]:
         """Return the arguments to put before a command so that it runs in the node's namespace."""
-        return [] if node == CONTROL else ["ip", "netns", "exec", self._space(node)]
+        return [] if node == CONTROL else ["ip", "netns", "exec", self._namespace(node)]
 
     def make_node(self, index: int, name: str, folder: Path, seed: bytes) -> "LocalNode | None":
         """Return None, which tells the caller to start an ordinary local process."""
         return None
 
-    def _space(self, node: int) -> str:
+    def _namespace(self, node: int) -> str:
         return f"{self._tag}-{node}"
 
     def _device(self, node: int) -> str:
@@ -95,12 +95,12 @@ class Namespaces:
         }
         try:
             await self._start_emulator(setup)
-            await _ip_batch("", [f"netns add {self._space(node)}" for node in range(self.nodes)])
-            moves = [f"link set {self._device(node)} netns {self._space(node)}" for node in range(self.nodes)]
+            await _ip_batch("", [f"netns add {self._namespace(node)}" for node in range(self.nodes)])
+            moves = [f"link set {self._device(node)} netns {self._namespace(node)}" for node in range(self.nodes)]
             await _ip_batch("", moves)
             for node in members:
-                space = "" if node == CONTROL else self._space(node)
-                await _ip_batch(space, self._device_setup(node))
+                namespace = "" if node == CONTROL else self._namespace(node)
+                await _ip_batch(namespace, self._device_setup(node))
         except BaseException:
             await self.close()
             raise
@@ -111,7 +111,7 @@ class Namespaces:
         lines = [
             f"address add {self.address(node)}/32 dev {device}",
             f"link set {device} mtu {MTU_BYTES} up",
-            f"route add {self._net}.0.0/16 dev {device} src {self.address(node)}",
+            f"route add {self._subnet}.0.0/16 dev {device} src {self.address(node)}",
         ]
         return lines if node == CONTROL else ["link set lo up", *lines]
 
@@ -123,9 +123,9 @@ class Namespaces:
             stderr=asyncio.subprocess.PIPE,
             start_new_session=True,
         )
-        await self._ask(setup)
+        await self._call_emulator(setup)
 
-    async def _ask(self, request: Mapping[str, Any]) -> dict[str, Any]:
+    async def _call_emulator(self, request: Mapping[str, Any]) -> dict[str, Any]:
         """Send one line of JSON to the emulator and return its reply."""
         emulator = self._emulator
         if emulator is None or emulator.stdin is None or emulator.stdout is None or emulator.stderr is None:
@@ -133,7 +133,7 @@ class Namespaces:
         emulator.stdin.write(json.dumps(request).encode() + b"\n")
         with suppress(ConnectionError):
             await emulator.stdin.drain()
-        line = await asyncio.wait_for(emulator.stdout.readline(), _START_TIMEOUT_S)
+        line = await asyncio.wait_for(emulator.stdout.readline(), _REPLY_TIMEOUT_S)
         if not line:
             errors = (await emulator.stderr.read()).decode(errors="replace").strip().splitlines()
             raise WiresFailed(f"the emulator ended: {errors[-1] if errors else 'no output'}")
@@ -142,7 +142,7 @@ class Namespaces:
 
     async def command(self, words: dict[str, Any]) -> dict[str, Any]:
         """Execute a command of `Emulator.command` and return the emulator's packet counters."""
-        return await self._ask(words)
+        return await self._call_emulator(words)
 
     async def close(self) -> None:
         if self._emulator is not None:
@@ -151,8 +151,8 @@ class Namespaces:
             await self._emulator.wait()
             self._emulator = None
         for node in range(self.nodes):
-            if (_NETNS_FOLDER / self._space(node)).exists():
-                await _ip_batch("", [f"netns delete {self._space(node)}"])
+            if (_NETNS_FOLDER / self._namespace(node)).exists():
+                await _ip_batch("", [f"netns delete {self._namespace(node)}"])
 
 
 async def open_namespaces(nodes: int, network: NetworkSpec, seed: int) -> Namespaces:
@@ -162,9 +162,9 @@ async def open_namespaces(nodes: int, network: NetworkSpec, seed: int) -> Namesp
     return wires
 
 
-async def _ip_batch(space: str, lines: list[str]) -> None:
-    """Run `ip` commands in the namespace `space` ("": this process's). Raises WiresFailed with their first error."""
-    argv = ["ip", *(["-n", space] if space else []), "-batch", "-"]
+async def _ip_batch(namespace: str, lines: list[str]) -> None:
+    """Run `ip` commands in `namespace` ("": this process's). Raises WiresFailed with their first error."""
+    argv = ["ip", *(["-n", namespace] if namespace else []), "-batch", "-"]
     process = await asyncio.create_subprocess_exec(
         *argv, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.DEVNULL, stderr=asyncio.subprocess.PIPE
     )
@@ -177,19 +177,19 @@ async def remove_stale() -> None:
     """Delete the namespaces of testbeds whose process has exited."""
     if not _NETNS_FOLDER.is_dir():
         return
-    for space in sorted(_NETNS_FOLDER.iterdir()):
-        match = re.fullmatch(rf"{PREFIX}(\d+)-\d+", space.name)
+    for namespace in sorted(_NETNS_FOLDER.iterdir()):
+        match = re.fullmatch(rf"{PREFIX}(\d+)-\d+", namespace.name)
         if match and not Path(f"/proc/{match[1]}").exists():
-            await _ip_batch("", [f"netns delete {space.name}"])
+            await _ip_batch("", [f"netns delete {namespace.name}"])
 
 
 def network_from_json(data: Mapping[str, Any]) -> NetworkSpec:
     """Rebuild a `NetworkSpec` from its `dataclasses.asdict` form after JSON encoding."""
     table = data["table"]
     if table is not None:
-        table = RegionTable(**{key: _tuples(value) for key, value in table.items()})
+        table = RegionTable(**{key: _lists_to_tuples(value) for key, value in table.items()})
     return NetworkSpec(**{**data, "table": table, "counts": tuple(data["counts"])})
 
 
-def _tuples(value: Any) -> Any:
-    return tuple(_tuples(item) for item in value) if isinstance(value, list) else value
+def _lists_to_tuples(value: Any) -> Any:
+    return tuple(_lists_to_tuples(item) for item in value) if isinstance(value, list) else value

@@ -21,10 +21,10 @@ from raclette.protocols import declaration_of
 from raclette.sim.record import NEVER, UNKNOWN, BlockRecord, Finality, HeadChange, RunRecord
 from raclette.wallet.client import RpcClient, RpcError, Unreachable
 
-# Between tries to reach a node that is down.
+# Seconds between attempts to reach a node that is down.
 RETRY_S = 0.1
 # Seconds without an announced head after which the node is polled.
-QUIET_S = 0.5
+POLL_AFTER_S = 0.5
 
 
 class RunObserver:
@@ -57,69 +57,70 @@ class RunObserver:
         self._tasks = [asyncio.create_task(self._follow(index)) for index in range(len(self._nodes))]
 
     async def close(self) -> None:
-        """Stop following. Raises what went wrong in watching, if something did."""
+        """Stop following. If a task that follows a node has failed, raise its exception."""
         for task in self._tasks:
             task.cancel()
-        for end in await asyncio.gather(*self._tasks, return_exceptions=True):
-            if isinstance(end, Exception):
-                raise end
+        for result in await asyncio.gather(*self._tasks, return_exceptions=True):
+            if isinstance(result, Exception):
+                raise result
 
-    async def _follow(self, index: int) -> None:
+    async def _follow(self, node: int) -> None:
         """Follow one node's heads, reconnecting after crashes."""
-        client = self._nodes[index].client
+        client = self._nodes[node].client
         while True:
             with suppress(Unreachable, RpcError, TimeoutError):
                 async with client.socket() as socket, aclosing(socket.heads()) as heads:
-                    await self._listen(index, client, heads)
+                    await self._listen(node, client, heads)
             await asyncio.sleep(RETRY_S)
 
-    async def _listen(self, index: int, client: RpcClient, heads: AsyncGenerator[dict[str, Any], None]) -> None:
+    async def _listen(self, node: int, client: RpcClient, heads: AsyncGenerator[dict[str, Any], None]) -> None:
         """Record announced heads, and poll when quiet: heads from before the subscription are not announced."""
         while True:
             next_head = asyncio.ensure_future(anext(heads, None))
             try:
-                while not (await asyncio.wait({next_head}, timeout=QUIET_S))[0]:
-                    await self._record_head(index, client, await client.call("eth_getBlockByNumber", "latest", False))
+                # `asyncio.wait` returns (done, pending), and does not cancel the task on a timeout.
+                while not (await asyncio.wait({next_head}, timeout=POLL_AFTER_S))[0]:
+                    await self._record_head(node, client, await client.call("eth_getBlockByNumber", "latest", False))
                 head = await next_head
             finally:
                 next_head.cancel()
                 await asyncio.wait({next_head})
             if head is None:
                 return
-            await self._record_head(index, client, head)
+            await self._record_head(node, client, head)
 
-    async def _record_head(self, index: int, client: RpcClient, head: Mapping[str, Any]) -> None:
-        """Record `head` as the current head of node `index`."""
+    async def _record_head(self, node: int, client: RpcClient, head: Mapping[str, Any]) -> None:
+        """Record `head` as the current head of node `node`."""
         now = self.now
-        async with self._locks[index]:
+        async with self._locks[node]:
             final = await client.call("eth_getBlockByNumber", "finalized", False)
-            height = int(final["number"], 16)
-            if height > int(head["number"], 16):
+            final_height = int(final["number"], 16)
+            if final_height > int(head["number"], 16):
                 # The next head became final before this query, and its announcement may never arrive.
                 head = final
             new_head = await self._index_of(client, head["hash"], now)
-            old_head = next((c.block for c in reversed(self.record.heads) if c.node == index), 0)
+            old_head = next((change.block for change in reversed(self.record.heads) if change.node == node), 0)
             if new_head != old_head:
-                self.record.heads.append(HeadChange(now, index, new_head, self._reorg_depth(old_head, new_head)))
+                self.record.heads.append(HeadChange(now, node, new_head, self._reorg_depth(old_head, new_head)))
             cursor = new_head
-            while cursor > 0 and self.record.reached[cursor][index] == NEVER:
-                self.record.reached[cursor][index] = now
+            while cursor > 0 and self.record.reached[cursor][node] == NEVER:
+                self.record.reached[cursor][node] = now
                 for transaction_hash in self._transactions[cursor]:
                     self.executed.setdefault(transaction_hash, now)
                 cursor = self.record.blocks[cursor].parent
-            if height > self._final_heights[index]:
-                self._final_heights[index] = height
-                self.record.finals.append(Finality(self.now, index, await self._index_of(client, final["hash"], now)))
+            if final_height > self._final_heights[node]:
+                self._final_heights[node] = final_height
+                self.record.finals.append(Finality(self.now, node, await self._index_of(client, final["hash"], now)))
 
-    def _reorg_depth(self, before: int, after: int) -> int:
-        """Count the blocks on the branch of `before` that are not on that of `after`."""
+    def _reorg_depth(self, old_head: int, new_head: int) -> int:
+        """Count the blocks on the branch of `old_head` that are not on that of `new_head`."""
         blocks, count = self.record.blocks, 0
-        branch = {after}
-        while after > 0:
-            after = blocks[after].parent
-            branch.add(after)
-        while before not in branch and before >= 0:
-            before, count = blocks[before].parent, count + 1
+        new_branch = {new_head}
+        while new_head > 0:
+            new_head = blocks[new_head].parent
+            new_branch.add(new_head)
+        while old_head not in new_branch and old_head >= 0:
+            old_head, count = blocks[old_head].parent, count + 1
         return count
 
     async def _index_of(self, client: RpcClient, block_hash: str, now: int) -> int:
@@ -159,9 +160,9 @@ class RunObserver:
 
     # Queries of the record
 
-    def head(self, index: int) -> int:
+    def head(self, node: int) -> int:
         """Return a node's last known head."""
-        return next((c.block for c in reversed(self.record.heads) if c.node == index), 0)
+        return next((change.block for change in reversed(self.record.heads) if change.node == node), 0)
 
     def branch(self, block: int) -> list[int]:
         """Return the block and its ancestors, newest first."""

@@ -41,7 +41,7 @@ from raclette.sim.world import node_ids
 from raclette.wallet.client import RpcError, Unreachable
 
 # Interval between checks of whether the network has settled.
-LOOK_S = 0.1
+POLL_INTERVAL_S = 0.1
 # Blocks by which branch tips may differ under continuous mining and still count as settled: short forks are normal, and
 # on an overloaded machine all nodes may never show the same head at once. The clients' transactions must be in the
 # common prefix.
@@ -94,11 +94,11 @@ async def run_on_processes(
 
 def _simulated_parameters(config: SimConfig) -> dict[str, Any]:
     """Return the parameters of the simulator's genesis, since a local network has defaults of its own."""
-    written = protocol_parameters(config, node_ids(config.nodes, config.seed))
+    genesis_parameters = protocol_parameters(config, node_ids(config.nodes, config.seed))
     # A local network would fill in its own `half_life_s` (of the difficulty rule), so pass the simulator's default
     # explicitly. It sets no other parameter that a genesis may omit.
-    names = written.keys() | {"half_life_s"}
-    resolved = with_defaults(config.protocol, written)
+    names = genesis_parameters.keys() | {"half_life_s"}
+    resolved = with_defaults(config.protocol, genesis_parameters)
     return {key: value for key, value in resolved.items() if key in names} | dict(config.parameters)
 
 
@@ -127,12 +127,12 @@ class _Runner:
         if not wires.emulates:
             self._record.conditions.network = wires.name
         self._observer = RunObserver(nodes, self._record, {node.beneficiary: i for i, node in enumerate(nodes)})
-        load = config.workload
+        workload = config.workload
         raws = sample_transactions(network.genesis, demand_of(config))
-        self._clients = Clients(nodes, raws, load.times(config.seed), load.patience, self._observer)
+        self._clients = Clients(nodes, raws, workload.times(config.seed), workload.patience, self._observer)
         self._faults = FaultPlan(config.faults, nodes, wires)
         # A protocol `seals` if it mines blocks.
-        self._apart_max = APART_MAX if find_protocol(config.protocol).seals else 0
+        self._fork_depth_max = APART_MAX if find_protocol(config.protocol).seals else 0
 
     async def run(self) -> RunResult:
         """Run the workload and faults, then check the properties."""
@@ -141,7 +141,7 @@ class _Runner:
         faults = asyncio.create_task(self._faults.run())
         clients = asyncio.create_task(self._clients.run())
         try:
-            missing = await self._wait(config)
+            unsettled = await self._wait_until_settled(config)
             await faults
         finally:
             for task in (faults, clients):
@@ -149,7 +149,7 @@ class _Runner:
             await asyncio.gather(faults, clients, return_exceptions=True)
             await self._observer.close()
         verdicts = Verdicts(self._observer, self._network.nodes)
-        verdicts.liveness(missing)
+        verdicts.liveness(unsettled)
         verdicts.progress()
         verdicts.agreement()
         verdicts.exactly_once()
@@ -160,8 +160,8 @@ class _Runner:
         self._observer.finish()
         return RunResult(await self._report(verdicts), self._record)
 
-    async def _wait(self, config: SimConfig) -> str:
-        """Wait until the scenario has ended and settled, or timed out; return what is still missing.
+    async def _wait_until_settled(self, config: SimConfig) -> str:
+        """Wait until the scenario has ended and settled, or timed out; return the unmet condition, or "".
 
         After the last fault and transaction, the network has `config.settle` ns to settle. While the chain is below a
         required height, the wait extends to `config.limit`.
@@ -170,15 +170,15 @@ class _Runner:
         deadline = scenario_end + config.settle
         while True:
             now = self._observer.now
-            missing = self._missing()
-            low = self._too_low(config)
-            self._progress(f"{now / SECOND:6.1f} s  {missing or low or 'settled'}")
-            over = now >= scenario_end and not low
-            if (over and not missing) or now >= max(deadline, config.limit if low else 0):
-                return missing or low
-            await asyncio.sleep(LOOK_S)
+            unsettled = self._why_unsettled()
+            shortfall = self._height_shortfall(config)
+            self._progress(f"{now / SECOND:6.1f} s  {unsettled or shortfall or 'settled'}")
+            has_ended = now >= scenario_end and not shortfall
+            if (has_ended and not unsettled) or now >= max(deadline, config.limit if shortfall else 0):
+                return unsettled or shortfall
+            await asyncio.sleep(POLL_INTERVAL_S)
 
-    def _missing(self) -> str:
+    def _why_unsettled(self) -> str:
         """Return why the network has not settled, or "" if it has."""
         down = [index for index, node in enumerate(self._network.nodes) if not node.running]
         if down:
@@ -186,14 +186,16 @@ class _Runner:
         if self._clients.waiting:
             return f"{self._clients.waiting} transactions are not executed"
         heads = [self._observer.head(index) for index in range(self._record.nodes)]
-        common = self._common(heads)
-        if min(self._height(head) for head in heads) - self._height(common) > self._apart_max:
+        common = self._common_ancestor(heads)
+        if min(self._height(head) for head in heads) - self._height(common) > self._fork_depth_max:
             return f"{len(set(heads))} different heads"
-        branch = {item for block in self._observer.branch(common) for item in self._observer.transactions(block)}
-        lost = sum(1 for item in self._clients.hashes if item not in branch)
+        on_common_chain = {
+            tx_hash for block in self._observer.branch(common) for tx_hash in self._observer.transactions(block)
+        }
+        lost = sum(1 for tx_hash in self._clients.hashes if tx_hash not in on_common_chain)
         return f"{lost} transactions fell out of the chain" if lost else ""
 
-    def _common(self, heads: Sequence[int]) -> int:
+    def _common_ancestor(self, heads: Sequence[int]) -> int:
         """Return the newest common ancestor of the heads."""
         branches = [self._observer.branch(head) for head in heads]
         rest = [set(branch) for branch in branches[1:]]
@@ -202,17 +204,17 @@ class _Runner:
     def _height(self, block: int) -> int:
         return self._record.blocks[block].height
 
-    def _too_low(self, config: SimConfig) -> str:
+    def _height_shortfall(self, config: SimConfig) -> str:
         """Describe a required height that some node has not reached or finalised; return "" if there is none."""
         blocks, record = self._record.blocks, self._record
-        head = min(blocks[self._observer.head(index)].height for index in range(record.nodes))
-        if head < config.blocks:
-            return f"height {head} of {config.blocks} is reached"
-        finals = [
+        head_height = min(blocks[self._observer.head(index)].height for index in range(record.nodes))
+        if head_height < config.blocks:
+            return f"height {head_height} of {config.blocks} is reached"
+        final_heights = [
             max((blocks[f.block].height for f in record.finals if f.node == n), default=0) for n in range(record.nodes)
         ]
-        final = min(finals)
-        return f"height {final} of {config.final_blocks} is final" if final < config.final_blocks else ""
+        final_height = min(final_heights)
+        return f"height {final_height} of {config.final_blocks} is final" if final_height < config.final_blocks else ""
 
     async def _elections(self) -> dict[str, int]:
         """Return the report's entry `elections`, if mining elects committees and a node answers."""
@@ -220,7 +222,7 @@ class _Runner:
         for node in self._network.nodes if declaration_of(self._config.protocol).rotation else ():
             with suppress(Unreachable, RpcError):
                 days += [day["day"] for day in (await node.client.call("raclette_committees"))["days"]]
-        # A "day" is one committee's period. Genesis names the committee of day 1, so that one is no election.
+        # A "day" is one committee's period. Genesis names the committee of day 1, so that one was not elected.
         return {"elections": max(days) - 1} if days else {}
 
     async def _report(self, verdicts: Verdicts) -> dict[str, Any]:

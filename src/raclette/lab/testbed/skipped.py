@@ -23,6 +23,7 @@ def applied(config: SimConfig, *, emulates: bool) -> SimConfig:
     Two configs with the same result therefore describe the same testbed run.
     """
     is_fanned_out = config.topology == FANOUT
+    injected_faults, _ = split_faults(config.faults, emulates=emulates)
     return SimConfig(
         protocol=config.protocol,
         ledger=config.ledger,
@@ -37,7 +38,7 @@ def applied(config: SimConfig, *, emulates: bool) -> SimConfig:
         balances=config.balances,
         contracts=config.contracts,
         workload=replace(config.workload, mischief=0),
-        faults=tuple(split_faults(config.faults, emulates=emulates)[0]),
+        faults=tuple(injected_faults),
         duration=config.duration,
         blocks=config.blocks,
         final_blocks=config.final_blocks,
@@ -54,13 +55,13 @@ def tracker_policy(config: SimConfig, neighbours: str = "") -> str:
 def not_done(config: SimConfig, neighbours: str = "", *, emulates: bool = True) -> list[Skipped]:
     """List what `applied` leaves out, given the tracker's `neighbours` policy."""
     return [
-        *_of_nodes(config),
-        *_of_links(config, neighbours, emulates=emulates),
+        *_skipped_node_settings(config),
+        *_skipped_link_settings(config, neighbours, emulates=emulates),
         *split_faults(config.faults, emulates=emulates)[1],
     ]
 
 
-def _of_nodes(config: SimConfig) -> Iterator[Skipped]:
+def _skipped_node_settings(config: SimConfig) -> Iterator[Skipped]:
     for node, spec in config.liars.items():
         yield Skipped(f"liar n{node:02d}: {spec}", "a real node runs honest code")
     for setting in config.settings:
@@ -77,7 +78,7 @@ def _of_nodes(config: SimConfig) -> Iterator[Skipped]:
         yield Skipped("checkers", f"a testbed always checks {', '.join(CHECKERS)}")
 
 
-def _of_links(config: SimConfig, neighbours: str, *, emulates: bool) -> Iterator[Skipped]:
+def _skipped_link_settings(config: SimConfig, neighbours: str, *, emulates: bool) -> Iterator[Skipped]:
     policy = tracker_policy(config, neighbours)
     if config.topology != "full" and not (config.topology == FANOUT and policy == tracker_policy(config)):
         yield Skipped(f"topology {config.topology}", f"the tracker links newcomers with others: {policy}")

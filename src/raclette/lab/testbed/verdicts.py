@@ -36,16 +36,16 @@ class Verdicts:
         # By height: (block, node) of the first finalisation.
         final: dict[int, tuple[int, int]] = {}
         for _, node, block in record.finals:
-            for each in self._seen.branch(block):
-                height = record.blocks[each].height
-                first = final.setdefault(height, (each, node))
-                if first[0] != each:
-                    self._report("agreement", node, f"height {height}: another block is final at n{first[1]:02d}")
+            for ancestor in self._seen.branch(block):
+                height = record.blocks[ancestor].height
+                first_block, first_node = final.setdefault(height, (ancestor, node))
+                if first_block != ancestor:
+                    self._report("agreement", node, f"height {height}: another block is final at n{first_node:02d}")
                     break
         for node in range(record.nodes):
-            last = max((f.block for f in record.finals if f.node == node), default=0, key=self._height)
-            if last not in self._seen.branch(self._seen.head(node)):
-                self._report("finality-kept", node, f"height {self._height(last)} was final and is reverted")
+            highest_final = max((f.block for f in record.finals if f.node == node), default=0, key=self._height)
+            if highest_final not in self._seen.branch(self._seen.head(node)):
+                self._report("finality-kept", node, f"height {self._height(highest_final)} was final and is reverted")
 
     def exactly_once(self) -> None:
         """Check that no transaction appears twice on a node's branch."""
@@ -58,14 +58,14 @@ class Verdicts:
                     return
                 on_branch.update(in_block)
 
-    async def supply(self, genesis: int) -> None:
+    async def supply(self, genesis_supply: int) -> None:
         """Check that the supply equals the genesis allocation plus rewards."""
         for index, node in enumerate(self._nodes):
             try:
                 totals = await node.client.call("raclette_supply")
             except (Unreachable, RpcError):
                 continue  # the liveness check reports nodes that are down
-            extra = int(totals["supply"]) - int(totals["issued"]) - genesis
+            extra = int(totals["supply"]) - int(totals["issued"]) - genesis_supply
             if extra:
                 self._report("supply", index, f"supply is off by {extra} units")
 
