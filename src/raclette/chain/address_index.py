@@ -107,6 +107,7 @@ def places(
     for kind in kinds:
         prefix = ROW[kind] + subject
         rows = reader.scan(Table.INDEX, prefix + first.encode(), prefix + end.encode(), reverse=newest)
+        # The length check skips other keys in the range, such as those of a longer subject with the same beginning.
         scans.append(Place.decode(row[-PLACE_BYTES:]) for row, _ in rows if len(row) == len(prefix) + PLACE_BYTES)
     # Yield each place once: a row left by a reverted block may have the same place as a valid row of another kind.
     return (place for place, _ in groupby(merge(*scans, reverse=newest)))
@@ -118,5 +119,5 @@ def row_suffixes(reader: Reader, kind: int, subject: bytes, after: bytes = b"") 
     A non-empty `after` continues a listing after that suffix.
     """
     prefix = ROW[kind] + subject
-    start = prefix + after + b"\0" if after else prefix
+    start = prefix + after + b"\0" if after else prefix  # a zero byte gives the next possible key
     return (row[len(prefix) :] for row, _ in reader.scan(Table.INDEX, start, end_of(prefix)))

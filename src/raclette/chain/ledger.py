@@ -250,7 +250,8 @@ class OptionalMembers(NamedTuple):
     check_next: Callable[[Transaction, BlockContext], None] | None = None
     # If True, nodes suggest no fee, and senders take turns in blocks.
     free_gas: bool = False
-    # Returns how many of `header.LATER_FIELDS` the block with this number and timestamp has.
+    # Returns how many of the header fields that Ethereum added after London (`header.LATER_FIELDS`) the block with this
+    # number and timestamp has.
     later_fields: Callable[[int, int], int] = lambda number, timestamp: 0
     # Returns the blob gas that a block's transactions use.
     blob_gas_of: Callable[[Sequence[Transaction]], int] = lambda transactions: 0

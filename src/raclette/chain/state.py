@@ -146,7 +146,7 @@ class StateLayer:
     def child(self, number: int, changes: Changes) -> "StateLayer":
         """Return the layer of the child block `number`, which made `changes`."""
         segments: list[_Segment] = [(number, 1, changes, Indexes()), *self._segments]
-        # Merge the two newest segments while the newer one holds at least as many blocks.
+        # Merge the two newest segments while the newer one holds at least as many blocks (item 1 of a segment).
         while len(segments) > 1 and segments[0][1] >= segments[1][1]:
             (newest, newer_blocks, newer_values, _), (_, older_blocks, older_values, _) = segments[0], segments[1]
             segments[:2] = [(newest, newer_blocks + older_blocks, {**older_values, **newer_values}, Indexes())]
@@ -162,6 +162,7 @@ class StateLayer:
     def preserve_base_values(self, overwritten: Changes, memo: MergeMemo) -> None:
         """Keep the values that a move of the base has overwritten. Pass the same `memo` to all layers for one move."""
         old = self._preserved
+        # Values preserved earlier win: for their keys, the base already differed from what this layer was built on.
         if old and id(old) not in memo:
             memo[id(old)] = old, {**overwritten, **old}
         self._preserved_indexes = Indexes()
@@ -177,6 +178,7 @@ class StateLayer:
         if self._preserved:
             self.preserve_base_values(overwritten, memo)
             return
+        # Keep the segments whose newest block is above the base.
         self._segments = tuple(segment for segment in self._segments if segment[0] > base_number)
         self._maps = self._list_maps()
 

@@ -58,6 +58,7 @@ class MissingItems:
         """Record that `peer` has the unseen `items`. Return how many announcements were refused for lack of room."""
         peer_entries = self._open_by_peer.setdefault(peer, {})
         new_items = [item for item in dict.fromkeys(items) if item not in peer_entries]
+        # Two limits apply: the unused part of the peer's share, and then the room in the whole table.
         accepted = self._make_room(peer, min(len(new_items), max(0, self._share(now, peer) - len(peer_entries))))
         for item in new_items[:accepted]:
             entry = self._items.get(item)
@@ -82,7 +83,8 @@ class MissingItems:
         capacity = self._limits.missing_max
         if self._count + wanted <= capacity:
             return wanted
-        # A peer's demand is the number of announcements that it would have open if the table had no limit.
+        # A peer's demand is the number of announcements that it would have open if the table had no limit: its
+        # current ones, plus `wanted` for the announcing peer.
         demands = sorted(len(entries) + wanted * (other == peer) for other, entries in self._open_by_peer.items())
         # Serve the smallest demands in full. The first one above an equal part of the remaining capacity sets the cap.
         cap = 0
@@ -119,7 +121,7 @@ class MissingItems:
         """Forgive a peer one failure for each of `count` new items that it has sent."""
         if count and peer in self._failures:
             self._add_failures(now, peer, -count)
-            if self._failures[peer][0] <= 0:
+            if self._failures[peer][0] <= 0:  # no failure is left
                 del self._failures[peer]
 
     def discard(self, item: bytes) -> None:
@@ -176,7 +178,7 @@ class MissingItems:
     def next_deadline(self) -> int | None:
         """Return when `due` should be called next, or None."""
         for queue in (self._awaiting_request, self._awaiting_answer):
-            while queue and not queue[0][1].announcers:
+            while queue and not queue[0][1].announcers:  # the first entry is obsolete
                 queue.popleft()
         deadlines = [queue[0][0] for queue in (self._awaiting_request, self._awaiting_answer) if queue]
         return min(deadlines) if deadlines else None

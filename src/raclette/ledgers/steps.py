@@ -81,7 +81,7 @@ class OutOfSteps(BaseException):
     """Interruption of user code that has used all its steps. `except Exception` does not catch it."""
 
     def __init__(self, steps: "Steps") -> None:
-        self.resumption = _ResumeOnDelete(steps)
+        self.resumption = _ResumeOnDelete(steps)  # held only so that it is deleted with this exception
 
 
 def _recursion_error(steps: "Steps") -> RecursionError:
@@ -104,8 +104,8 @@ class Steps:
         self.calls = calls
         self.is_local = is_local
         self.used = 0
-        # Used only by `size_probe`: the integer operations left until it aborts its trial run; 0 means that it never
-        # does.
+        # Used only by the module `size_probe`, which makes a trial run of user code to charge for large operations: the
+        # integer operations left until that run is aborted. 0 means no limit.
         self.operations_left = 0
         # The frame of `call` while it runs; None otherwise.
         self._call_frame: FrameType | None = None
@@ -168,6 +168,7 @@ class Steps:
         if self._is_paused or self._is_collecting:
             return None
         code = frame.f_code
+        # A frame is one deeper than its caller, unless it is a comprehension.
         depth = self._depths.get(id(frame.f_back), 0) + (code.co_name not in _COMPREHENSIONS)
         self._depths[id(frame)] = depth
         # The collector's callback can start at any depth, before it has set `_is_collecting`, so it is exempt.
@@ -230,7 +231,7 @@ def make_room(needed: int = _HEADROOM_SHALLOW) -> None:
     It is never lowered again: Python 3.11 can abort if another thread is deeper than the new limit.
     """
     frame: FrameType | None = sys._getframe()
-    while frame is not None:
+    while frame is not None:  # the limit also counts the frames that are on the stack already
         needed += 1
         frame = frame.f_back
     if sys.getrecursionlimit() < needed:

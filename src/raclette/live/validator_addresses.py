@@ -1,7 +1,7 @@
 """Address discovery among validators, so that a boot node or one common neighbour yields a full mesh.
 
 A validator that lacks links sends its peers a signed *record* of its address. Nodes between two unlinked validators
-relay it like a vote (`node.consensus.vote_relay`). Validators without that link dial the address, in turn with the
+relay it like a vote (`node.consensus.vote_relay`). Validators without that link try both this address and any
 configured one. Records are stored, since the boot node may be gone after a restart. They travel in the frame format of
 the tracker (the directory server of peers), which older versions ignore from a peer.
 
@@ -116,7 +116,7 @@ class ValidatorAddresses:
             if not is_acceptable:
                 return
             record = PeerRecord.from_wire(message, self._node.chain.chain_id)  # verifies the signature
-            self._changes[message.node_id] += is_newer
+            self._changes[message.node_id] += 1 if is_newer else 0
             self._store_record(record)
         exchanged.add(message.signature)
 
@@ -130,6 +130,8 @@ class ValidatorAddresses:
             self._changes.clear()
         self._exchanged = {peer: signatures for peer, signatures in self._exchanged.items() if peer in node.links}
         terms = node.view.terms()  # None if the protocol cannot change validators; the first term has number 0
+        # If the validators have changed or are about to, every node spreads addresses. Otherwise, the rest of this
+        # method only repairs missing links between validators.
         if terms is not None and (terms.current.number or node.newcomers):
             self._follow_changes(terms)
             return
@@ -146,8 +148,6 @@ class ValidatorAddresses:
             for record in reversed(records):
                 self._announce(record, node.vote_relay.receivers(node_id))
 
-    # -- inside
-
     def _follow_changes(self, terms: Terms) -> None:
         """Spread the addresses of validators and newcomers to all nodes, and dial them if this node needs to."""
         node, term = self._node, terms.current
@@ -159,11 +159,12 @@ class ValidatorAddresses:
             self._exchanged.clear()
         # Dial the members if this node is one of them or has no link. Also dial them if this node, or a peer that it
         # keeps dialling (`wanted`), is a former validator.
-        relies_on = (node.node_id, *(address.node_id for address in self._transport.wanted))
-        must_dial = node.node_id in members or not len(node.links) or not self._former.isdisjoint(relies_on)
+        self_and_dialled = (node.node_id, *(address.node_id for address in self._transport.wanted))
+        must_dial = node.node_id in members or not len(node.links) or not self._former.isdisjoint(self_and_dialled)
         self._dial(tuple(peer for peer in members if must_dial and peer not in node.links and peer != node.node_id))
         links = node.links
         # Send only to peers that have reached the current term, which begins after the block `base`.
+        # `status.finalized` is the height of the last final block that the peer has reported.
         peers = tuple(peer for peer in links if (status := links.status(peer)) and status.finalized >= term.base.number)
         if node.node_id in members:
             self._announce(self._own_record(), peers)
@@ -175,11 +176,13 @@ class ValidatorAddresses:
         """Dial the `missing` nodes at their learned addresses, and stop dialling learned nodes that are not needed."""
         wanted = {address.node_id for address in self._transport.wanted}
         for node_id in missing:
+            # Suggest the latest record last, since dialling restarts at each new address.
             for record in reversed(self._known.get(node_id, [])):
                 if record.address is not None:
                     self._transport.suggest(record.address)  # adds the address, and keeps dialling until `unwant`
                     if node_id not in wanted:
                         self._learned.add(node_id)
+        # A node is needed while it is a validator or a newcomer.
         for node_id in [known for known in self._learned if not self._node.is_needed(known)]:
             self._learned.discard(node_id)
             self._transport.unwant(node_id)

@@ -38,7 +38,7 @@ class Lane(IntEnum):
 _BY_RANK = tuple(Lane)
 # The orders in which a host searches the lanes for the next received frame; it cycles through them. Of eight turns, one
 # puts BLOCKS first and one TRANSACTIONS: a node that reconnects gets a long backlog of consensus messages, and can use
-# them only once blocks arrive too.
+# them only once blocks arrive too. The promoted lane appears twice in its order, which is harmless.
 TURNS = (_BY_RANK,) * 3 + ((Lane.BLOCKS, *_BY_RANK),) + (_BY_RANK,) * 3 + ((Lane.TRANSACTIONS, *_BY_RANK),)
 
 
@@ -165,7 +165,7 @@ class Transmit(NamedTuple):
     peers: tuple[bytes, ...]
     lane: Lane
     frame: bytes
-    kind: str
+    kind: str  # the message type, for traffic statistics
 
 
 class Flush(NamedTuple):

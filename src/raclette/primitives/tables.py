@@ -39,15 +39,20 @@ _WITH_EXPONENT = re.compile(r"\+?[\d.,]+[eE][+-]?\d+\b")
 _NAMES_SHOWN_MAX = 12
 # The header must be among this many rows at the top.
 _HEADER_SEARCH_ROWS = 12
-# A cell in double quotes, within which a quote is doubled.
+# A cell in double quotes, within which a quote is doubled. It starts the text or follows a delimiter or white space.
 _QUOTED = r'(?<![^,;\s])"(?:[^"]++|"")*+"'
 # A comment begins with # at the start of a line or after a space. Exceptions are Excel's errors (#REF!), a column named
 # #, and a number inside a cell (Room #3).
-_COMMENT = r"(?:^#(?![,;\t]+\w)|(?<=[^\S\n])#(?![,;\t]|\d[^\n]*[,;\t]))(?![A-Z/0]+[!?]|N/A)[^\n]*"
+_COMMENT = (
+    r"(?:^#(?![,;\t]+\w)"  # at the start of a line, unless # is the first of several cells
+    r"|(?<=[^\S\n])#(?![,;\t]|\d[^\n]*[,;\t]))"  # after a space, unless # ends a cell, or a digit and more cells follow
+    r"(?![A-Z/0]+[!?]|N/A)"  # not an error of Excel
+    r"[^\n]*"
+)
 # Group 1 is a quoted cell, which is matched so that a # inside it begins no comment.
 _QUOTED_OR_COMMENT = re.compile(rf"({_QUOTED})(?: +(?=[,;\t#]|$))?|{_COMMENT}", re.MULTILINE)
 _DECLARED_DELIMITER = re.compile(r'\A\s*"?sep=([^\n"])"?[,;\t ]*$', re.MULTILINE)
-# A cell that can be a column's name, unlike a value or the usual words for a missing one.
+# A cell that can be a column's name: it has no digit, @, point or colon, and is no usual word for a missing value.
 _POSSIBLE_COLUMN_NAME = re.compile(
     r"(?!(?:n/?a|no|none|null|tb[adc]|todo|pending|unknown|missing)$)[^\W\d][^\d@.:]*", re.IGNORECASE
 )
@@ -125,7 +130,8 @@ class Table:
         return self.only([column for column, name in enumerate(self.names) if name in names], names[0])
 
     def column_with_unit(self, names: Sequence[str], units: Collection[str]) -> tuple[int | None, str]:
-        """Return the column called NAME, NAME (UNIT) or UNIT, and its unit if it has one."""
+        """Return the column called NAME, NAME (UNIT), NAME in UNIT or UNIT, and its unit if it has one."""
+        # `column_name` has removed the parentheses from the header, so a unit is simply the last word.
         forms = [f"{name} {unit}".strip() for name in (*names, "") for unit in ("", *units) if name or unit]
         column = self.column([*forms, *(f"{name} in {unit}" for name in names for unit in units)])
         unit = "" if column is None else self.names[column].split()[-1]
@@ -283,7 +289,7 @@ def parse_table(
     table = _build_table(*_split_rows(text), is_header, is_item, needs_label)
     if table.header and len(table.header.cells) > 1 and table.delimiter != " " and "#" in text:
         # A spreadsheet does not quote `#`, so below such a header it may be part of a cell. Parse again with that rule.
-        return _build_table(*_split_rows(text, table), is_header, is_item, needs_label)
+        return _build_table(*_split_rows(text, first_parse=table), is_header, is_item, needs_label)
     return table
 
 
@@ -322,7 +328,8 @@ def _build_table(
     ):
         header = known_headers[0]
     titles = [row for row in top_rows if row.line < header.line] if header else []
-    # Above a plain list without a header, rows of several words are titles, unless one looks like a row of names.
+    # Above a plain list without a header, rows of several words are titles, unless one of them looks like a list
+    # of lower-case items, such as "alice,bob".
     if (
         header is None
         and data_start < len(rows)
@@ -359,6 +366,7 @@ def _without_comments(text: str, first_parse: Table | None) -> str:
 
     `first_parse` is the result of an earlier parse, if any. Below its header, a # that may be part of a cell is kept.
     """
+    # The offset at which the header's line ends. Without a header, no text counts as being below it.
     body_start = (
         len("\n".join(text.split("\n")[: first_parse.header.line])) if first_parse and first_parse.header else len(text)
     )
@@ -368,10 +376,12 @@ def _without_comments(text: str, first_parse: Table | None) -> str:
 
     def replacement(match: re.Match[str]) -> str:
         """Return the text to keep of a match: a quoted cell, a # that is data, or nothing of a comment."""
-        if match[1] or first_parse is None or match.start() < body_start or match.start() in quote_ends:
-            return match[1] or ""
+        quoted_cell = match[1]
+        if quoted_cell or first_parse is None or match.start() < body_start or match.start() in quote_ends:
+            return quoted_cell or ""
         # A # in the middle of a line, or before a digit as in "#1", belongs to a cell.
-        if text[text.rfind("\n", 0, match.start()) : match.start()].strip(" \n") or match[0][1:2].isdigit():
+        earlier_in_line = text[text.rfind("\n", 0, match.start()) : match.start()]
+        if earlier_in_line.strip(" \n") or match[0][1:2].isdigit():
             return match[0]
         # The line begins with #. If it has several cells, it could also be a row whose first cell begins so.
         if first_parse.delimiter in match[0].rstrip(first_parse.delimiter):
@@ -430,6 +440,7 @@ def _strip_cell(cell: str) -> str:
 def _guess_delimiter(text: str) -> str:
     """Return the delimiter that most lines have outside quotes, or else a space. A comma loses every tie."""
     lines = re.sub(_QUOTED, "q", text).split("\n")  # any letter serves as the placeholder of a quoted cell
+    # A character that occurs only at the ends of lines separates nothing. `max` takes the first of equal candidates.
     candidates = [candidate for candidate in ";\t," if any(candidate in line.rstrip(" \t,;") for line in lines)]
     return max(candidates, key=lambda candidate: sum(candidate in line for line in lines), default=" ")
 
@@ -473,6 +484,7 @@ class ItemColumn:
             cells = [cell for cell in rows[0].cells if cell]
             address_count = sum(map(self.is_item, cells))
             are_names = self.names_in_a_row and address_count == 0 and table.delimiter != " "
+            # A single row is itself the list if it has only addresses, or only names.
             if len(rows) == 1 and (address_count == len(cells) or are_names):
                 return [(rows[0], cell) for cell in cells]
             # No column can be identified, so look for each row's address among all of its words.

@@ -126,7 +126,7 @@ class RocksStore:
         native = WriteBatch(raw_mode=True)
         # (table, puts, deletes, bytes) of each run of operations on one table; counted once the write has succeeded.
         runs: list[tuple[Table, int, int, int]] = []
-        count, size = 0, native.size_in_bytes()
+        count, size = 0, native.size_in_bytes()  # the native batch's operations and bytes before the current run
         try:
             for table, run in groupby(batch.operations, itemgetter(0)):
                 native.set_default_column_family(self._handles[table])
@@ -230,7 +230,10 @@ class RocksStore:
         return self._tables[table].property_value(name) or ""
 
     def convert_error(self, error: Exception, table: Table | None = None, key: bytes | None = None) -> RacletteError:
-        """Convert a rocksdict exception into a Raclette error with path, table and key."""
+        """Convert a rocksdict exception into a Raclette error with path, table and key.
+
+        Any error but a `Misuse` also marks the store as failed.
+        """
         where = str(self.path) if table is None else f"{self.path}, table {table.value}"
         if key is not None:
             where += f", key {key.hex() or '(empty)'}"
@@ -288,7 +291,7 @@ class _Scan:
             self._done = True
             raise StopIteration
         key: bytes = native.key()
-        if key < self._start if self._reverse else self._stop is not None and key >= self._stop:
+        if (key < self._start) if self._reverse else (self._stop is not None and key >= self._stop):
             self._done = True
             raise StopIteration
         value: bytes = native.value()
@@ -314,6 +317,7 @@ class _Scan:
                 native.prev()
 
     def _check_status(self, native: Any) -> None:
+        """Raise if the iterator has stopped because of an error, and not at the end of the table."""
         try:
             native.status()
         except Exception as error:

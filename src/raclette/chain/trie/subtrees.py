@@ -6,6 +6,8 @@ active implementation. The Python fallback here unpacks every subtree except a s
 
 Terms from `nodes`: a *path* has one byte per nibble, and a *step* is a path of one nibble. A *ref* stands for a node in
 its parent: its hash as an RLP string, or its encoding if that is short. `Subtree` is a node object or a packed subtree.
+A branch has `WIDTH` (17) slots: one for each nibble, and the slot `TERMINATOR` (16) for its own value.
+
 The operations take and return only bytes, even for flags, like their compiled versions in `subtree_kernel`.
 """
 
@@ -48,7 +50,7 @@ def kind_of(subtree: bytes) -> bytes:
     if len(items) == WIDTH:
         return BRANCH
     path = items[0]
-    # The bit 0x20 of the first byte after the path's RLP prefix marks a leaf.
+    # `header_at(...)[1]` is the offset of the first byte after the path's RLP prefix. Its bit 0x20 marks a leaf.
     return LEAF if path[header_at(path, 0, len(path))[1]] & 0x20 else EXTENSION
 
 
@@ -58,10 +60,11 @@ def ref_of_subtree(subtree: bytes) -> bytes:
 
 
 def kid_at(subtree: bytes, step: bytes) -> bytes:
-    """Return the subtree at nibble `step` (one byte), or empty bytes."""
+    """Return the packed child of the top branch at nibble `step` (one byte), or empty bytes if it has none."""
     refs = refs_in(first_of(subtree))
     if refs[step[0]] == EMPTY_REF:
         return b""
+    # Skip the top node, and then the subtrees of the earlier children.
     start = item_end(subtree, 0)
     for ref in refs[: step[0]]:
         if ref != EMPTY_REF:
@@ -83,7 +86,8 @@ def _subtree_end(subtree: bytes, start: int) -> int:
 def put_value(subtree: bytes, path: bytes, value: bytes, defer_hashes: bytes) -> bytes:
     """Return the subtree with the value at `path` replaced, or empty bytes if it must be unpacked.
 
-    If `defer_hashes` (one byte) is 1, the hashes along the path may be deferred to `settle`.
+    If `defer_hashes` (one byte) is 1, the hashes along the path may be deferred to `settle`. This Python version
+    handles only a subtree that is a single leaf.
     """
     encoded_path = encode_bytes(encode_path(path))
     # Skip the RLP list prefix: one byte, followed by (first byte - 0xF7) length bytes if the list is long.
@@ -109,7 +113,7 @@ def differing(old: bytes, new: bytes) -> bytes:
 def renewed(old: bytes, new: bytes) -> bytes:
     """List the nodes that differ between two subtrees, or return empty bytes to make the caller compare them itself.
 
-    Only the compiled version lists them.
+    Only the compiled version lists them, each as: path length (1 byte), path, node size (4 bytes), node.
     """
     return b""
 
@@ -123,6 +127,7 @@ def ref_at(branch: bytes, step: bytes) -> bytes:
 def put_ref(branch: bytes, step: bytes, ref: bytes) -> bytes:
     """Return the branch with the ref at nibble `step` replaced."""
     first, start, stop = _ref_offsets(branch, step)
+    # The list needs a new prefix, since its payload loses the old ref, `branch[start:stop]`, and gains `ref`.
     return list_prefix(len(branch) - first + start - stop + len(ref)) + branch[first:start] + ref + branch[stop:]
 
 
@@ -205,6 +210,8 @@ def try_pack(node: Node) -> Subtree:
     if isinstance(node, Leaf):
         # A leaf without a path is a branch's own value, which is not encoded as a node.
         return operations.encode_leaf(node.path, node.value) if node.path else node
+    # A child is None both if its slot is empty and if it is not loaded. Only the final count of refs tells these apart
+    # for certain; the two checks of a branch's length are shortcuts.
     if isinstance(node, Branch) and len(node.encoded) > _size_max(WIDTH - node.children.count(None)):
         return node  # too long for its loaded children alone, so it has unloaded ones
     bytes_left = operations.most

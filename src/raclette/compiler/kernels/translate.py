@@ -236,6 +236,7 @@ class _Function(Expressions):
         self._assign_name(name, counter, kind=None)
         # Advance the counter before the body, so that `continue` can jump straight to the test.
         self._emit_line(f"store i{bits} {self._emit(f'add i{bits} {counter.text}, 1', bits).text}, ptr {slot}")
+        # `_loop` translates the statements in a basic block of their own, jumps back to `test`, and begins `after`.
         self._loop(node.body, self._new_name("body"), continue_label=test, break_label=after)
 
     def _do_match(self, node: ast.Match) -> None:
@@ -261,7 +262,7 @@ class _Function(Expressions):
             label = self._new_name("case")
             targets = dict.fromkeys(numbers, label) | targets  # an earlier case for the same number wins
             bodies.append((label, case.body))
-        labels = [default, *(label for label, _ in bodies)]
+        labels = [default, *(label for label, _ in bodies)]  # all blocks that the switch can jump to
         cases = " ".join(f"i{subject.bits} {number}, label %{label}" for number, label in targets.items())
         self._terminate(f"switch i{subject.bits} {subject.text}, label %{default} [{cases}]", *labels)
         for label, body in [*bodies, (default, default_body)]:
@@ -279,6 +280,7 @@ class _Function(Expressions):
             return [number for part in parts if part is not None for number in part]
         if isinstance(pattern, ast.MatchValue):
             return [self._constant_int(self._value(pattern.value))]
+        # The only other pattern allowed is `_`, which Python parses as a `MatchAs` without pattern and name.
         if not isinstance(pattern, ast.MatchAs) or pattern.pattern is not None or pattern.name is not None:
             self._fail("a case must be a constant")
         return None

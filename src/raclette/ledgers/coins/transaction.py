@@ -243,13 +243,13 @@ def _fee(coins: Sequence[Coin], outputs: Sequence[Output]) -> int:
     return input_sum - output_sum
 
 
-def _check_outputs(outputs: Sequence[Output], chain_id: int, owner: bytes, names: bool) -> Request | None:
+def _check_outputs(outputs: Sequence[Output], chain_id: int, owner: bytes, allows_names: bool) -> Request | None:
     """Require spendable locks and positive amounts, except for one request output; return that request."""
     request: Request | None = None
     for index, output in enumerate(outputs):
         if output.amount:
             signatures_of_lock(output.lock)  # raises if the lock is unspendable
-        elif not output.lock.startswith((_ROLL_PUSH, _NAME_PUSH) if names else _ROLL_PUSH):
+        elif not output.lock.startswith((_ROLL_PUSH, _NAME_PUSH) if allows_names else _ROLL_PUSH):
             raise Refused("amount-zero", f"output {index} has the amount 0")
         elif request is not None:
             raise Refused("bad-roll-entry", "a transaction can change only one name or validator entry")
@@ -267,7 +267,8 @@ def _parse_name_request(script: bytes, owner: bytes) -> directory.Entry:
         raise Refused(
             "bad-registration", "the script must push the directory's address, a 33-byte public key and a name"
         )
-    return directory.parse_registration(steps[1].item + steps[2].item, owner)
+    _, public_key, name = steps
+    return directory.parse_registration(public_key.item + name.item, owner)
 
 
 def _parse_roll_request(script: bytes, chain_id: int, owner: bytes) -> RollChange:

@@ -100,7 +100,7 @@ def append(state: StateWriter, entry: Entry) -> None:
     state.set(_index_key(index), rlp.encode([entry.encode(), previous_link]))
     state.set(_author_key(entry.author), link)
     state.set(_id_key(entry.id), link)
-    state.set(_COUNT, link)
+    state.set(_COUNT, link)  # the link to the last entry equals the number of entries
 
 
 def mark_used(state: StateWriter, entry: Entry) -> None:

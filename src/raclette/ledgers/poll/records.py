@@ -3,6 +3,7 @@
 An election's phases end at block heights or, if it is *timed*, at times. Its *end* is that of its last phase: voting,
 or the revealing of committed votes. "`rules` n" means that the genesis parameter `rules`, the version of the ledger's
 rules, is at least n. The tables map keys to values; `|` concatenates, and (n) is a size in bytes.
+Voting lasts from `opens` to `closes`, and revealing from then to `reveals`, which is 0 if there is no such phase.
 
     address (20)                       -> the account: Ethereum's record with nonce and balance, as in `bank`
     0x08 | name                        -> RLP [question, [choice, ...], opens, closes, reveals, organiser]

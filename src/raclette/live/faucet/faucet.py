@@ -78,7 +78,7 @@ class Faucet:
         self._host = host
         self._key = key
         self._book = book
-        book.clamp_future_times(host.now())
+        book.clamp_future_times(host.now())  # grants made while the clock was ahead would count for too long
         self._one_at_a_time = asyncio.Lock()
 
     @property

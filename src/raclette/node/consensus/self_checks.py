@@ -133,6 +133,7 @@ class SelfChecks:
     def _check_message(self, message: Message, final: Header) -> None:
         """Check a message if it is the first to carry a signature of this engine (CHECK-6)."""
         # A claim is a signature with its author and digest. A message's first claim is that of its author.
+        # `recent` has True only for a signature of ours whose message is still unchecked.
         claims, recent = message.claims(), self._signer.recent
         if claims and recent.get(claims[0].signature) and (promises := self._reader.in_message(message)):
             self._check_sent(promises, b"", message, final)
@@ -185,7 +186,7 @@ class SelfChecks:
         stored = self._scopes.setdefault(scope, _Stored())
         promises: list[Promise] = []
         read_records(load_records(self._store), lambda key, value: promises.extend(self._reader.in_record(key, value)))
-        promises = list(_in_scope(promises, scope, b""))
+        promises = list(_in_scope(promises, wanted=scope, scope=b""))
         votes = (promise for promise in promises if isinstance(promise, VotePromise))
         for vote in sorted(votes, key=attrgetter("kind", "slot")):
             stored.votes[vote.kind].setdefault(vote.slot, vote.value)
@@ -200,6 +201,7 @@ class SelfChecks:
         Call only after checking a whole event: its records are not stored yet, so `_load` could not restore them.
         """
         self._may_exceed_limits = False
+        # Keep the outermost scope (b"") and the newest inner ones.
         for scope in [scope for scope in self._scopes if scope][:-SCOPES_MAX]:
             del self._scopes[scope]
         for stored in self._scopes.values():
@@ -234,6 +236,7 @@ class SelfChecks:
         """Check that the terms continue the former ones, each above a final block."""
         former, self._terms = self._terms or terms, terms
         self._check_order(terms)
+        # The list of terms may only grow: the formerly current term must still be at its index.
         count = len(former.all)
         if len(terms.all) < count or terms.all[count - 1].id != former.current.id:
             self._fail(TERM_SKIPPED, f"term {terms.current.number} does not continue term {former.current.number}")

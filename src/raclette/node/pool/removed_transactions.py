@@ -1,6 +1,6 @@
 """Durable, bounded list of the transactions that reorganisations have removed and no block has included since.
 
-It only informs payers and payees; `promised_transactions` tries them again. Its rows are in the table outbox:
+It only informs payers and payees; `promised_transactions` retries the transactions. The rows are in the table outbox:
 
     "removed/1/" | hash -> RLP [sequence, block number, block timestamp, [account, ...], transaction]
 
@@ -73,6 +73,7 @@ class RemovedTransactions:
     def __init__(self, chain: Chain, store: Store) -> None:
         """Load the list. Raises StoreDamaged."""
         self._store, self._mentions = store, mention_finder(chain.ledger)
+        # Removals sort by their first field, `sequence`.
         stored = sorted(_decode_row(*row) for row in store.scan(Table.OUTBOX, PREFIX, end_of(PREFIX)))
         self.by_hash = {keccak256(removal.raw): removal for removal in stored}
         self._bytes = sum(removal.size for removal in stored)

@@ -28,14 +28,15 @@ class SyncLimits:
     # After this many ticks, a request is *overtaken*: a faster peer, if there is one, is asked as well. Blocks are
     # imported in order, so one missing body holds up all later ones.
     overtake_ticks: int = 2
-    # For this long after such a delay, a peer is asked only if no faster one is available.
+    # For this long after it has kept a request waiting for `overtake_ticks`, a peer is asked only if no faster one is
+    # available.
     slow_rest: Nanoseconds = 2 * MINUTE
     # The most ticks that do not count against a deadline because the peer's frames are queued at our gate or its link
     # is busy. That lets a slow processor clear a few full queues. Without a limit, a peer could hold a request for ever
     # by flooding the gate or by sending slowly.
     unheard_ticks: int = 60
-    # If an answer with headers takes longer, our own work included, requests to that peer stop growing, and another
-    # peer may take over.
+    # If an answer with headers takes longer, our own work included, the number of headers per request to that peer
+    # stops growing, and another peer may take over the main download.
     slow: Nanoseconds = 1 * SECOND
     # Back-off after a failure, doubling with each consecutive one up to the maximum.
     backoff_first: Nanoseconds = 1 * SECOND
@@ -46,10 +47,11 @@ class SyncLimits:
     # Headers and bodies in one request of ours; at most what peers accept.
     headers_per_request: int = HEADERS_PER_REQUEST_MAX
     bodies_per_request: int = BODIES_PER_REQUEST_MAX
-    # Most headers that this node puts into an ancestor's certificate, to link it to a certified descendant.
+    # A block can be proven by a descendant's certificate and the headers that link the two. This node puts at most this
+    # many headers into such a proof.
     descendants_max: int = DESCENDANTS_MAX
     # Downloads pause at this many queued headers, of about 2 KiB each, whose blocks are not imported yet. Besides
-    # those, a download may hold back as many again, plus one answer, and then queue them at once.
+    # those, a download may hold back another `headers_max` plus one answer's headers, and then queue them at once.
     headers_max: int = 4_096
     # Most spans, of `headers_max / 2` headers each, that are noted for one branch. That is 130 million headers, twenty
     # years of blocks every five seconds, and takes 100 bytes of memory per span.
@@ -71,7 +73,7 @@ class SyncLimits:
     bytes_ahead_max: int = 64 * MEBIBYTE
     # Body requests under way with one peer: one travels while the next is prepared.
     requests_per_peer: int = 2
-    # Fetches for the engine, active or deferred; in total and per peer. A full table drops deferred
+    # The most fetches, active or *deferred* (waiting to start), in total and per peer. A full table drops deferred
     # fetches of the peers that have most, non-validators first.
     fetches_max: int = 32
     fetches_per_peer: int = 8

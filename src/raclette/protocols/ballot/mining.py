@@ -89,6 +89,7 @@ class Mining:
 
     def on_candidate(self, now: int, head: Header, difficulty: int) -> list[Effect]:
         """Search for a candidate twice as hard as the one just seen on `head` (BAL-53)."""
+        # A candidate that is easier than the one being searched for changes nothing.
         if not self._hardest_wins or self._is_paused or self._head != head.hash or difficulty < self._difficulty:
             return []
         self._drafts.clear()
@@ -109,7 +110,7 @@ class Mining:
             # The prehash omits the nonce, so it is the same before and after sealing.
             if draft.header.prehash == sealed.prehash:
                 self._drafts.clear()
-                self._is_paused = not self._hardest_wins
+                self._is_paused = not self._hardest_wins  # in version 1, a later candidate cannot beat this one
                 return Block(sealed, draft.transactions)
         return None
 

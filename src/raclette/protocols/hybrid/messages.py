@@ -110,8 +110,8 @@ def wrap(day: Day, payload: bytes, inner: Message) -> "Daily | DailyBlock":
     """Wrap an inner message for the wire; `payload` is its inner encoding."""
     wrapped: Daily | DailyBlock
     if carries_block(inner):
-        block = inner.header, inner.block
-        wrapped = _class_for_kind(DailyBlock, inner.kind)(day.number, day.snail_hash, payload, inner, *block)
+        carried = inner.header, inner.block
+        wrapped = _class_for_kind(DailyBlock, inner.kind)(day.number, day.snail_hash, payload, inner, *carried)
     else:
         wrapped = _class_for_kind(Daily, inner.kind)(day.number, day.snail_hash, payload, inner)
     return wrapped
@@ -189,7 +189,7 @@ class SnailBlock:
         return self.block
 
     def claims(self) -> tuple[Claim, ...]:
-        """Return the signatures in the block's records; the block itself is authenticated by work."""
+        """Return the signatures in the block's body; the block itself is authenticated by work."""
         return self.proof
 
 
@@ -221,7 +221,7 @@ class SnailBlocks:
     proof: tuple[Claim, ...]
 
     def claims(self) -> tuple[Claim, ...]:
-        """Return the signatures in the blocks' records."""
+        """Return the signatures in the blocks' bodies."""
         return self.proof
 
 

@@ -38,12 +38,12 @@ class Arrivals:
         ready = [(ref, vertex)]
         while ready:
             ref, vertex = ready.pop()
-            # A vertex can be listed once for each parent that this call has released.
+            # A vertex enters `ready` once for each parent that this call yields, so it may be inserted already.
             if ref in self._graph:
                 continue
-            missing = self._graph.missing(vertex)
-            if missing:
-                self._buffer(ref, vertex, missing)
+            absent_parents = self._graph.missing(vertex)  # includes the parents that are waiting
+            if absent_parents:
+                self._buffer(ref, vertex, absent_parents)
                 continue
             self._remove(ref)
             yield ref, vertex
@@ -63,7 +63,9 @@ class Arrivals:
             vertex = self._waiting.get(ref)
             if vertex is None:
                 missing[ref] = None
-            elif now - self._searched_at.setdefault(ref, {}).get(sender, now - interval_ns) >= interval_ns:
+                continue
+            last_search = self._searched_at.setdefault(ref, {}).get(sender)
+            if last_search is None or now - last_search >= interval_ns:
                 self._searched_at[ref][sender] = now
                 stack += self._graph.missing(vertex)
         return list(missing)
@@ -89,7 +91,7 @@ class Arrivals:
         self._searched_at.pop(ref, None)
         return self._waiting.pop(ref, None)
 
-    def _buffer(self, ref: Ref, vertex: Vertex, missing: list[Ref]) -> None:
+    def _buffer(self, ref: Ref, vertex: Vertex, absent_parents: list[Ref]) -> None:
         """Buffer a vertex and track at least one of its missing parents.
 
         A Byzantine author can invent references, and every tracked one is scanned at each event. So the number of
@@ -98,11 +100,11 @@ class Arrivals:
         """
         quota = max(1, PARENTS_MAX >> sum(other.author == ref.author for other in self._waiting))
         self._waiting[ref] = vertex
-        for parent in missing:
+        for parent in absent_parents:
             is_waiting = parent in self._waiting
             if is_waiting or quota:
                 self._children.setdefault(parent, {})[ref] = None
-                quota -= not is_waiting
+                quota -= 0 if is_waiting else 1
         while len(self._waiting) > WAITING_MAX:
             self._discard(next(iter(self._waiting)))
 
@@ -127,7 +129,8 @@ class Arrivals:
             for ref in missing:
                 priority[ref] = min(served[author] for author in dependents[ref])
                 served.update(dependents[ref])
-            missing = sorted(sorted(missing, key=priority.__getitem__)[:PARENTS_MAX], key=_oldest_first_key)
+            chosen = sorted(missing, key=priority.__getitem__)[:PARENTS_MAX]
+            missing = sorted(chosen, key=_oldest_first_key)
         return tuple(missing)
 
     def _dependents(self) -> dict[Ref, set[int]]:

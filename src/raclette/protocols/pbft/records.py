@@ -2,7 +2,7 @@
 
 The host writes a record before it sends the message that depends on it, so each block costs two disk syncs. Voted block
 bodies are recorded too, and thus written twice: a prepared block must survive a crash of all replicas, and the chain
-keeps only final blocks. Keeping every checked block there would also retain those of Byzantine peers.
+keeps only final blocks. Keeping every checked block in the chain would also retain those of Byzantine peers.
 
 A *record* is a key and value in the node's database. A view's *base* is the block that its first new proposal extends.
 """

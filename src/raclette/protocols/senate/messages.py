@@ -69,7 +69,7 @@ class Candidate:
     header: Header
     sender: bytes
     claim: Claim
-    lots: tuple[Lot, Lot]
+    lots: tuple[Lot, Lot]  # the director's ticket, and its draw for the next height's seed
     block: Block | None = None
     kind: ClassVar[str] = "candidate"
 

@@ -23,7 +23,7 @@ from raclette.protocols.wire import expect, u64
 
 # A record's `rules` is the version number of the consensus rules; genesis has 1. This is the highest known here.
 RULES_KNOWN = 1
-# TERM-3: the nonces of a term's last block, and of the empty blocks above it.
+# TERM-3: the values of a header's `nonce` that mark a term's last block, and the empty blocks above it.
 BORDER, FILLER = b"\0\0border", b"\0\0filler"
 # Seconds for which an approval counts, unless its signer chooses otherwise.
 LIFETIME_S = 7 * 86_400
@@ -196,6 +196,7 @@ class Approvals:
             raise DecodeError("approvals-size", f"{len(data)} bytes, at most {APPROVALS_BYTES_MAX}")
         record, rows = rlp.decode_list(data, 2)
         approvals = cls(_read_record(as_bytes(record)), tuple(map(_read_approval, as_list(rows))))
+        # `signers` is a set, so equal lengths mean that nobody has signed twice. Old and new validators may both sign.
         if not 0 < len(approvals.signers) == len(approvals.signed) <= 2 * VALIDATORS_MAX:
             raise DecodeError("approvals-count", f"expected 1 to {2 * VALIDATORS_MAX} approvals of distinct signers")
         return approvals

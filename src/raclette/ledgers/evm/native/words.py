@@ -26,8 +26,8 @@ from raclette.primitives.kernel import (
     u512,
 )
 
-LARGEST_DIGIT = 2**64 - 1  # the largest digit
-# Initial approximations of a reciprocal, indexed by the divisor's highest nine bits.
+LARGEST_DIGIT = 2**64 - 1
+# Initial approximations of a reciprocal, indexed by the divisor's highest nine bits minus 256 (the top bit is set).
 _RECIPROCAL_TABLE = tuple((2**19 - 3 * 2**8) // (256 + low) for low in range(256))
 
 
@@ -38,7 +38,7 @@ def reciprocal(divisor: u64) -> u64:
     v1 = (v0 << 11) - ((v0 * v0 * high40) >> 40) - 1
     v2 = (v1 << 13) + ((v1 * ((1 << 60) - v1 * high40)) >> 47)
     odd = divisor & 1
-    error = ((v2 >> 1) & (0 - odd)) - v2 * ((divisor >> 1) + odd)
+    error = ((v2 >> 1) & (0 - odd)) - v2 * ((divisor >> 1) + odd)  # `0 - odd` is a mask: all ones or zero
     v3 = (v2 << 31) + (high_product(v2, error) >> 1)
     return v3 - u64((u128(v3) * u128(divisor) + u128(divisor)) >> 64) - divisor
 
@@ -221,7 +221,7 @@ def magnitude(value: u256) -> u256:
 def quotient_signed(left: u256, right: u256) -> u256:
     """Return the signed quotient, rounded towards zero."""
     unsigned = quotient(magnitude(left), magnitude(right))
-    return 0 - unsigned if less_signed(left ^ right, 0) else unsigned
+    return 0 - unsigned if less_signed(left ^ right, 0) else unsigned  # negative if the signs differ
 
 
 def remainder_signed(left: u256, right: u256) -> u256:
