@@ -22,6 +22,7 @@ _PACKAGE = Path(__file__).parents[1]
 ROOT = _PACKAGE / MANUAL_FOLDER if (_PACKAGE / MANUAL_FOLDER).is_dir() else _PACKAGE.parents[1]
 _PATTERNS = ("*.md", "LICENSE", "docs/**/*.md", "spec/**/*.md", "examples/**/*.*")
 _FENCE = r"^ *(?P<fence>`{3,})[^`\n]*\n(?s:.*?)^ *(?P=fence) *$"
+# Fenced code is matched too, so that a comment inside it is not taken for a heading.
 _HEADING = re.compile(rf"{_FENCE}|^(?P<level>#{{1,6}}) +(?P<title>.+)$", re.M)
 # Code is matched too, so that what looks like a link inside it stays as it is.
 _LINK = re.compile(
@@ -29,6 +30,7 @@ _LINK = re.compile(
     r"|(?P<picture>!?)\[(?P<label>(?:`[^`\n]+`|[^\[\]`])*)\]\((?P<target>[^)\s]+)\)",
     re.M,
 )
+# A line of the table of contents: "- [label](target): summary".
 _ENTRY = re.compile(r"- \[.+?\]\((\S+)\): (.+)")
 _EXCERPT_CHARACTERS = 160
 
@@ -177,6 +179,7 @@ def search(words: Sequence[str]) -> list[Match]:
             if all(counts):
                 name = topic if part.level == 1 else f"{topic}#{part.anchor}"
                 title_hits = sum(word in f"{topic} {part.title}".lower() for word in wanted)
+                # Sort by words in the title, then by having the exact phrase, then by the count of the rarest word.
                 rank = (-title_hits, " ".join(wanted) not in plain.lower(), -min(counts))
                 ranked.append((rank, Match(name, part.title, _excerpt(plain, wanted))))
     return [match for _, match in sorted(ranked)]

@@ -64,7 +64,7 @@ class ForkedProcess:
             if self.returncode is None:
                 self._channel.shutdown(socket.SHUT_RDWR)  # the child exits if it cannot send its id
                 if not self.pid:
-                    self._read()
+                    self._read()  # the id may have arrived already, and `kill` needs it
                 self.kill()
             raise
         return bool(self.pid)

@@ -7,6 +7,9 @@ change of head.
 
 A `Moment` holds all that a snapshot restores. A *restore point* (`Point`) also restores the list of snapshots;
 `raclette.testing` uses it to isolate tests.
+
+Tests control block times through the clock: `clock.fixed` is the next block's timestamp, and `clock.step` is the number
+of seconds between blocks. Each is None unless it was set.
 """
 
 import json
@@ -119,7 +122,7 @@ class DevChain:
             callbacks=ChainCallbacks(
                 block_reward=no_reward,
                 candidates=lambda skip: self.pool.candidates(skip) if self.offered is None else self.offered,
-                on_refused=lambda refused: self._on_refused(refused),
+                on_refused=lambda refused: self._on_refused(refused),  # `preview_block` swaps the handler
             ),
             limits=LIMITS,
         )
@@ -136,6 +139,7 @@ class DevChain:
         self.instance_id: str = self._stored_settings.get("instanceId") or secrets.token_hex(32)
         # Hashes of the pending transactions that the store has.
         self._stored_pending: dict[bytes, None] = {}
+        # Numbers the stored pending transactions, so that they can be loaded in their order of arrival.
         self._arrival_count = 0
         self._resume()
 
@@ -152,10 +156,8 @@ class DevChain:
             self.ledger.choose_gas_limit(gas_limit)
         self._refresh_head()
         waiting = list(read_waiting(self.store))
-        self._stored_pending, self._arrival_count = (
-            dict.fromkeys(transaction_hash for transaction_hash, _ in waiting),
-            len(waiting),
-        )
+        self._stored_pending = dict.fromkeys(transaction_hash for transaction_hash, _ in waiting)
+        self._arrival_count = len(waiting)
         for _, raw in waiting:
             with suppress(Refused):  # it is in a block already
                 self.pool.add(self.ledger.decode(raw), self.state)
@@ -224,7 +226,7 @@ class DevChain:
 
         Returns None if the block would be empty and `may_be_empty` is false.
         """
-        self.ledger.outcomes.clear()
+        self.ledger.outcomes.clear()  # execution refills it with each transaction's result
         timestamp = self.clock.next_timestamp(self.head.timestamp)
         extra = int_to_bytes(self._rollback_count)
         random = self.ledger.randoms.get(self.head.hash) or keccak256(self.head.hash)
@@ -253,14 +255,14 @@ class DevChain:
         parent = self.chain.header(head.parent_hash)
         if parent is None or head.gas_used or self.pool.stats()["pending"]:
             return ()
-        first_time, step = (
-            head.timestamp + interval if interval else clock.next_timestamp(head.timestamp),
-            interval or clock.step or 1,
-        )
+        first_time = head.timestamp + interval if interval else clock.next_timestamp(head.timestamp)
+        step = interval or clock.step or 1
         last_time = first_time + (count - 1) * step
         if clock.fixed is not None or not self.ledger.stays_idle(head, head.number + count, last_time):
             return ()
         records_hashes = self.ledger.runs_system_code(head, self.state)
+        # If blocks call the history contract, it must be the standard one, whose writes are known. Otherwise the empty
+        # head block must have left the state unchanged.
         is_predictable = has_standard_history(self.state) if records_hashes else parent.state_root == head.state_root
         if (clock.step == 0 and not interval) or not is_predictable:
             return ()
@@ -423,7 +425,7 @@ class DevChain:
 
     def _restore_moment(self, moment: Moment) -> Sequence[Header]:
         removed = self._branches.switch_to(moment.head)
-        self._branches.prune(self._snapshots.heads)
+        self._branches.prune(self._snapshots.heads)  # forgets removed blocks that nothing can restore
         self.clock.set(moment.now)
         self.clock.fixed = moment.fixed
         self.coinbase = moment.coinbase
@@ -485,15 +487,15 @@ class DevChain:
         self._store_clock()
 
     def _store_edits_since(self, checkpoint: int, fee: int | None) -> None:
-        """Store the state writes since the checkpoint `checkpoint` as direct edits, with `fee` as the next base fee."""
+        """Store the state writes since `checkpoint` as direct edits, with `fee` as the next base fee."""
         self.edit_count += 1
         head, entries = self.head.hash, self.state.changes()
         stored = self.ledger.edits.get(head)
         if stored is None or stored.entries is not entries:
             write_edits(self.ledger, self._writes, head, entries, fee)
             return
-        # The earlier writes to this `self.state` are stored already, so an extra row gets only the new ones. See
-        # `records` for the format.
+        # The earlier writes to this `self.state` are stored already, so an extra row gets only the new ones. The
+        # row has the format of an undo record, whose number holds the fee plus 1, or 0 if no fee is set.
         batch, new = Batch(), self.state.changes_since(checkpoint)
         batch.put(Table.CONSENSUS, part_key(head, stored.parts), encode_undo(0 if fee is None else fee + 1, new))
         self.ledger.edits[head] = Edits(entries, fee, stored.parts + 1)

@@ -70,7 +70,7 @@ class LiveUpdates:
 
         async def listen() -> None:
             async for notice in stream:
-                self._caches.stopwatch.on_notice(notice, context.view)
+                self._caches.stopwatch.on_notice(notice, context.view)  # measures the time to finality
                 changed.set()
 
         listening = asyncio.create_task(listen())

@@ -92,6 +92,7 @@ async def make_row(
         return row
     fee = outcome.gas * detail.price(header.base_fee) if header and outcome else detail.gas * detail.max_fee
     row = row._replace(method=await _method(reader, transaction), fee=fee if reader.has_payments else None)
+    # The reserve holds a community's money that is not in circulation. Treasury actions are sent to its address.
     if is_for_reserve(reader, transaction):
         action = action_of(detail)
         verb = "withdrawal" if action is None else verb_of(action)

@@ -10,7 +10,8 @@ still mine it. The dropped value is therefore *contested* until one of these thi
 3. `CONTEST_MAX` passes, and the node submits the value again. If the rule refuses it, it is lost, unless older entries
    are pending: then the contest starts again once they are mined.
 
-A *named* peer is one whose address the program has passed to `connect`.
+A *named* peer is one whose address the program has passed to `connect`. `Deliveries` records the height up to which
+each peer has this node's chain. The `author` is the program's account, which signs its entries.
 """
 
 from collections.abc import Iterable, Iterator
@@ -40,8 +41,8 @@ _log = Logger("peer")
 # This is longer than peers need to resolve a tie between branches (NAK-53). It also bounds the delay that a peer can
 # cause by withholding its status.
 CONTEST_MAX = 5 * SECOND
-# The note by which a program's waits learn that a contest has ended, or now waits for a block.
-# The calls of `note` spell the name out, since the reference of log events is made from their literals.
+# The event (`node.out.note`) that tells a waiting program that a contest has ended, or now waits for a block.
+# The calls of `note` repeat this string, since the documentation of log events is generated from their literals.
 CONTESTS_CHANGED = "contests-ended"
 # Most blocks of other miners that are searched for undelivered values.
 OTHERS_BLOCKS_MAX = 1_000
@@ -133,6 +134,7 @@ class Fates:
     def outcome(self, answer: Answer) -> Answer:
         """Return the present answer for the transaction or block of an earlier one."""
         node, tx_hash = self.node, bytes(answer.hash)
+        # An `Answer` is true if it says ACCEPTED. If it is about a block, `tx_hash` is that block's hash.
         fate, is_refusal = self.fate(tx_hash), not answer and not isinstance(answer, Undecided)
         if fate in (Fate.MINED, Fate.DELIVERED) or (tx_hash and answer and node.chain.header(tx_hash) is not None):
             return Answer(Status.ACCEPTED, "", tx_hash)
@@ -235,7 +237,7 @@ class Fates:
         self._contested[transaction.hash] = _Contest(
             transaction, why, began, now + CONTEST_MAX, is_restored=not self._has_run, has_new_link=self._has_new_link
         )
-        self._checked_head = b""
+        self._checked_head = b""  # makes `resolve_contests` check the current head again
         if refusal.reason == TOO_OLD:
             self._mark_lost(transaction.hash)
 
@@ -256,7 +258,7 @@ class Fates:
                 self.deliveries.confirm(self.node, peer, status.head_hash)
 
     def note_peer_head(self, peer: bytes, head: bytes, *, is_first: bool) -> None:
-        """Note the head that a peer has reported."""
+        """Note the head that a peer has reported. `is_first` marks the first status on a new link."""
         self.has_linked = True
         if is_first:
             self.deliveries.reset_peer(self.node, peer)
@@ -284,6 +286,7 @@ class Fates:
         for contest in list(self._contested.values()):
             if contest.transaction.hash in self._contested:
                 self._check_timeout(contest)
+        # Wake the node when the next contest expires.
         if ends := [contest.end for contest in self._contested.values() if contest.end is not None]:
             node.out.set_timer(OWNER, "contest", max(0, min(ends) - node.out.now))
         return len(self._resubmitted) > count_before
@@ -297,6 +300,7 @@ class Fates:
         """Restart a contest's timeout, or act on its expiry (case 3 of the module's docstring)."""
         node = self.node
         is_linked, oldest_arrival = len(node.links) > 0, node.mempool.oldest()
+        # A pending entry from before the drop, or from just after it, must be mined before the value counts as lost.
         awaits_block = is_linked and oldest_arrival is not None and oldest_arrival <= contest.began + _IN_FLIGHT
         if contest.end is None and not awaits_block:
             contest.end = node.out.now + CONTEST_MAX
@@ -312,6 +316,7 @@ class Fates:
 
     def _resubmit(self, transaction: Transaction) -> bool:
         """Submit a contested value again, at most once on each head; return whether the rule has allowed it."""
+        # `submit_many` returns a refusal or None for each transaction.
         if transaction.hash in self._resubmitted or self.node.transactions.submit_many((transaction,))[0] is not None:
             return False
         self._resubmitted.add(transaction.hash)
@@ -323,7 +328,7 @@ class Fates:
     def _mark_lost(self, tx_hash: bytes) -> None:
         contest = self._contested.pop(tx_hash)
         self._lost.add(tx_hash, contest.why)
-        self.node.transactions.promises.settle([tx_hash])
+        self.node.transactions.promises.settle([tx_hash])  # deletes the stored copy
         _log.warning("value-lost", name=self._name, value=_preview(contest.transaction), why=contest.why)
         self.node.out.note("contests-ended", count=1)
 

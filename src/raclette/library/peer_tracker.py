@@ -74,6 +74,7 @@ class TrackerMembership:
         If a first attempt fails, its client is stopped, so that a later call starts afresh.
         """
         label = f"tracker {host_and_port(host, port)}"
+        # The transport counts refused connections by reason. Only those during this attempt may end it.
         refusals_before = self._transport.counters.refusals.copy()
         is_new = self._client is None
         try:
@@ -130,7 +131,9 @@ class TrackerMembership:
         if self._client is not None and self._client.tracker_id == node_id:
             return
         self._stop_client()
-        membership = Membership(PeerAddress(node_id, host, port), self._chain_id, self._transport.hello.name, b"")
+        membership = Membership(
+            PeerAddress(node_id, host, port), self._chain_id, self._transport.hello.name, account_key=b""
+        )
         self._host.tracker_handler = self._client = TrackerClient(
             membership, self._identity.signer, self._transport, self._store, usefulness=self._host.usefulness
         )
@@ -150,5 +153,5 @@ class TrackerMembership:
     def _stop_client(self) -> None:
         if self._client is not None:
             self._client.stop()
-            self._transport.unwant(self._client.tracker_id)
+            self._transport.unwant(self._client.tracker_id)  # stops dialling it
             self._host.tracker_handler = self._client = None

@@ -138,7 +138,7 @@ def blocks_table(committees: Sequence[Json]) -> Table:
 
 
 def days_table(days: Sequence[Json]) -> Table:
-    """List elected committees with their elections and handovers."""
+    """List elected committees with the mined blocks that elected them, and the blocks that they ordered."""
     rows = [
         {
             "day": str(day["day"]),

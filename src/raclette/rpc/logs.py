@@ -116,7 +116,7 @@ class Search(NamedTuple):
     block_hash: bytes | None = None
 
     def has(self, header: Header) -> bool:
-        """Return whether the block is within the range."""
+        """Return whether the block is within the range. An end without a number, such as `latest`, sets no limit."""
         first, last = self.first.number, self.last.number
         return (first is None or first <= header.number) and (last is None or header.number <= last)
 
@@ -168,7 +168,7 @@ async def search(context: Context, query: Search) -> list[orjson.Fragment]:
         await findings.add(header)
         return findings.logs
     first, last = _resolve_range(context, query)
-    require_kept(view.first, first, last)
+    require_kept(view.first, first, last)  # raises Pruned if the node lacks a block of the range
     async for header in _candidate_headers(context, query.wanted, first, last):
         try:
             await findings.add(header)

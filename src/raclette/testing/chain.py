@@ -245,6 +245,7 @@ class Chain:
 
     def look(self, read: Callable[[StateReader], T]) -> T:
         """Apply `read` to the head's state, including direct edits."""
+        # On a fork, `complete` fetches missing remote state and repeats the call.
         return self.silent.complete(lambda: read(self._dev.state))
 
     def edit(self, account: object, **changes: Any) -> None:

@@ -141,7 +141,7 @@ async def _diagnose_delay(client: RpcClient, transaction_hash: str, raw: bytes =
                 why = f"the node has dropped it, and does not take it again: {error}"
             if await client.call("eth_getTransactionByHash", transaction_hash) is not None:
                 return None  # a block has come with it meanwhile
-        if first := await first_block(client):
+        if first := await first_block(client):  # 0 unless the node has pruned blocks
             message = f"no block from {first:,} on contains {transaction_hash}, and {why}; older ones are pruned"
             raise Refused("dropped", f"{message}, so {CHECK_BALANCE_ADVICE}")
         message = f"no block contains {transaction_hash}, and {why}; another node may have it"
@@ -154,6 +154,7 @@ async def _diagnose_delay(client: RpcClient, transaction_hash: str, raw: bytes =
     offered = transaction.get("maxFeePerGas") or transaction["gasPrice"]
     if int(offered, 16) < base_fee:
         return f"its fee is {int(offered, 16)} wei per gas, but blocks now require at least {base_fee}"
+    # The last known cause is that an earlier nonce of the sender is missing.
     return await gap_before(client, transaction)
 
 
@@ -230,4 +231,5 @@ def equal_request(to: bytes | None, value: int, data: bytes | Callable[[int], by
 def equal_spend(chain_id: int, to: bytes, value: int) -> Equal:
     """Recognise a payment on the ledger `coins`, whichever coins it spends."""
     wanted = Output(value, lock_to(to))
+    # With `names`, the decoder also accepts transactions that register a name.
     return lambda found: wanted in decode_spend(bytes.fromhex(found["raw"][2:]), chain_id, names=True).outputs

@@ -100,7 +100,7 @@ async def activity_of(
 
     `seen` is the hash that the page has cached for block `after`, if any. If the chain does not have that block, the
     result is null. A row's `amount` is the change of the balance without the fee. On the first page, `balance` is the
-    balance after the newest row.
+    balance after the newest row. To get the following page, pass the result's `next` as `cursor`.
     """
     view, anchor = context.view, header_at(context, after)
     if seen is not None and (anchor is None or anchor.hash != seen):
@@ -110,7 +110,7 @@ async def activity_of(
         "rows": rows,
         "ready": is_ready(context),
         "balance": str(query_head(context, "balance", address)),
-        "first": max(view.first, view.genesis.number),
+        "first": max(view.first, view.genesis.number),  # the oldest block that is not pruned
         "finalized": {"number": view.finalized.number},
         "safe": view.safe.number,
         "safeHash": hex_data(view.safe.hash),
@@ -139,7 +139,7 @@ def _row(context: Context, hit: IndexHit, address: bytes) -> dict[str, Any]:
         "nonce": detail.nonce,
         "input": hex_data(detail.data if is_sealed(detail.data) else detail.data[:_DATA_BYTES]),
         "value": str(detail.value),
-        "delegates": bool(detail.authorizations),
+        "delegates": bool(detail.authorizations),  # EIP-7702
         "amount": str(amount),
         "fee": str(fee),
         "time": hit.block.header.timestamp,

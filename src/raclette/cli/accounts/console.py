@@ -84,6 +84,7 @@ def _without_comment(line: str) -> str:
 
 def _unescaped(part: re.Match[str]) -> str:
     """Remove the backslash before a dollar sign or backtick in double quotes, which `shlex` would keep."""
+    # The first alternative keeps an escaped backslash, so that it is not taken to escape the next character.
     return re.sub(r"(\\\\)|\\([$`])", r"\1\2", part[0]) if part[0].startswith('"') else part[0]
 
 
@@ -157,6 +158,7 @@ class Prompt:
 
     def _inherited_options(self, path: Words, rest: list[str]) -> list[str]:
         """Return the console's options that a command takes; those on the line come later and take precedence."""
+        # The line names no command, or an unknown subcommand of a group.
         if not path or (below(path) and rest and not rest[0].startswith("-")):
             return []
         supported = {one.opts[0] for one in load(path).params}
@@ -232,7 +234,7 @@ def console_command(rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = 
     a script. A passphrase is requested once. The history omits lines with a message.
     """
     prompt = Prompt(rpc, wallet, json)
-    with user_wallet.remembered():
+    with user_wallet.remembered():  # keeps unlocked keys for the session
         if sys.stdin.isatty():
             console.print(f"node {rpc}; `help` lists the commands", markup=False, soft_wrap=True)
             with _history(user_wallet.default_folder().parent / "history") as remember:
@@ -310,6 +312,7 @@ def completion(line: str, index: int) -> str | None:
     """Return the completion of the last word of `line` with this index, or None after the last one."""
     *before, prefix = line.split(" ")
     path, rest = find([word for word in before if word not in ("", "help")])
+    # Only command names are completed, not arguments. The console's own words exist only at the top level.
     names = () if rest else below(path) if path else {*below(path), *SHORTCUTS, "quit"}
     matches = sorted(f"{name} " for name in names if name.startswith(prefix))
     return matches[index] if index < len(matches) else None

@@ -160,6 +160,7 @@ def _raw_fields(raw: bytes, capabilities: tuple[str, ...] | None, chain_id: int)
         return {}
     if OUTPUTS in capabilities:
         return utxo_fields(raw, chain_id)
+    # The remaining built-in format is a signed entry of the ledger `data`.
     return {"from": checksum_address(decode_entry(raw, chain_id).author)}
 
 

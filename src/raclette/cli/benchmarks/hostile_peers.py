@@ -129,7 +129,7 @@ def _header_requests(target: Target) -> list[bytes]:
 
 
 def _body_requests(target: Target) -> list[bytes]:
-    return [encode_get_bodies(GetBodies(1, target.blocks[-BODIES_PER_REQUEST_MAX:]))]
+    return [encode_get_bodies(GetBodies(1, target.blocks[-BODIES_PER_REQUEST_MAX:]))]  # 1 is the request id
 
 
 def _unfunded_transfers(target: Target) -> list[bytes]:

@@ -240,6 +240,7 @@ def why_failed(result: Result, interface: Interface | None = None) -> str | None
     if result.error is None:
         return None
     message = str(failure_of(result))
+    # The message has a colon only if the revert data holds a standard reason.
     is_custom_error = result.error == "revert" and ":" not in message and result.output
     if not is_custom_error:
         return message

@@ -6,6 +6,8 @@ A *schedule* lists the faults of one simulated run, and a *tactic* is one way to
 is a violation of an invariant. A *finding* is a failing run, and *shrinking* removes faults from it while it still
 fails. A *mutant* is a known bug, planted to test the hunt. *Liars* are Byzantine nodes. *Coverage* counts what happened
 in the runs, and a check is *excused* if a run skipped or relaxed it. A *lemma* checks one step of a safety proof.
+A *situation* is something that a hunt should reach: one outcome of a condition in the protocol's code, or a combination
+of replicas' states. A step of a schedule is *unplayed* if it could not happen in the run.
 """
 
 from collections.abc import Mapping, Sequence
@@ -109,6 +111,7 @@ def hunt(
     with importing():
         from raclette.lab.hunt import HuntConfig
 
+    # `refuse` raises ConfigError if its set of options is not empty.
     given_options = given(context)
     if replay:
         refuse(
@@ -144,7 +147,8 @@ def hunt(
     config.validate()
     if replay:
         name = f"hunt-{protocol}-{replay if replay.isdecimal() else parse_path(replay).parent.name or 'replay'}"
-        replay_run(config, replay, playback_file_for(name, page, explore=explore), typed(context), json)
+        playback = playback_file_for(name, page, explore=explore)
+        replay_run(config, replay, playback, command=typed(context), json=json)
     else:
         _hunt(config, json)
 
@@ -222,7 +226,8 @@ def _show(report: "HuntReport") -> None:
     show_choices(report.config.tactics, report.config.without)
     runs = ", ".join(f"{name} {count:,}" for name, count in coverage.tactics.most_common())
     remark("runs of each tactic:", runs, "dim")
-    # Counters whose names begin with FORKS_AMONG or WRONG get summary lines instead of rows in the table.
+    # Two kinds of counters get summary lines instead of table rows: the network sizes that the tactic `forks` has tried
+    # (prefix FORKS_AMONG), and the wrong answers given to nodes that catch up (prefix WRONG).
     sizes = sorted(row for row in coverage.runs.items() if row[0].startswith(FORKS_AMONG))
     if sizes:
         counts = (f"{size.removeprefix(FORKS_AMONG)} ({counted(count, 'run')})" for size, count in sizes)
@@ -301,13 +306,17 @@ def _show_votes(coverage: "Coverage") -> None:
 
 
 def replay_run(config: "HuntConfig", replay: str, playback: PlaybackFile | None, command: str, json: bool) -> None:
-    """Replay one run from its seed or file. Raises ConfigError, and Exit if the verdict is a failure."""
+    """Replay one run from its seed or file. Raises ConfigError, and Exit if the verdict is a failure.
+
+    With `playback`, also record a *film*, an HTML animation of the run. `command` is the user's command line.
+    """
     from raclette.lab.hunt import Replay, keep_finding, read_replay, run_schedule, tactic_of
     from raclette.lab.hunt.checked_lemmas import recording_lemmas
     from raclette.lab.hunt.outcome import NARRATED
     from raclette.lab.hunt.trial import draw_schedule
     from raclette.sim.measured_code import measured_code
 
+    # Load a custom protocol now. This raises ConfigError if the loaded code differs from its files.
     measured_code([config.protocol])
     if replay.isdecimal():
         tactic = tactic_of(config.protocol, int(replay), config.tactics, config.without)
@@ -402,7 +411,7 @@ def _show_pass(outcome: "Outcome", without: Sequence[str]) -> None:
         remark("final blocks:", outcome.happened.get(FINAL_BLOCKS, 0), "dim")
     elif "blocks" in outcome.happened:
         remark("blocks:", outcome.happened["blocks"], "dim")
-    # Progress is always checked after healing, so that is no gap of this run.
+    # HEALED says that liveness was checked only after the faults had ended. That is normal, so it is not listed.
     skipped = [*without, *(reason for reason in outcome.excused if reason != HEALED)]
     gaps = [_describe_played(outcome.played)] if outcome.unplayed else []
     if skipped:

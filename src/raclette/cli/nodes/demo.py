@@ -78,6 +78,7 @@ def demo(
     """Run five real nodes through a crash, a restart and a late join; then repeat it in the simulator."""
     if problem := unknown_ledger(ledger):
         raise ConfigError(f"--ledger: {problem}")
+    # BFT_MIN is 4, the number of validators that the demo starts.
     if (fewest := find_protocol(protocol).fewest_nodes) > BFT_MIN:
         raise ConfigError(
             f"--protocol: the demo kills one of four validators, and {protocol} needs {fewest} to tolerate that; "
@@ -257,6 +258,7 @@ async def send_messages(network: LocalNetwork, keys: list[AccountKey], timeline:
         return int(receipt["blockNumber"], 16)
 
     heights = []
+    # In each round, every user sends one message to the next user.
     for first in range(0, MESSAGES, len(WRITERS)):
         heights += await asyncio.gather(*(write(index) for index in range(first, first + len(WRITERS))))
     timeline.print_event(f"{MESSAGES} payments by name committed, each with an encrypted message")
@@ -281,7 +283,7 @@ def address_of(key: AccountKey) -> str:
 
 
 async def await_agreement(nodes: list[LocalNode], min_height: int, timeline: Timeline) -> int:
-    """Wait until all nodes have the same block at their lowest head, at height `least` or above; return the height.
+    """Wait until all nodes have the same block at their lowest head, at `min_height` or above; return the height.
 
     Heads may keep differing where blocks are never final. On timeout the height is returned anyway.
     """
@@ -342,6 +344,7 @@ def report(loop: ClosedLoop, rows: list[dict[str, Any]], messages_read: int, net
         # Each writer also needed one payment to fund it and one registration.
         "transactions": len(loop.committed) + (messages_sent + 2 * len(WRITERS) if messages_sent else 0),
         "state_root": rows[0]["state_root"],
+        # `issued` is the net change of the supply through block rewards and burnt fees.
         "supply_conserved": all(row["supply"] == genesis_supply + row["issued"] for row in rows),
         "tokens_conserved": all(
             row["tokens"] == rows[0]["tokens"] and all(token["supply"] == token["held"] for token in row["tokens"])

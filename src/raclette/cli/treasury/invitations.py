@@ -79,6 +79,7 @@ def invite(
 
     The wallet's folder keeps the links. A repeated command shows the same ones; --again makes others.
     """
+    # `Sender` records the signed transaction in the wallet, so that a repeated command does not sign a second one.
     sending = Sender("treasury invite", wallet, wait=True, again=again, payment_id=payment_id)
     user_wallet = Wallet(wallet)
     labels, page_url, csv = _labels(who), page_of(page), file_for(csv, "--csv")
@@ -217,8 +218,9 @@ def uninvite(
     user_wallet = Wallet(wallet)
 
     async def work(client: RpcClient) -> dict[bytes, str]:
-        await read_treasury(client)
+        await read_treasury(client)  # raises Refused on a chain without a treasury
         labels = {one.key.address: one.label for one in read_tickets(await folder_of(client, user_wallet.folder))}
+        # A label can name several tickets. Each argument must name at least one that can be withdrawn.
         groups = [_tickets_of(text, labels) for text in who] if who else [list(labels)]
         return {ticket: labels.get(ticket, "") for group in groups for ticket in await _withdrawable(client, group)}
 

@@ -55,9 +55,8 @@ def write_page(network: CreatedNetwork, plan: Plan, host: str, home: Path) -> No
     settings["rpc"] |= {"vhosts": [host], "trusted_proxies": ["127.0.0.1"]}
     write_toml(folder / "node.toml", settings | {"wallet_page": {"listen": [listen]}})
     write_file(folder / "Caddyfile", new_site(host, listen))
-    service_folder = (
-        home.resolve() / name if is_loopback(machine.host) else None
-    )  # else it is copied to another machine
+    # The final path is unknown if the folder will be copied to another machine.
+    service_folder = home.resolve() / name if is_loopback(machine.host) else None
     write_service(folder, name, machine.program, service_folder)
     write_backup_service(folder, name)
     write_file(folder / SCRIPT, _publish_script(folder, name), 0o600)

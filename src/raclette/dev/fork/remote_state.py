@@ -107,7 +107,7 @@ class Origin:
         try:
             await self.check()
         except ForkError:
-            self.node, node = former, node
+            self.node = former
             await node.close()
             raise
         if former is not None:
@@ -129,6 +129,7 @@ class Origin:
 
     def get(self, key: bytes) -> bytes | None:
         """Return a state value, or None. Raises MissingState."""
+        # Other keys are never fetched on their own: code is cached together with its account.
         if not (is_account_key(key) or is_slot(key)):
             return self._cache.known.get(key)
         if is_slot(key) and not self.may_have_storage(key[1:21]):
@@ -292,7 +293,8 @@ class Origin:
         asks_final = not self._checks & (self._checks - 1)
         block_refs = ["finalized"] * asks_final + [hex(self.fork_block.number)]
         results = await node.ask_all([*calls, *(("eth_getBlockByNumber", (ref, False)) for ref in block_refs)])
-        answers, block, final = results[: len(calls)], results[-1], results[len(calls)] if asks_final else None
+        answers, block = results[: len(calls)], results[-1]
+        final = results[len(calls)] if asks_final else None
         if node.data(node.field(block, "hash"), HASH_BYTES) != self.fork_block.hash:
             advice = "restart with --fork-block and an older block"
             raise ForkError(
@@ -315,6 +317,7 @@ class Origin:
     def _parse_entries(self, node: ForkClient, keys: Iterable[bytes], answers: Iterator[Any]) -> dict[bytes, bytes]:
         """Convert responses to local state entries; absent values are empty. Raises ForkError."""
         entries: dict[bytes, bytes] = {}
+        # Each key consumes the answers to its `_calls_for`, in the same order.
         for key in keys:
             if key.startswith(_BLOCK_PREFIX):
                 entries[key] = node.data(node.field(next(answers), "hash"), HASH_BYTES)

@@ -4,6 +4,9 @@
 (nodes) and blocks are indices into the lists of `Scenes`; block 0 is genesis. An actor is Byzantine if its `lie` is
 not empty. `scenes.said` lists the messages, and a message's `teller` is its sender. Times are virtual ns, and a
 *unit* is the run's typical message delay. A *term* is the period of one validator set.
+
+A message's `turn` is its (view, round, height), and is unrelated to `Weight.TURN`. Its `author` is the signer, and
+`passed_on` marks a relayed copy. In a large run, one actor may stand for a group of `size` nodes.
 """
 
 from bisect import bisect, bisect_left
@@ -74,6 +77,7 @@ def narrate(scenes: Scenes, broken: Iterable[Broken] = (), quorum: int = 0) -> l
     `quorum` is the number of votes that decide if each validator has exactly one vote, and otherwise 0.
     """
     narrator = Narrator(scenes, quorum)
+    # The order matters: `messages` and `finality` weigh their steps by the turning points found so far.
     steps = [*narrator.troubles(), *narrator.equivocations(), *narrator.term_changes()]
     steps += narrator.messages(sorted(step.time for step in steps if step.weight >= Weight.TURN))
     steps += [*narrator.beginning(), *narrator.mining(), *narrator.forks()]
@@ -84,6 +88,7 @@ def narrate(scenes: Scenes, broken: Iterable[Broken] = (), quorum: int = 0) -> l
 
 
 def _shorten(steps: list[Step]) -> list[Step]:
+    """Cut the steps to STEPS_MAX, first by importance and then by time. Steps of weight BROKEN always stay."""
     for weight in (Weight.DETAIL, Weight.STEP):
         if len(steps) > STEPS_MAX:
             steps = [step for step in steps if step.weight > weight]
@@ -209,6 +214,7 @@ class Narrator:
         starts = [term.start for term in self._scenes.terms]  # views restart in each term
         for message in self._scenes.said:
             kind = kind_of(message.kind)
+            # `tells` is the template of the sentence after the sender's name; it is empty for kinds without narration.
             if not kind.tells or message.passed_on:
                 continue
             who, block = self.name_actor(message.teller), self.name_block(message.block, message.teller)
@@ -230,10 +236,12 @@ class Narrator:
                 ):
                     yield Step(message.sent, f"{text}.", Weight.STEP, message.teller)
                 last_sync_request[message.teller] = message.sent
-            elif message.teller not in (
-                senders := voters[(kind.role, bisect(starts, message.sent), *message.turn[:1])]
-            ):
+            else:
                 # A message about a leader change. Each sender counts once per role, term and view.
+                terms_begun = bisect(starts, message.sent)
+                senders = voters[(kind.role, terms_begun, *message.turn[:1])]
+                if message.teller in senders:
+                    continue
                 senders.add(message.teller)
                 trouble_count = bisect(troubles, message.sent)
                 weight = Weight.STEP if troubles_at_last.get(kind.role) == trouble_count else Weight.TURN
@@ -268,6 +276,7 @@ class Narrator:
         publications: dict[tuple[int, int], list[int]] = defaultdict(list)
         withheld = set()
         for number, block in enumerate(self._scenes.blocks):
+            # Skip genesis, the blocks that `messages` narrates, and those without a known miner.
             if not number or number in proposed or block.maker == UNKNOWN:
                 continue
             text, weight = f"{self.name_actor(block.maker)} finds block {block.height}", Weight.STEP
@@ -289,6 +298,7 @@ class Narrator:
     def _displaced(self, tip: int, time: int) -> int:
         """Count the honest blocks, up to a limit, that the branch of `tip` outgrows when it is published at `time`."""
         scenes = self._scenes
+        # The head of each honest actor just before `time`.
         heads = {
             positions[index - 1].block
             for positions in self._honest_heads.values()
@@ -325,7 +335,7 @@ class Narrator:
             if not self._scenes.is_ancestor(old, position.block):
                 switches.setdefault((old, position.block), []).append(position)
         for (old, new), positions in switches.items():
-            abandoned = self._scenes.given_up(old, new)
+            abandoned = self._scenes.given_up(old, new)  # newest first
             honest = {position.actor for position in positions if not self._scenes.actors[position.actor].lie}
             switchers = honest or {position.actor for position in positions}
             lost = self.name_block(abandoned[-1], next(iter(switchers)) if len(switchers) == 1 else NO_ACTOR)
@@ -391,10 +401,10 @@ class Narrator:
             if other.block == message.block or key in reported:
                 continue
             reported.add(key)
-            this, that = ({receiver for receiver, _ in each.heard} for each in (other, message))
+            got_first, got_second = ({receiver for receiver, _ in each.heard} for each in (other, message))
             to = (
-                f", one to {self.name_actors(this)}, the other to {self.name_actors(that)}"
-                if this and that and this != that
+                f", one to {self.name_actors(got_first)}, the other to {self.name_actors(got_second)}"
+                if got_first and got_second and got_first != got_second
                 else ""
             )
             height = self._scenes.blocks[message.block].height

@@ -5,6 +5,9 @@ reading. These subclasses abort such connections. `connection` throttles input b
 
 `server` passes both protocols to uvicorn. Most methods override uvicorn's callbacks, and `cycle` is its object for one
 request and response. The *slowest link* is the lowest supported transfer rate (`primitives.slow_links`).
+
+The *fast path* answers a request without uvicorn if its headers repeat those of the previous request. It `is_busy`
+while it answers, and closes the connection afterwards if `is_last` is set.
 """
 
 import asyncio
@@ -74,6 +77,7 @@ class _StallTimer:
         self._handle: asyncio.TimerHandle | None = None
         # Nanoseconds for which the clock had run at the loop's time `_since`.
         self._waited_ns, self._since = 0, 0.0
+        # `_progress.deadline` is the value of `_waited_ns` at which the timer expires.
         self._progress, self._counted_bytes = Progress(0, self._timeout_ns), 0
 
     def start(self) -> None:
@@ -148,6 +152,7 @@ class _CoalescingTransport:
 
     def write(self, data: bytes) -> None:
         """Write data; uvicorn passes the headers in one piece."""
+        # "100 Continue" is not held back, since the client waits for it before it sends its body.
         if self._head is None and not data.startswith(b"HTTP/1.1 100"):
             self._head = data
         elif self._head:
@@ -236,7 +241,7 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
             """Offer a new request to the fast path. If uvicorn must parse it, let the fast path learn its headers."""
             at_request_start = self._is_between_requests and (self.cycle is None or self.cycle.response_complete)
             if at_request_start:
-                data = self._fast_path.take(data)
+                data = self._fast_path.take(data)  # returns what is left for uvicorn
                 if not data:
                     self._connection.idle_since = 0.0  # not idle
                     self._unset_keepalive_if_required()
@@ -255,6 +260,7 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
 
         def on_response_complete(self) -> None:
             super().on_response_complete()
+            # uvicorn sets its keep-alive timer only if no further request is queued.
             if self.timeout_keep_alive_task is not None and not self.transport.is_closing():
                 self._connection.idle_since = self.loop.time()
 
@@ -350,12 +356,14 @@ def _websocket_class(limits: RpcLimits) -> type[asyncio.Protocol]:
                 self._linger_timer.start()
 
         def handle_cont(self, event: Frame) -> None:
+            """Accept a continuation frame, or abort if its message has too many."""
             if len(self.frames) >= FRAGMENTS_MAX:
                 self.transport.abort()
                 return
             super().handle_cont(event)
 
         def count_for(self, client: str) -> None:
+            """Charge this connection's time and bytes to `client`, whom a trusted proxy has named."""
             self._connection.count_for(client)
 
         async def run_asgi(self) -> None:
@@ -370,7 +378,7 @@ def _websocket_class(limits: RpcLimits) -> type[asyncio.Protocol]:
                 self.handshake_complete = True
 
         def write(self, frames: bytes) -> None:
-            """Implement `session.Wire.write`."""
+            """Send frames that are already encoded. This implements `session.Wire.write`."""
             if self.close_sent or self.disconnected:
                 raise ClientDisconnected
             self.transport.write(frames)

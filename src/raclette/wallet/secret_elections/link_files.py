@@ -48,7 +48,7 @@ class Invitation(NamedTuple):
 
     def as_typed(self) -> "Invitation":
         """Remove the apostrophes with which the CSV file escapes a name or address that looks like a formula."""
-        name, email = map(from_cell, self.member[:2])
+        name, email = map(from_cell, (self.member.name, self.member.email))
         return self._replace(member=self.member._replace(name=name, email=email.strip()))
 
 
@@ -113,6 +113,7 @@ class LinkFiles:
 
     def add(self, members: Sequence[Member], page: str) -> list[Invitation]:
         """Draw a link for each member, and save them durably as the next batch. Raises OSError."""
+        # Reuse the pin of the first batch, if there is one.
         pin = next((earlier[0].link.pin for earlier in self.batches.values()), "")
         batch = [Invitation(member, page, Link.new(self.name, self.role)._replace(pin=pin)) for member in members]
         number = max(self.batches, default=0) + 1

@@ -3,10 +3,11 @@
 Each voter and trustee gets a *link*, a personal URL that holds the key of an account. *Trustees* make the election's
 encryption key together (the *ceremony*), and a threshold of them can decrypt the sum. The chain lists the voters only
 by account, in the *roll*. Names and links are in the organiser's folder (`LinkFiles`), in CSV *batches* numbered from
-1. A batch is *finished* once its printable QR slips are written. A person's `identity` is the normalised (name, email),
-and their *history* is the list of their links, oldest first.
+1. A person's `identity` is the normalised (name, email), and their *history* is the list of their links, oldest first.
 
-Each command saves new links before it sends a transaction, so that it can be repeated after an interruption.
+Each command saves new links before it sends a transaction, so that it can be repeated after an interruption. Its
+`work` function talks to the node; `OrganiserOptions.run` calls it with the organiser's key. Finally `files_of`
+*finishes* the batch: it writes printable QR slips, and adds to each link a *pin* that identifies election and chain.
 """
 
 from collections.abc import Sequence
@@ -95,6 +96,7 @@ def _batch_matches(batch: Sequence[Invitation], members: Sequence[Member], page:
 
 
 async def _enrol(session: Session, key: AccountKey, invitations: Sequence[Invitation]) -> int:
+    """Add to the roll those links that the election has never had, and return their number."""
     voters = [(one.link, one.member.weight) for one in invitations]
     with progress_bar() as bar:
         task = bar.add_task("enrolling", total=len(voters))
@@ -132,6 +134,7 @@ def open_secret(
             raise ConfigError(f"{message}; repeat the earlier options, or use another --links or `election add-voters`")
     preview = [f"trustees: {', '.join(names)}; {threshold} of them can decrypt"]
     preview += [f"end: {format_time(closes)}; minimum of ballots: {needed}"]
+    # This line warns if the result may reveal votes through their weights.
     preview += [exposure_of([member.weight for member in members])]
     confirm_links(members, [*ballot_lines(title, questions), *preview], yes=options.yes)
 
@@ -144,6 +147,7 @@ def open_secret(
             if announced != (title, list(questions)):
                 raise Refused("election-exists", f"{options.name} exists with other questions; choose another name")
             warn(f"{options.name} is announced already and keeps its end, threshold and minimum")
+        # `session.ask` finds only secret elections; the second query finds other kinds with this name.
         elif on_chain is not None or await session.client.call("raclette_query", "election", [options.name]):
             message = f"there is an election {options.name} already; to add voters: raclette election add-voters"
             raise Refused("election-exists", f"{message} {options.name} …")
@@ -184,10 +188,8 @@ def _report(status: dict[str, Any], done: str, paths: Sequence[Path], json: bool
 
 async def _files_to_send(session: Session, files: LinkFiles, invitations: Sequence[Invitation]) -> list[Path]:
     """Return the files with these enrolled invitations, and warn of other links in them that do not work."""
-    paths, enrolled = (
-        files.files_of(invitations, (await session.status())["title"], await pin_of(session)),
-        set(invitations),
-    )
+    paths = files.files_of(invitations, (await session.status())["title"], await pin_of(session))
+    enrolled = set(invitations)
     for number, batch in files.batches.items():
         others = [one for one in batch if one not in enrolled] if files.path(number) in paths else []
         voters = [(one.member, await session.ask("voter", account_of(one))) for one in others]
@@ -199,6 +201,7 @@ async def _files_to_send(session: Session, files: LinkFiles, invitations: Sequen
 def _refuse_second_links(invited: Sequence[Member], members: Sequence[Member]) -> None:
     """Raise ConfigError if a new member may be an invited one, under a corrected or incomplete name or address."""
     listed, known = ({one.identity for one in people} for people in (members, invited))
+    # The invited people whom the new list lacks, each under both their name and their address.
     absent = {text: one for one in invited if one.identity not in listed for text in one.identity if text}
     for member in members:
         alike = next((absent[text] for text in member.identity if text in absent), None)
@@ -251,11 +254,12 @@ def add_secret(options: OrganiserOptions, members: Sequence[Member], json: bool)
     files = options.files(VOTER)
     members = _correct_from_list(options, files, members)
     history = files.by_person()
-    page = next(iter(history.values()))[0].page
+    page = next(iter(history.values()))[0].page  # new links get the base URL of the first link
     removed = at_node(options.rpc, lambda client: _removed_people(Session(client, options.name), files))
     history = {identity: links for identity, links in history.items() if identity not in removed}
     removed_details = {text for identity in removed for text in identity if text}
     returning = [one for one in members if one.identity not in history and removed_details.intersection(one.identity)]
+    # A list that also has current voters may be an old list, from which the removed ones were never deleted.
     if returning and any(one.identity in history for one in members):
         message = (
             f"the list still has {listing(returning)}, with the name or address of a voter removed from {options.name}"
@@ -323,10 +327,8 @@ def _correct_only(options: OrganiserOptions, who: str, name: str | None, email: 
     history = find_person(files, who)
 
     async def work(session: Session) -> tuple[dict[str, Any], Correction, list[Path]]:
-        status, correction = (
-            await session.status(),
-            _make_correction(files, await read_roll(session, files), history, name, email),
-        )
+        status = await session.status()
+        correction = _make_correction(files, await read_roll(session, files), history, name, email)
         save_corrections(files, [correction], status["title"])
         return status, correction, files.files_of([correction.saved], status["title"], await pin_of(session))
 
@@ -377,7 +379,8 @@ def replace(
             if roll[account_of(current)]["ballots"]:
                 message = f"the link of {current.member} has voted, so it cannot be replaced"
                 raise Refused("link-used", message + "; to correct only the list, add --keep-link" * is_correction)
-            if current != history[0] and current == history[-1] and not (again or correction.is_change):
+            is_latest_replacement = current != history[0] and current == history[-1]
+            if is_latest_replacement and not (again or correction.is_change):
                 path, _ = await _files_to_send(session, files, [current])
                 message = f"{current.member} has a new link already, in {path}"
                 raise Refused("replaced-already", f"{message}; to cancel that one too, add --again")
@@ -397,7 +400,8 @@ def replace(
         except BaseException:  # also Ctrl-C
             if is_correction:
                 message = f"{files.folder} is corrected, but the old link may still vote"
-                warn(f"{message}; repeat the command for {Member(*corrections[0].member[:2])}, with --again")
+                corrected = corrections[0].member
+                warn(f"{message}; repeat the command for {Member(corrected.name, corrected.email)}, with --again")
             raise
         return await session.status(), new, await _files_to_send(session, files, new)
 
@@ -470,6 +474,7 @@ def turnout(election: Named, links: Links = None, rpc: Rpc = DEFAULT_RPC, json: 
     roll, status = at_node(rpc, work)
     columns, rows = ("name", "email", "weight", "voted"), []
     for history in files.by_person().values():
+        # Popping leaves in `roll` only the accounts whose links are not in the folder.
         voter = next((roll.pop(account) for account in map(account_of, history) if account in roll), None)
         name, email, weight = history[-1].member[:3]
         rows.append((name, email, weight if voter else 0, voter and voter["ballots"] > 0))

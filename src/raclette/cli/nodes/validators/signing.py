@@ -6,6 +6,8 @@ A *term* is the period of one validator set. Its *record* has the validators, th
 and the version of the consensus *rules*. A *proposal* is a record for the next term with its approvals so far; its id
 is the record's hash. With enough approvals, a *border* block ends the term. A `Standing` is what one node reports about
 terms, proposals and peers. A *silent* validator does not sign; a *renewal* lets it sign again (`renewals.py`).
+
+A term's `base` is the block after which it began. A *reset* is a border that operators have imposed without approvals.
 """
 
 import asyncio
@@ -151,6 +153,7 @@ class Signing:
             why = "it has expired or was withdrawn, its term has begun, or there was none"
             raise Refused("no-approval", f"the node holds no approval of yours for term {term.number + 1}: {why}")
         record, _ = own_approvals[0]
+        # If a proposal has all the approvals that it needs, the withdrawal may come too late.
         if any(not term.shortfall(proposal.record, proposal.approvals.signers) for proposal in standing.proposals):
             self._warnings.append(UNDER_WAY)
         for other, _ in own_approvals:
@@ -217,6 +220,7 @@ class Signing:
         self._report_outcome(standing, record, is_signed)
 
     def _say(self, *lines: str) -> None:
+        """Print lines for the operator: to standard error with --json, otherwise to standard output."""
         say(*lines, to=errors) if self.json else say(*lines)
 
     def _read_standing(self, until: Callable[[Standing], bool] = bool, seconds: float = 0) -> Standing:
@@ -308,6 +312,7 @@ class Signing:
             return
         if status != "pending":
             say(f"Term {terms_json['term']}:", *validator_set_lines(terms_json, names_of(terms_json)))
+        # The difference is the set of validators that the record removes.
         if record is not None and standing.terms.all[record.number - 1].record.seats.keys() - record.validators:
             say(f"Keep removed validators running until term {record.number} has a final block.")
 
@@ -322,7 +327,7 @@ def _date_after(own_approvals: list[tuple[TermRecord, Approval]], now: int) -> i
 
 
 def _shortfall(standing: Standing, record: TermRecord) -> str | None:
-    """Return what the record's proposal lacks; None if it is not open."""
+    """Return a text on what the record's proposal still lacks: empty if nothing, None if it is not open."""
     return next((proposal.shortfall for proposal in standing.proposals if proposal.record == record), None)
 
 
@@ -343,7 +348,8 @@ def _last_change(term: Term) -> str:
 
 def _check_in_effect(terms: Terms, digits: str) -> None:
     """Raise Refused unless `digits` begin the id of a past proposal whose change is still in effect."""
-    current, candidates = terms.current, terms.all[1:] if len(digits) >= PAST_ID_DIGITS else ()
+    current = terms.current
+    candidates = terms.all[1:] if len(digits) >= PAST_ID_DIGITS else ()  # term 0 had no proposal
     begun = [term.record for term in candidates if term.record.hash.hex().startswith(digits)]
     if any(is_in_effect(record, current.record) for record in begun):
         return
@@ -363,9 +369,10 @@ def _check_blind_approval(term: Term, approvals: Approvals) -> list[str]:
     """
     record, signers = approvals.record, approvals.signers
     seats, committee = seats_of(term.committee, signers), term.committee_of(record)
-    if seats > term.committee.faults:
+    if seats > term.committee.faults:  # at least one approver is honest
         return []
     few = f"only {seats} of {term.committee.seats} seats have approved this proposal"
+    # The encoded parameters include the weights, so a change of seats alone counts as unchanged.
     unchanged = term.record.settings, term.settings_for(record.seats)
     if seats_of(committee, {*signers, *term.newcomers(record)}) >= committee.quorum:
         risk = "it gives a quorum to its approvers and the new validators"
@@ -386,6 +393,7 @@ def _check_upgraded(standing: Standing, record: TermRecord) -> None:
         known = f"release {VERSION} knows rules up to {RULES_KNOWN}"
         raise Refused("rules-unknown", f"rules {record.rules} would stop this node: {known}; upgrade first")
     current = standing.terms.current.committee
+    # A release without validator changes reports no version of the rules.
     outdated = {node_id: node for node_id, node in standing.nodes.items() if not node.rules}
     has_quorum = seats_of(current, current.numbers.keys() - outdated) >= current.quorum
     needed = record.validators if has_quorum else (*record.validators, *current.ids)

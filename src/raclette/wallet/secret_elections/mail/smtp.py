@@ -132,6 +132,6 @@ def send(
         raise _refusal(error.smtp_code, error.smtp_error) from None
     except smtplib.SMTPException as error:
         raise MailError(f"the connection to the mail server was lost ({error})", is_transient=True) from None
-    if code < 0:
+    if code < 0:  # smtplib returns -1 for a reply without a numeric code
         raise MailError("the mail server's reply to a message is unreadable")
     _require_success(code, text)
