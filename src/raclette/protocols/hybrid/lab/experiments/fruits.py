@@ -286,7 +286,7 @@ EXPERIMENT = Experiment(
     parameters=(
         # Name, meaning, default, minimum and maximum. `quick` replaces the default in a quick run.
         Parameter("alpha", "attacker's share", (0.1, 0.2, 0.25, 0.3, 1 / 3, 0.4, 0.45), 0.01, 0.49, quick=(0.25, 0.4)),
-        Parameter("gamma", "part of the honest who side with the attacker", (0, 0.5, 1), 0, 1, quick=(0.5,)),
+        Parameter("gamma", "share of honest miners on the attacker's branch in a tie", (0, 0.5, 1), 0, 1, quick=(0.5,)),
         Parameter("fruits", "fruits expected for each block (q)", 4, 1, FRUITS_PER_BLOCK_MAX, whole=True),
         Parameter("depth", "depth of the block that a fruit points to (kappa)", 64, 1, 2_000, quick=32, whole=True),
         Parameter("recency", "a fruit's lifetime, as a multiple of depth (R)", RECENCY, 3, 100, whole=True),
