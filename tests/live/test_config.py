@@ -131,7 +131,7 @@ def test_tables_of_the_database_have_settings_and_keep_the_others(
     bodies = replace(TABLE_OPTIONS[Table.BODIES], compression=Compression.LZ4, write_buffer_bytes=20 * MEBIBYTE)
     state = replace(TABLE_OPTIONS[Table.STATE], cache_bytes=64 * MEBIBYTE)
     assert chosen == StoreOptions({**TABLE_OPTIONS, Table.BODIES: bodies, Table.STATE: state}, 32 * MEBIBYTE)
-    assert chosen.extra_buffer_bytes == 12 * MEBIBYTE
+    assert chosen.more_buffers == 12 * MEBIBYTE
     monkeypatch.setenv("RACLETTE_STORAGE__STATE__CACHE_MIB", "much")
     assert complaint(tmp_path, "").startswith("environment: RACLETTE_STORAGE__STATE__CACHE_MIB: 'much'; accepted is an")
 

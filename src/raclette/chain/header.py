@@ -133,10 +133,10 @@ class Header:
         """Return a copy with another nonce (8 bytes)."""
         return replace(self, nonce=nonce)
 
-    def known_as(self, block_hash: bytes) -> "Header":
-        """Return a copy whose `hash` is `block_hash`, for a block of a forked chain whose headers have more fields."""
+    def known_as(self, name: bytes) -> "Header":
+        """Return a copy whose `hash` is `name`, for a block of a forked chain whose headers have more fields."""
         copy = replace(self)
-        vars(copy)["hash"] = block_hash
+        vars(copy)["hash"] = name
         return copy
 
     @classmethod

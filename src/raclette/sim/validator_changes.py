@@ -65,13 +65,13 @@ class ValidatorChange:
     renew: tuple[int, ...] = ()
     may_wait: bool = False
 
-    def apply(self, seats: Mapping[int, int], voter_count: int, path: str) -> dict[int, int]:
-        """Return the seats by node after this change; nodes below `voter_count` can vote. Raises ConfigError."""
+    def apply(self, seats: Mapping[int, int], candidates: int, path: str) -> dict[int, int]:
+        """Return the seats by node after this change; nodes below `candidates` can vote. Raises ConfigError."""
         result = dict(seats)
 
         def check(node: int, key: str, *, is_validator: bool) -> None:
-            if not 0 <= node < voter_count:
-                accepted = f"0 to {voter_count - 1}, the nodes that are not observers"
+            if not 0 <= node < candidates:
+                accepted = f"0 to {candidates - 1}, the nodes that are not observers"
                 raise ConfigError(f"{path}.{key}: node {node} cannot vote; accepted are {accepted}")
             if (node in result) != is_validator:
                 state = "not a validator at that time" if is_validator else "a validator already"

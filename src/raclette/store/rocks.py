@@ -245,6 +245,8 @@ class RocksStore:
         text = str(error) if self._view is None else str(error).replace(str(self._view.folder), str(self.path))
         return store_failure(where, text)
 
+    wrong = convert_error  # the released name, for callers of `open_store`
+
 
 class _Cursor:
     """A rocksdict iterator that several scans and threads may share. `last_scan` is the last to have moved it."""
