@@ -28,9 +28,9 @@ assert results() == plain
 """
 EVM = """
 from raclette.lab.ethereum.differential_fuzzing import difference
-from raclette.lab.ethereum.programs import plot_of
+from raclette.lab.ethereum.programs import generate_case
 for seed in range(20):
-    assert not difference(plot_of(seed), "plain")
+    assert not difference(generate_case(seed), "plain")
 """
 MINER = """
 from raclette.live.miner.kernel import VectorKernel, is_hit, native_lanes

@@ -218,7 +218,7 @@ def test_testbed_detects_duplicates_and_stalls_but_allows_unfinalised_forks() ->
     verdicts.exactly_once()
     verdicts.liveness("")
     assert verdicts.violations == []
-    verdicts._seen._transactions[3] = ["1"]
+    verdicts._observer._transactions[3] = ["1"]
     verdicts.exactly_once()
     verdicts.liveness("3 transactions are not executed")
     assert [violation["checker"] for violation in verdicts.violations] == ["exactly-once", "liveness"]

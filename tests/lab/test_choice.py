@@ -53,7 +53,7 @@ def test_choice_idle_latency_of_engines_matches_full_nodes() -> None:
     found = Trial(comparison, "pbft", Place("wan", 4, 22, 100)).measure()
     assert found.latency_ms == pytest.approx(whole, rel=0.06)
     assert found.latency_ms < found.loads[-1].latency_ms
-    assert found.most > 1_000
+    assert found.peak_rate > 1_000
 
 
 def test_outcome_computes_latencies_and_speed() -> None:
@@ -112,7 +112,7 @@ def test_choice_runs_the_rate_and_both_faults_in_the_users_network(monkeypatch: 
     assert (found.asked.speed, found.asked.whole_nodes) == (10, True)
     assert found.asked.latency_ms == pytest.approx(calm.latency_p50_ms, rel=0.06)
     monkeypatch.setattr(choice_module, "WHOLE_NODES_MAX", 3)
-    engines = Trial(Comparison(), "hotstuff", place, 7)._asked(SECOND // 2, found.loads[0])
+    engines = Trial(Comparison(), "hotstuff", place, 7)._measure_user_rate(SECOND // 2, found.loads[0])
     assert (engines.speed, engines.whole_nodes) == (pytest.approx(7), False)
 
 
@@ -262,7 +262,7 @@ def test_choice_measures_a_throttled_protocol_idle_and_still_finds_its_limit() -
     found = Trial(Comparison(), "mysticeti", HERE, rate=1).measure()
     assert found.loads[0].speed <= 1
     assert found.latency_ms == pytest.approx(found.asked.latency_ms, abs=1)
-    assert found.most > 100_000
+    assert found.peak_rate > 100_000
 
 
 def test_advice_names_timeouts_and_failed_runs() -> None:

@@ -11,8 +11,8 @@ from typer.testing import CliRunner
 from raclette.cli.app import app
 from raclette.lab.compare import CASES, Comparison, FinalWatch, Row, run_comparison, summarise
 from raclette.lab.compare.page import costs, figures, trouble, write_page
-from raclette.lab.compare.plan import Job, aftermath, case_of, lie_in, parameters_of
-from raclette.lab.compare.run import run_job, world_of
+from raclette.lab.compare.plan import Job, case_of, finality_allowance, lie_in, parameters_of
+from raclette.lab.compare.run import build_simulation, run_job
 from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.figures import Dots
 from raclette.primitives.errors import ConfigError
@@ -111,11 +111,11 @@ def test_comparison_extends_run_only_for_depth_finality() -> None:
     found = {}
     for protocol in comparison.protocols:
         config = case_of(comparison, Job(protocol, "calm", 1)).config
-        simulation, depth = world_of(comparison, config)
+        simulation, depth = build_simulation(comparison, config)
         found[protocol] = depth, simulation.config.duration - config.duration
     assert found == {"hybrid": (0, 0), "nakamoto": (2, 150 * SECOND)}
-    assert aftermath("ballot", {"block_interval_s": 1}, 1) == 100 * SECOND
-    assert aftermath("ballot", {"window_ms": 60_000}, 1) == 1_200 * SECOND
+    assert finality_allowance("ballot", {"block_interval_s": 1}, 1) == 100 * SECOND
+    assert finality_allowance("ballot", {"window_ms": 60_000}, 1) == 1_200 * SECOND
 
 
 @pytest.mark.slow

@@ -101,14 +101,14 @@ def test_comparison_reports_what_the_trace_shows(protocol, case, depth, paramete
     comparison = Comparison(
         (protocol,), 6, seconds=seconds, rate=1, depth=depth or 6, parameters={protocol: parameters}
     )
-    traces, world_of = [], compare_run.world_of
+    traces, build_simulation = [], compare_run.build_simulation
 
     def traced(*arguments):
-        simulation, found = world_of(*arguments)
+        simulation, found = build_simulation(*arguments)
         traces.append(Traced(simulation))
         return simulation, found
 
-    monkeypatch.setattr(compare_run, "world_of", traced)
+    monkeypatch.setattr(compare_run, "build_simulation", traced)
     row = compare_run.run_job(comparison, Job(protocol, case, 1))
     begin, end = (1 + seconds // 10) * SECOND, (1 + seconds) * SECOND
     oracle = traces[0].oracle(begin)

@@ -10,7 +10,7 @@ from evm_world import World
 
 from raclette.lab.ethereum.differential_fuzzing import Task, difference, run, shrink
 from raclette.lab.ethereum.guard_pages import SIDES, fence
-from raclette.lab.ethereum.programs import plot_of
+from raclette.lab.ethereum.programs import generate_case
 from raclette.lab.workers import Died, Workers
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.native import machine as native_machine
@@ -56,7 +56,7 @@ def test_shrinker_minimises_a_failing_block():
     def has_mistake(plot):
         return any(piece[-1:] == bytes([Op.SSTORE]) for owner in plot.owners for piece in owner.pieces)
 
-    small = shrink(plot_of(1), has_mistake)
+    small = shrink(generate_case(1), has_mistake)
     assert has_mistake(small)
     assert sum(len(owner.pieces) for owner in small.owners) == 1
     assert not small.blocks

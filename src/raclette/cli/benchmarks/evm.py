@@ -34,10 +34,10 @@ def evm(
     Also lists the compiled EVM's slowest operations in Mgas/s: a block full of one must not stall a node.
     """
     from raclette.lab.ethereum.slowest import FLOOR, measure_slowest
-    from raclette.lab.ethereum.speed import GOALS, measure_works
+    from raclette.lab.ethereum.speed import GOALS, measure_workloads
 
     workloads: dict[str, dict[str, Any]] = {}
-    for name, speeds in measure_works(transactions, seconds).items():
+    for name, speeds in measure_workloads(transactions, seconds).items():
         figures: dict[str, Any] = {}
         for machine, speed in speeds.items():
             key = machine.replace("-", "_")

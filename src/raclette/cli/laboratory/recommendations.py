@@ -34,7 +34,7 @@ def recommend(
     json: bool,
 ) -> None:
     """Measure and print the recommendations; `rate` is the required throughput, or 0. Raises ConfigError."""
-    from raclette.lab.compare.choice import effort, in_order, measure_all, orders_of
+    from raclette.lab.compare.choice import effort, in_order, measure_all, tasks_of
     from raclette.lab.compare.choice_report import (
         ASKED_HEAD,
         HEAD,
@@ -52,7 +52,7 @@ def recommend(
     cpu_seconds = effort(comparison, places, rate)
     estimate = say_time(milliseconds=1_000 * cpu_seconds / jobs)
     errors.print(f"this takes about {estimate} on {jobs} idle core{'' if jobs == 1 else 's'}", markup=False)
-    total = len(list(orders_of(comparison, places)))  # an order is one measurement to run
+    total = len(list(tasks_of(comparison, places)))
     finished = list["Curve | Trouble"]()
     with progress_bar() as progress:
         bar = progress.add_task("protocols in places", total=total)

@@ -11,7 +11,7 @@ meets a rival next.
 
 from collections.abc import Iterator
 
-from raclette.lab.attack.model_blocks import Needs
+from raclette.lab.attack.model_blocks import NeedsDetail
 from raclette.lab.attack.races import Option, Position, Races
 from raclette.sim.attacks.hash_ties import HashTies, Luck, has_rank, unsupported
 
@@ -21,8 +21,8 @@ class HashRaces(Races):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        # Refuse a rule that also depends on uncles or arrivals (it is not sparse), on weights or on times.
-        if not self.is_sparse or self.detail.weights or self.detail.times:
+        # Refuse a rule that also depends on uncles or arrivals, on weights or on times.
+        if not self.ignores_losing_blocks or self.detail.weights or self.detail.times:
             raise unsupported(self.rule)
         self.ties = HashTies(self.rule)
         self.draws_max = 2 * self.ties.ranks  # a won or lost tie, with each rank
@@ -30,14 +30,14 @@ class HashRaces(Races):
     def is_longest_chain(self) -> bool:
         return False
 
-    def with_more(self, need: Needs) -> Races:
+    def with_detail(self, need: NeedsDetail) -> Races:
         """Return a model that also records the property that the rule has read.
 
         Ties are modelled by `HashTies`. If the rule still asks for a hash, it uses hashes outside ties and is refused.
         """
         if need.args[0] == "hash":
             raise unsupported(self.rule)
-        return super().with_more(need)
+        return super().with_detail(need)
 
     def start(self) -> Position:
         return super().start()._replace(luck=Luck(rank=0))

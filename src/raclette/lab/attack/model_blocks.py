@@ -1,8 +1,8 @@
 """The blocks of the search's model, which notice what a rule reads.
 
 The search for the best mining attack runs a *rule* (fork choice and rewards) on these blocks. To keep its states few,
-it first omits most properties of blocks. If the rule reads an omitted one, the block raises `Needs`, and the search
-starts again with more `Detail`. A *position* is one state of a fork; *references* are uncles.
+it first omits most properties of blocks. If the rule reads an omitted one, the block raises `NeedsDetail`, and the
+search starts again with more `Detail`. A *position* is one state of a fork; *references* are uncles.
 """
 
 from dataclasses import dataclass, field
@@ -11,10 +11,10 @@ from typing import NamedTuple
 from raclette.protocols.mining import Arrival
 
 # The time between blocks, and the work of every block.
-INTERVAL_S, USUAL = 600, 1 << 40
+INTERVAL_S, BLOCK_WORK = 600, 1 << 40
 
 
-class Needs(BaseException):
+class NeedsDetail(BaseException):
     """The rule depends on a property that the model omits so far. The argument is a field of `Detail`, or "hash".
 
     This is a `BaseException`, so that handlers for the rule's own errors do not catch it.
@@ -58,15 +58,15 @@ class Paid(NamedTuple):
         return Paid(attacker, total, self.blocks - before.blocks, self.references - before.references)
 
 
-NOTHING = Paid()
+NOTHING_PAID = Paid()
 
 
-class Timeless(Arrival):
+class ArrivalWithoutTime(Arrival):
     """An arrival whose absolute time the model omits."""
 
     @property
     def time_ms(self) -> int:
-        raise Needs("times")
+        raise NeedsDetail("times")
 
 
 @dataclass(slots=True, eq=False)
@@ -84,8 +84,8 @@ class ModelBlock:
     below: "ModelBlock | None"
     finder: bytes
     references: tuple["ModelBlock", ...] = ()
-    paid: Paid = NOTHING
-    work: int = USUAL
+    paid: Paid = NOTHING_PAID
+    work: int = BLOCK_WORK
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, ModelBlock) and other.tick == self.tick
@@ -113,15 +113,15 @@ class ModelBlock:
     @property
     def arrival(self) -> Arrival | None:
         if not self.reads.detail.arrivals:
-            raise Needs("arrivals")
+            raise NeedsDetail("arrivals")
         return self.reads.arrivals.get(self.tick)
 
     @property
     def timestamp(self) -> int:
         if not self.reads.detail.times:
-            raise Needs("times")
+            raise NeedsDetail("times")
         return self.tick * INTERVAL_S
 
     @property
     def hash(self) -> bytes:
-        raise Needs("hash")
+        raise NeedsDetail("hash")

@@ -59,7 +59,7 @@ class NiuFengRaces(Races):
         ours = position.ours
         if len(ours) < 2:
             return super().key(position), _unpaid_rewards(position)
-        uncles = self._candidates(position, ours[-1], *position.stale, *position.theirs)
+        uncles = self._uncle_candidates(position, ours[-1], *position.stale, *position.theirs)
         lengths = len(ours), len(position.theirs), position.shown, position.follow, position.is_fresh
         return (
             lengths,

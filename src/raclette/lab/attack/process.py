@@ -21,7 +21,7 @@ from typing import Any, TypeAlias
 import numpy as np
 import numpy.typing as npt
 
-from raclette.lab.attack.model_blocks import NOTHING
+from raclette.lab.attack.model_blocks import NOTHING_PAID
 from raclette.lab.attack.races import Position, Races
 from raclette.primitives.errors import ConfigError
 from raclette.sim.attacks import Fork, Strategy
@@ -72,7 +72,7 @@ class Process:
 
 
 class Enumeration:
-    """Breadth-first discovery of a rule's states, which starts in the constructor. Raises TooLarge, Needs.
+    """Breadth-first discovery of a rule's states, which starts in the constructor. Raises TooLarge, NeedsDetail.
 
     With a `strategy`, which must be stateless, each state has only that strategy's move instead of all moves.
     """
@@ -162,7 +162,7 @@ class Enumeration:
                     next_states[_OUTCOMES * draw + outcome_index] = self._state_index(after)
                     weights[_OUTCOMES * draw + outcome_index] = outcome.weight * weight
             _, _, on_attacker_branch = outcomes  # the only outcome that settles blocks
-            paid = on_attacker_branch.paid if on_attacker_branch else NOTHING
+            paid = on_attacker_branch.paid if on_attacker_branch else NOTHING_PAID
             self._outcomes.append((*next_states, *weights, *paid))
         return stand
 

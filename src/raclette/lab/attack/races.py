@@ -6,7 +6,7 @@ The share gamma of the honest miners receives the attacker's answer to an honest
 
 A *rule* defines fork choice and rewards, and `decisions` calls it and checks its answers. *References* are uncles. To
 *adopt* is to abandon the attacker's branch. The model records only the properties in `Races.detail`; if the rule
-depends on another, `Needs` is raised, and the search starts again with it.
+depends on another, `NeedsDetail` is raised, and the search starts again with it.
 """
 
 from collections.abc import Hashable, Iterator
@@ -14,14 +14,14 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple, cast
 
 from raclette.lab.attack.model_blocks import (
+    BLOCK_WORK,
     INTERVAL_S,
-    NOTHING,
-    USUAL,
+    NOTHING_PAID,
+    ArrivalWithoutTime,
     ModelBlock,
-    Needs,
+    NeedsDetail,
     Paid,
     Reads,
-    Timeless,
 )
 from raclette.protocols.mining import Arrival, Race, Rule, decisions
 from raclette.protocols.mining.rule import Number
@@ -66,7 +66,7 @@ class Outcome(NamedTuple):
 
 @dataclass
 class Races(Reads):
-    """The transitions between positions under one rule. Its methods raise Needs, and ConfigError if the rule fails.
+    """The transitions between positions under one rule. Its methods raise NeedsDetail, or ConfigError for a bad rule.
 
     Each `ModelBlock` refers back to this object, and logs in the fields of `Reads` what the rule reads. A block's
     `number` is its height, `below` its parent, and `finder` its miner.
@@ -84,11 +84,11 @@ class Races(Reads):
 
     def __post_init__(self) -> None:
         # Without uncles and arrival times, publishing a block matters only if it makes honest miners switch branches.
-        self.is_sparse = not self.rule.references_max and not self.detail.arrivals
+        self.ignores_losing_blocks = not self.rule.references_max and not self.detail.arrivals
 
     def is_longest_chain(self) -> bool:
         """Return whether the rule differs from Bitcoin's only in ties, in the races so far and in some long ones."""
-        if not self.is_sparse or self.detail.times or self.detail.weights:
+        if not self.ignores_losing_blocks or self.detail.times or self.detail.weights:
             return False
         position, length_max = self.start(), decisions.RACE_MAX
         for _ in range(length_max):  # grow both branches by one block
@@ -102,7 +102,7 @@ class Races(Reads):
         reads_more = self.reads_heights or self.reads_miners or self.reach
         return not (reads_more or self.has_own_rewards or self.has_own_difficulty)
 
-    def with_more(self, need: Needs) -> "Races":
+    def with_detail(self, need: NeedsDetail) -> "Races":
         """Return these races with the detail that the rule has read. Raises ConfigError."""
         return type(self)(self.rule, self.gamma, detail=replace(self.detail, **{need.args[0]: True}))
 
@@ -126,7 +126,7 @@ class Races(Reads):
         # Blocks answer the rule from `self.arrivals` and `self.floor`, so both are set before the rule is called.
         base, ours, theirs, stale, shown, follow, is_fresh, _, self.arrivals, luck = position
         self.floor = base.number
-        if self.is_sparse and shown < len(theirs) and not follow:
+        if self.ignores_losing_blocks and shown < len(theirs) and not follow:
             shown = 0  # a shorter public prefix has no effect
         summary = decisions.summary(self.rule, Race(base, ours, theirs, stale)) if summarise else None
         return (
@@ -154,7 +154,7 @@ class Races(Reads):
         while len(ancestors) < detail.history and block.below is not None:
             ancestors.append(block)
             block = block.below
-        branches = () if self.is_sparse and not detail.times else (*position.ours, *position.theirs)
+        branches = () if self.ignores_losing_blocks and not detail.times else (*position.ours, *position.theirs)
         blocks = tuple((describe(each), *map(describe, each.references)) for each in (*ancestors, *branches))
         return blocks, tuple(map(describe, position.stale))
 
@@ -166,7 +166,7 @@ class Races(Reads):
         `is_cut` means that the race has reached the search's depth limit, where it must end.
         """
         waiting = position._replace(is_fresh=False)
-        wins, undecided, adoptions = [], [Option(show=0, adopt=False, paid=NOTHING, after=waiting)], []
+        wins, undecided, adoptions = [], [Option(show=0, adopt=False, paid=NOTHING_PAID, after=waiting)], []
         if position.theirs and not position.follow:
             adoptions.append(self._adopt(waiting))
         follow = position.follow
@@ -177,9 +177,11 @@ class Races(Reads):
                     break
                 continue
             # A publication that does not win matters if it moves miners, offers an uncle or fixes an arrival time.
-            is_referable = bool(self.rule.references_max and self._candidates(after, None, after.ours[after.shown - 1]))
+            is_referable = bool(
+                self.rule.references_max and self._uncle_candidates(after, None, after.ours[after.shown - 1])
+            )
             if after.follow != follow or is_referable or self.detail.arrivals:
-                undecided.append(Option(after.shown, adopt=False, paid=NOTHING, after=after))
+                undecided.append(Option(after.shown, adopt=False, paid=NOTHING_PAID, after=after))
             if is_referable and not after.follow:
                 adoptions.append(self._adopt(after)._replace(show=after.shown))
             follow = after.follow
@@ -189,10 +191,10 @@ class Races(Reads):
 
     def play(self, position: Position, show: int, adopt: bool) -> Option:
         """Return the result of a strategy's move."""
-        option = Option(show=0, adopt=False, paid=NOTHING, after=position._replace(is_fresh=False))
+        option = Option(show=0, adopt=False, paid=NOTHING_PAID, after=position._replace(is_fresh=False))
         for after, has_won in self._publications(position):
             if after.shown == show:
-                option = self._win(after) if has_won else Option(show, adopt=False, paid=NOTHING, after=after)
+                option = self._win(after) if has_won else Option(show, adopt=False, paid=NOTHING_PAID, after=after)
         return self._adopt(option.after)._replace(show=option.show) if adopt else option
 
     def _publications(self, position: Position) -> Iterator[tuple[Position, bool]]:
@@ -206,7 +208,7 @@ class Races(Reads):
         rule, (base, ours, theirs, stale, shown, late_follow, is_fresh, tick, arrivals, _) = self.rule, position
         self.floor = base.number
         early_switch, has_early_miners = 0.0, is_fresh and self.gamma > 0
-        count_min = len(theirs) if self.is_sparse and not self.detail.weights else 0
+        count_min = len(theirs) if self.ignores_losing_blocks and not self.detail.weights else 0
         for count in range(max(shown + 1, count_min), len(ours) + 1):
             branch = ours[:count]
             followed_length = count - 1 if late_follow == 1 else len(theirs)
@@ -220,7 +222,7 @@ class Races(Reads):
                 len(theirs) < count,
                 len(theirs) > count,
             ):
-                raise Needs("weights")
+                raise NeedsDetail("weights")
             late_follow += (1 - late_follow) * float(
                 comparison < 0 if comparison else decisions.tie(rule, theirs, branch)
             )
@@ -318,13 +320,13 @@ class Races(Reads):
             tick=tick + 1,
             arrivals=position.arrivals,
         )
-        on_honest_branch = Outcome(1 - follow, NOTHING, self._after_honest_block(position)) if follow < 1 else None
+        on_honest_branch = Outcome(1 - follow, NOTHING_PAID, self._after_honest_block(position)) if follow < 1 else None
         if not follow:
-            return Outcome(1.0, NOTHING, attacker_mined), on_honest_branch, None
+            return Outcome(1.0, NOTHING_PAID, attacker_mined), on_honest_branch, None
         block, arrivals = self._honest_block(position, ours[:shown])
         _, _, paid, after = self._win(position._replace(arrivals=arrivals))
         after = after._replace(theirs=(block,), is_fresh=True, tick=tick + 1)
-        return Outcome(1.0, NOTHING, attacker_mined), on_honest_branch, Outcome(follow, paid, after)
+        return Outcome(1.0, NOTHING_PAID, attacker_mined), on_honest_branch, Outcome(follow, paid, after)
 
     def draws(self, before: Position, after: Position) -> list[tuple[float, Position]]:
         """Return the positions among which the new block's hash chooses, with their probabilities."""
@@ -351,12 +353,16 @@ class Races(Reads):
         block = ModelBlock(self, tick=position.tick + 1, number=parent.number + 1, below=parent, finder=miner)
         if self.rule.references_max:
             public = (*position.stale, *position.theirs, *position.ours[: position.shown])
-            block.references = decisions.references(self.rule, parent, self._candidates(position, parent, *public))
+            block.references = decisions.references(
+                self.rule, parent, self._uncle_candidates(position, parent, *public)
+            )
         attacker_rewards, total_rewards, blocks, references = parent.paid
         payments = self._payments(block)
         try:
-            self.has_own_difficulty = self.has_own_difficulty or decisions.difficulty(self.rule, parent, USUAL) != USUAL
-        except Needs:
+            self.has_own_difficulty = (
+                self.has_own_difficulty or decisions.difficulty(self.rule, parent, BLOCK_WORK) != BLOCK_WORK
+            )
+        except NeedsDetail:
             self.has_own_difficulty = True
         for payee, amount in payments:
             total_rewards += float(amount)
@@ -381,11 +387,11 @@ class Races(Reads):
             if is_ancestor:
                 to_ancestors.append((block.number - payee.number, amount))
         if self._to_ancestors not in (None, to_ancestors):
-            raise Needs("irregular")
+            raise NeedsDetail("irregular")
         self._to_ancestors = to_ancestors
         return credited
 
-    def _candidates(self, position: Position, parent: ModelBlock | None, *blocks: ModelBlock) -> list[ModelBlock]:
+    def _uncle_candidates(self, position: Position, parent: ModelBlock | None, *blocks: ModelBlock) -> list[ModelBlock]:
         """Return the `blocks` that a block on `parent` (default: the honest tip) may reference, lowest first."""
         tip = parent or (position.theirs[-1] if position.theirs else position.base)
         return sorted(self._referable(tip, blocks), key=lambda block: block.number)
@@ -407,7 +413,7 @@ class Races(Reads):
         """Return `arrivals` with the block added. Its delay is 0 if it `is_first` at its height, else one interval."""
         if not self.detail.arrivals:
             return arrivals
-        arrival_type = Arrival if self.detail.times else Timeless
+        arrival_type = Arrival if self.detail.times else ArrivalWithoutTime
         interval_ms = 1000 * INTERVAL_S
         return {**arrivals, block.tick: arrival_type(tick * interval_ms, head_height, 0 if is_first else interval_ms)}
 

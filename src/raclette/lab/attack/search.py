@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 import numpy as np
 
 from raclette.lab.attack.hash_races import HashRaces
-from raclette.lab.attack.model_blocks import Needs
+from raclette.lab.attack.model_blocks import NeedsDetail
 from raclette.lab.attack.process import Array, Enumeration, Process, TooLarge
 from raclette.lab.attack.races import ANCESTORS, Races
 from raclette.lab.attack.solver import Earnings, Solver, least_share
@@ -141,7 +141,7 @@ class Search:
 
     def threshold(self, depth: int = THRESHOLD_DEPTH) -> float | None:
         """Return the least share with which a policy of this depth pays, rounded up; None if none below 1/2 does."""
-        return self._retry_with_more_detail(lambda: least_share(self._solver_for_depth(depth).pays))
+        return self._retry_with_more_detail(lambda: least_share(self._solver_for_depth(depth).is_profitable))
 
     def chain_of(self, strategy: Strategy, depth: int, model: type[Races] = Races) -> Solver:
         """Return the process of a stateless strategy in races of up to `depth` blocks."""
@@ -163,10 +163,10 @@ class Search:
         enumeration = self._enumerations.pop(depth) if is_partial else None
         if needs_threshold:  # before races are added for `share`, so that the threshold does not depend on it
             self._progress("searching the threshold")
-            threshold = least_share(self._solver_for_depth(min(depth, THRESHOLD_DEPTH)).pays)
+            threshold = least_share(self._solver_for_depth(min(depth, THRESHOLD_DEPTH)).is_profitable)
             if enumeration is not None and threshold is not None:
                 solver = self._extend_likely_races(enumeration, solver, threshold, len(enumeration) + STATES_ADDED // 2)
-                threshold = least_share(solver.pays)
+                threshold = least_share(solver.is_profitable)
         if enumeration is not None:
             solver = self._extend_likely_races(enumeration, solver, share, len(enumeration) + STATES_ADDED)
             del self._solvers[depth]  # its states have grown
@@ -234,11 +234,11 @@ class Search:
         """Repeatedly extend the races that the best policy most often has to cut off, up to `states_max` states."""
         revenue = share
         for _ in range(_ROUNDS_MAX):
-            earned, process = solver.improve(share, revenue), solver.process
+            earned, process = solver.rough_earnings(share, revenue), solver.process
             revenue = max(revenue, earned.revenue)
             # Columns 0 and 1 are the lengths of both branches.
             is_extendable = process.is_cut & (process.states[:, :2].max(axis=1) < DEPTHS[-1])
-            frequencies = solver.approaches(share, earned.frequencies) * is_extendable
+            frequencies = solver.lookahead_frequencies(share, earned.frequencies) * is_extendable
             chosen = np.flatnonzero(frequencies > max(frequencies.max() / 100, _FREQUENCY_MIN)).tolist()
             if not chosen or len(enumeration) >= states_max:
                 break
@@ -262,12 +262,12 @@ class Search:
                     self._check_keys()
                     self._checked_races = self._races
                 return work()
-            except Needs as need:
+            except NeedsDetail as need:
                 races = self._races
                 if need.args[0] == "hash" and not isinstance(races, HashRaces):
                     self._races = HashRaces(races.rule, races.gamma, detail=races.detail)
                 else:
-                    self._races = races.with_more(need)
+                    self._races = races.with_detail(need)
                 self._solvers.clear()
 
     def _check_keys(self) -> None:
@@ -341,7 +341,7 @@ def _predict_state_count(shallower: list[Process], depth: int) -> float:
 
 def _policy_states(solver: Solver, policy: Array, earned: Earnings) -> tuple[State, ...]:
     """Return the states that the policy reaches, in the order in which races reach them."""
-    process, reached = solver.process, solver.reached(policy)
+    process, reached = solver.process, solver.reachable_states(policy)
     index_of = {state: number for number, state in enumerate(reached)}
     states = []
     for state in reached:

@@ -25,13 +25,13 @@ from raclette.lab.attack.model_blocks import Paid
 from raclette.lab.attack.process import Array, Process
 from raclette.primitives.errors import ConfigError
 
-# Precisions: of the final gain, of the gain in `improve`, and of the stationary distribution of states.
+# Precisions: of the final gain, of the gain in `rough_earnings`, and of the stationary distribution of states.
 _GAIN_PRECISION, _ROUGH_PRECISION, _FREQUENCY_PRECISION = 1e-8, 1e-4, 1e-11
 # The part of each update that is applied; less than all, so that a periodic process converges too.
 _DAMPING = 0.95
 # The most values of rho that are tried, and the most passes over all states in one iteration.
 _ROUNDS_MAX, _SWEEPS_MAX = 30, 50_000
-# The further blocks for which `approaches` lets the attacker wait.
+# The further blocks for which `lookahead_frequencies` lets the attacker wait.
 _LOOKAHEAD_BLOCKS = 4
 # A gain above `MARGIN` counts as a profit. The bisection in `least_share` ends at an interval of `WIDTH`.
 MARGIN, WIDTH = 1e-7, 2**-15
@@ -74,12 +74,12 @@ class Solver:
             rho = max(rho, earned.revenue)
         raise ConfigError(f"the search does not converge in {_ROUNDS_MAX} rounds; try a smaller --depth")
 
-    def improve(self, share: float, revenue: float) -> Earnings:
+    def rough_earnings(self, share: float, revenue: float) -> Earnings:
         """Return the earnings of the policy that one low-precision round finds, starting from the guess `revenue`."""
         policy, _, _ = self._iterate(share, revenue, self.process.move_paid, precision=_ROUGH_PRECISION)
         return self.earnings(share, policy)
 
-    def approaches(self, share: float, frequencies: Array) -> Array:
+    def lookahead_frequencies(self, share: float, frequencies: Array) -> Array:
         """Return how often each state occurs, or would if the attacker waited a few blocks longer while ahead."""
         process = self.process
         states, shown, adopts, stands = process.moves.T
@@ -120,7 +120,7 @@ class Solver:
             self._stand_of_move = stands
         return min(rho + max(gain_high, 0.0) / (1 - share), max(revenue, share / (1 - share)))
 
-    def pays(self, share: float) -> bool:
+    def is_profitable(self, share: float) -> bool:
         """Return whether any policy earns more than honest mining."""
         _, gain_low, _ = self._iterate(share, rho=share, paid=self.process.move_paid, stop_at_margin=True)
         return gain_low > MARGIN
@@ -163,7 +163,7 @@ class Solver:
 
     def earnings(self, share: float, policy: Array, paid: Array | None = None) -> Earnings:
         """Return the long-run payments under `policy`, from the distribution of the states that it reaches."""
-        process, reached = self.process, self.reached(policy)
+        process, reached = self.process, self.reachable_states(policy)
         index_of = np.zeros(len(policy), np.int64)
         index_of[reached] = np.arange(len(reached))
         moves = policy[reached]
@@ -182,7 +182,7 @@ class Solver:
         frequencies[reached] = distribution
         return Earnings(Paid._make(fsum(distribution * column) for column in paid_by_state.T), frequencies)
 
-    def reached(self, policy: Array) -> list[int]:
+    def reachable_states(self, policy: Array) -> list[int]:
         """Return the states that occur under `policy`, state 0 first."""
         following = self.process.following[:, self._stand_of_move[policy]].T.tolist()
         reached, known = [0], {0}

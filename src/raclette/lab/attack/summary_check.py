@@ -34,7 +34,7 @@ class Counterexample(NamedTuple):
 
 
 def counterexample(races: Races) -> Counterexample | None:
-    """Return two races that `Races.key` confuses, or None. This is a test, not a proof. Raises Needs."""
+    """Return two races that `Races.key` confuses, or None. This is a test, not a proof. Raises NeedsDetail."""
     # By key: the history and the future of the first race that had it.
     first_by_key: dict[Hashable, tuple[History, dict[History, tuple[Hashable, ...]]]] = {}
 

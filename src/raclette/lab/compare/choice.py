@@ -44,14 +44,14 @@ ITEM_BYTES = 250
 BLOCK_ITEMS = GAS_LIMIT_DEFAULT // GAS_PER_TRANSACTION
 # An assumption: the transactions per second that one core validates and executes. It is a round number near what
 # `raclette lab bench live` finds on a server.
-PROCESSOR = 5_000
+CPU_RATE_LIMIT = 5_000
 # Batches in which the load arrives.
 PORTIONS = 24
 # With finality by depth: the length of a run in blocks, and the loads as fractions of the limit. They stay below 1,
 # since at the limit the queue of transactions has no steady state.
-MINED_BLOCKS, MINED_PARTS = 32, (0.5, 0.85)
+MINED_BLOCKS, MINED_LOAD_FRACTIONS = 32, (0.5, 0.85)
 # The bisection for the highest sustainable load stops at this resolution, as a fraction of the limit.
-STEP = 0.16
+LOAD_RESOLUTION = 0.16
 # Share of an uplink left for votes and blocks at the highest load.
 UPLINK_RESERVE = 0.04
 # A latency is steady if it grows by no more than the first factor within a run (`steady.growth`). A load is over the
@@ -65,7 +65,7 @@ SUSTAINED_FRACTION = 0.95
 # Virtual time after the last arrival at which a run is abandoned. With finality by depth it is scaled by block time.
 DEADLINE_NS = 900 * SECOND
 # Seconds of a run with a faulty leader, each with one transaction. A crash lasts for the middle third.
-TROUBLED = 39
+FAULT_RUN_S = 39
 # Most replicas that run as whole nodes, and most executions (replicas times transactions) of such a run.
 WHOLE_NODES_MAX, EXECUTIONS_MAX = 20, 30_000
 # A run of whole nodes at the user's rate lasts at least this many idle latencies, seconds and transactions.
@@ -109,7 +109,7 @@ class Place:
         """The run lengths and loads for this number of replicas."""
         return SMALL_NETWORK_SCHEDULE if self.nodes <= FEW_MAX else LARGE_NETWORK_SCHEDULE
 
-    def left(self, speed: float) -> float:
+    def spare_bits_per_s(self, speed: float) -> float:
         """Return the bits per second left of an uplink after gossiping `speed` transactions per second."""
         return self.mbit_s * 1e6 - speed * 8 * ITEM_BYTES * (self.nodes - 1) / self.nodes
 
@@ -122,10 +122,10 @@ class Place:
         return f"{self.nodes} replicas, {self.delay_ms} ms apart, with uplinks of {self.mbit_s:,} Mbit/s"
 
     @property
-    def most(self) -> float:
+    def peak_rate(self) -> float:
         """The highest rate of transactions that the uplinks can gossip while keeping `UPLINK_RESERVE` free."""
         # The divisor is the number of bits that one transaction costs each uplink.
-        return (1 - UPLINK_RESERVE) * self.mbit_s * 1e6 / (self.left(0) - self.left(1))
+        return (1 - UPLINK_RESERVE) * self.mbit_s * 1e6 / (self.spare_bits_per_s(0) - self.spare_bits_per_s(1))
 
 
 COUNTRY = Place("ten in one country", nodes=10, delay_ms=10, mbit_s=100)
@@ -188,7 +188,7 @@ class Curve:
         return self.loads[0].latency_ms
 
     @property
-    def most(self) -> float:
+    def peak_rate(self) -> float:
         """The highest sustained rate, in transactions per second."""
         return max(load.speed for load in self.loads)
 
@@ -233,7 +233,7 @@ class Outcome:
     pace: int
 
     @property
-    def sent(self) -> float:
+    def offered_rate(self) -> float:
         """The offered transactions per second."""
         return self.items * SECOND / self.pace
 
@@ -304,7 +304,7 @@ class Trial:
         report = run_engines(
             protocol=self.protocol,
             nodes=self.place.nodes,
-            network=Lan(self.place.delay_ms * MILLISECOND, round(self.place.left(speed))),
+            network=Lan(self.place.delay_ms * MILLISECOND, round(self.place.spare_bits_per_s(speed))),
             parameters=self.parameters,
             blocks=portions,
             items=items,
@@ -342,7 +342,7 @@ class Trial:
         if not by_depth and idle.count > schedule.single:  # waits are matched by their order, and would be too short
             why = f"the final blocks counted {idle.count} transactions, although {schedule.single} were sent"
             return Curve(self.protocol, self.place, why=why)
-        rate_limit = min(burst.speed or self.place.most, self.place.most)
+        rate_limit = min(burst.speed or self.place.peak_rate, self.place.peak_rate)
         burst_duration, _ = burst.ends[-1]
         duration_ns = schedule.span * fmean(idle.waits) or burst_duration
         # In a shorter run, a single pause would look like an overload.
@@ -351,7 +351,9 @@ class Trial:
         loads, sustained = [self._curve_point(idle)], 0.0
         # The first load is the processor's limit, if that is lower than the schedule's.
         for fraction in (
-            MINED_PARTS if by_depth else (min(schedule.parts[0], PROCESSOR / rate_limit), *schedule.parts[1:])
+            MINED_LOAD_FRACTIONS
+            if by_depth
+            else (min(schedule.parts[0], CPU_RATE_LIMIT / rate_limit), *schedule.parts[1:])
         ):
             load = self._measure_steady(fraction * rate_limit, pace, loads[0])
             if load is None:
@@ -360,12 +362,14 @@ class Trial:
             loads.append(load)
             sustained = fraction
         curve = Curve(self.protocol, self.place, tuple(loads), by_depth)
-        # Try the user's rate up to one `STEP` above the highest sustained load, since the true limit may lie there.
+        # Try the user's rate up to `LOAD_RESOLUTION` above the highest sustained load; the true limit may lie there.
         # With finality by depth there is no such margin: those runs are too noisy to show an overload.
-        is_possible = self.rate <= (curve.most if by_depth else min(self.place.most, curve.most + STEP * rate_limit))
-        return replace(curve, asked=self._asked(pace, loads[0])) if self.rate and is_possible else curve
+        is_possible = self.rate <= (
+            curve.peak_rate if by_depth else min(self.place.peak_rate, curve.peak_rate + LOAD_RESOLUTION * rate_limit)
+        )
+        return replace(curve, asked=self._measure_user_rate(pace, loads[0])) if self.rate and is_possible else curve
 
-    def _asked(self, pace: int, idle: Load) -> Load | None:
+    def _measure_user_rate(self, pace: int, idle: Load) -> Load | None:
         """Run the user's rate, on whole nodes if that is affordable; return None if it is not sustained."""
         rate, nodes = self.rate, self.place.nodes
         count = max(
@@ -391,7 +395,7 @@ class Trial:
 
     def _bisect(self, low: float, high: float, limit: float, pace: int, idle: Load) -> Iterator[Load]:
         """Bisect between a sustainable and an unsustainable share of `limit`, yielding the sustainable loads."""
-        while high - low > STEP:
+        while high - low > LOAD_RESOLUTION:
             middle = (low + high) / 2
             load = self._measure_steady(middle * limit, pace, idle)
             if load is None:
@@ -414,7 +418,7 @@ class Trial:
             outcome = self.run(length * PORTIONS, items, pace)
             if outcome is None or outcome.count < length * PORTIONS * items:
                 return None
-            if outcome.speed < (SUSTAINED_FRACTION if length > lengths[1] else schedule.carried) * outcome.sent:
+            if outcome.speed < (SUSTAINED_FRACTION if length > lengths[1] else schedule.carried) * outcome.offered_rate:
                 return None
             load, latency_growth = self._curve_point(outcome), growth(outcome.waits)
             if length < lengths[-2] and load.latency_ms > QUEUEING_FACTOR * idle.latency_ms:
@@ -426,13 +430,13 @@ class Trial:
     def _curve_point(self, outcome: Outcome) -> Load:
         """Convert a run of engines into a point of the curve, adding one hop for the gossip of each transaction."""
         waits = [wait / MILLISECOND + self.place.delay_ms for wait in outcome.waits]
-        return _load_of(outcome.sent, waits, len(waits) * outcome.pace / SECOND)
+        return _load_of(outcome.offered_rate, waits, len(waits) * outcome.pace / SECOND)
 
     def trouble(self) -> Trouble:
         """Measure single transactions while node 0 crashes, and while it equivocates."""
         place = self.place
         settings = replace(
-            self.comparison, nodes=place.nodes, network=place.network, seconds=TROUBLED, rate=1, warm_up=0
+            self.comparison, nodes=place.nodes, network=place.network, seconds=FAULT_RUN_S, rate=1, warm_up=0
         )
         crash_row, equivocation_row = (
             run_job(settings, Job(self.protocol, case, settings.first_seed)) for case in ("crash", "liar")
@@ -490,7 +494,7 @@ def measure_all(
 ) -> tuple[list[Curve], list[Trouble]]:
     """Measure all curves, also at `rate`, and the faults, calling `progress` with each result. Raises ConfigError."""
     comparison.validate()
-    tasks = list(orders_of(comparison, places, rate))
+    tasks = list(tasks_of(comparison, places, rate))
     for name in comparison.protocols:
         Trial(comparison, name, COUNTRY).validate()
     results: list[Curve | Trouble] = []
@@ -523,7 +527,7 @@ def in_order(
 def effort(comparison: Comparison, places: Sequence[Place], rate: int = 0) -> float:
     """Estimate the CPU seconds of `measure_all`."""
     total_s = 0.0
-    for trial, has_faulty_leader in orders_of(comparison, places):
+    for trial, has_faulty_leader in tasks_of(comparison, places):
         # A protocol declares its CPU seconds for ten replicas, and the exponent by which they grow with their number.
         seconds, exponent = declaration_of(trial.protocol).effort
         schedule_factor = 1 if trial.place.nodes <= FEW_MAX else 0.3  # the runs of `LARGE_NETWORK_SCHEDULE` are shorter
@@ -534,7 +538,7 @@ def effort(comparison: Comparison, places: Sequence[Place], rate: int = 0) -> fl
     return total_s
 
 
-def orders_of(comparison: Comparison, places: Sequence[Place], rate: int = 0) -> Iterator[tuple[Trial, bool]]:
+def tasks_of(comparison: Comparison, places: Sequence[Place], rate: int = 0) -> Iterator[tuple[Trial, bool]]:
     """Yield each trial, and whether it has a faulty leader. Faults are run in the only place, or else in `COUNTRY`."""
     for place in places:
         yield from ((Trial(comparison, name, place, rate), False) for name in comparison.protocols)

@@ -2,7 +2,7 @@
 
 Each *place* (a simulated network) has a panel with a `Curve` for each protocol. A curve's points are its `loads`, each
 a `speed` in transactions per second with a latency. The first is the idle network, whose latency is `curve.latency_ms`;
-`curve.most` is the highest speed. Much slower protocols go into a strip above the axes. The last panel shows the
+`curve.peak_rate` is the highest speed. Much slower protocols go into a strip above the axes. The last panel shows the
 *troubles*: the longest waits with a faulty leader.
 
 `series` maps each protocol to one of eight colours. `say` formats a number with its unit.
@@ -16,7 +16,7 @@ from math import ceil, floor, log10
 from typing import NamedTuple
 
 from raclette.explorer.rendering import text_of
-from raclette.lab.compare.choice import PROCESSOR, Curve, Place, Trouble
+from raclette.lab.compare.choice import CPU_RATE_LIMIT, Curve, Place, Trouble
 from raclette.lab.figures.amounts import say
 from raclette.lab.report.names import capital
 
@@ -64,7 +64,7 @@ def draw(curves: Sequence[Curve], troubles: Sequence[Trouble]) -> str:
     curves = [curve for curve in curves if curve.loads]
     names = list(dict.fromkeys([curve.protocol for curve in curves] + [trouble.protocol for trouble in troubles]))
     series = {name: number % 8 for number, name in enumerate(names)}
-    rate_max = 1.2 * max((curve.most for curve in curves), default=PROCESSOR)
+    rate_max = 1.2 * max((curve.peak_rate for curve in curves), default=CPU_RATE_LIMIT)
     panels = [
         _place_panel(place, [curve for curve in curves if curve.place == place], series, rate_max)
         for place in dict.fromkeys(curve.place for curve in curves)
@@ -127,7 +127,7 @@ def _place_panel(place: Place, curves: Sequence[Curve], series: Mapping[str, int
     axes = _Axes(rate_max, min(latencies) / 1.3, max(latencies) * 1.2, _TOP + _ROW_HEIGHT * len(slow) + 6 * bool(slow))
     parts = [_title(place.name, str(place)), *_grid(axes)]
     for row, curve in enumerate(slow):
-        y, end = _TOP + _ROW_HEIGHT * row + 6, axes.x(curve.most)
+        y, end = _TOP + _ROW_HEIGHT * row + 6, axes.x(curve.peak_rate)
         parts.append(f'<path class="s{series[curve.protocol]}" d="M{_LEFT} {y}H{end:.1f}"/>')
         parts.append(_text(end + 6, y + 4, f"{curve.protocol}, after {say(curve.latency_ms, 'ms')}"))
     for curve in quick:
@@ -150,7 +150,7 @@ def _error_bars(curve: Curve, axes: _Axes, colour: int) -> Iterator[str]:
 
 
 def _grid(axes: _Axes) -> Iterator[str]:
-    """Draw grid lines, axis labels, and a line at `PROCESSOR`, the rate that one CPU core is assumed to execute."""
+    """Draw grid lines, axis labels, and a line at `CPU_RATE_LIMIT`, the rate that one core is assumed to execute."""
     bottom, right_x = PANEL_HEIGHT - _BOTTOM, PANEL_WIDTH - _RIGHT
     for value in _ticks(axes.low, axes.high):
         y = axes.y(value)
@@ -160,7 +160,7 @@ def _grid(axes: _Axes) -> Iterator[str]:
     for power in range(round(log10(_IDLE_RATE)), floor(log10(axes.right)) + 1):
         text = "idle" if 10**power == _IDLE_RATE else f"{10**power:,}"
         yield _text(axes.x(10**power), bottom + 16, text, "soft middle")
-    cpu_limit_x = axes.x(PROCESSOR)
+    cpu_limit_x = axes.x(CPU_RATE_LIMIT)
     yield f'<path class="core" d="M{cpu_limit_x:.1f} {axes.top:.1f}V{bottom}"/>'
     yield _text(cpu_limit_x - 4, bottom - 5, "one core, assumed", "soft end")
     yield _text((_LEFT + right_x) / 2, bottom + 32, "transactions a second", "soft middle")

@@ -1,10 +1,10 @@
 """Advice, tables and report page of `raclette lab compare --which`.
 
 `choice.py` supplies the measurements. A *place* is a simulated network. A `Curve` has one protocol's `loads` there:
-points of rate and latency, from the idle network up to the highest sustained rate, `most`. Its `asked` is the point at
-the user's `rate` (0: none given). If nothing was measured, it has no loads, and `why` says why. A `Trouble` has the
-longest waits while the leader crashes (`died_ms`) or equivocates (`lied_ms`). Most runs simulate only *engines*, the
-consensus state machines, instead of whole nodes.
+points of rate and latency, from the idle network up to the highest sustained rate, `peak_rate`. Its `asked` is the
+point at the user's `rate` (0: none given). If nothing was measured, it has no loads, and `why` says why. A `Trouble`
+has the longest waits while the leader crashes (`died_ms`) or equivocates (`lied_ms`). Most runs simulate only
+*engines*, the consensus state machines, instead of whole nodes.
 
 `say` formats a number with its unit, and `listed` joins names as in a sentence.
 """
@@ -19,7 +19,16 @@ from typing import Any
 import orjson
 
 from raclette.lab.compare import timeouts
-from raclette.lab.compare.choice import MINED_PARTS, PROCESSOR, STEP, TROUBLED, Curve, Load, Place, Trouble
+from raclette.lab.compare.choice import (
+    CPU_RATE_LIMIT,
+    FAULT_RUN_S,
+    LOAD_RESOLUTION,
+    MINED_LOAD_FRACTIONS,
+    Curve,
+    Load,
+    Place,
+    Trouble,
+)
 from raclette.lab.compare.choice_picture import draw
 from raclette.lab.compare.ranking import Leaders, leaders
 from raclette.lab.figures.amounts import say
@@ -99,10 +108,10 @@ def _best_in(place: Place, curves: Sequence[Curve], rate: float) -> tuple[str, s
         values = _format_range([_format_latency(replace(loads[name], low_ms=None)) for name in ranking.best])
         others = f", with {len(ranking.undecided)} undecided" if ranking.undecided else ""
         latency = f"{listed(ranking.best)} ({values}){others}"
-    limits = {curve.protocol: curve.most for curve in curves if curve.place == place and curve.loads}
-    # Limits are found only to within the fraction `STEP`, so those that close to the highest are tied. `leaders`
-    # prefers low values, hence the reciprocal; `single` makes an estimate without an interval.
-    highest = leaders({name: single(1 / limit) for name, limit in limits.items()}, tie=1 / (1 - STEP)).best
+    limits = {curve.protocol: curve.peak_rate for curve in curves if curve.place == place and curve.loads}
+    # Limits are found only to within the fraction `LOAD_RESOLUTION`, so those that close to the highest are tied.
+    # `leaders` prefers low values, hence the reciprocal; `single` makes an estimate without an interval.
+    highest = leaders({name: single(1 / limit) for name, limit in limits.items()}, tie=1 / (1 - LOAD_RESOLUTION)).best
     amount = _format_range([_format_rate(limits[name]) for name in reversed(highest)])
     return latency, f"{listed([name for name in limits if name in highest])} ({amount} transactions/s)"
 
@@ -113,9 +122,9 @@ def _format_range(ascending: Sequence[str]) -> str:
 
 def _caveats(curves: Sequence[Curve]) -> Iterator[str]:
     """Name the protocols that were not loaded to their limit, and those of which only engines ran at the rate."""
-    # Protocols whose blocks are final by depth are loaded only to the fractions `MINED_PARTS` of their limit.
+    # Protocols whose blocks are final by depth are loaded only to the fractions `MINED_LOAD_FRACTIONS` of their limit.
     if mined := dict.fromkeys(curve.protocol for curve in curves if curve.by_depth):
-        percentage = f"{100 * MINED_PARTS[-1]:.0f} %"
+        percentage = f"{100 * MINED_LOAD_FRACTIONS[-1]:.0f} %"
         yield f"The loads of {listed(list(mined))} end at {percentage} of what full blocks carried in one run."
     if names := dict.fromkeys(curve.protocol for curve in curves if curve.asked and not curve.asked.whole_nodes):
         yield f"At that rate only the engines of {listed(list(names))} ran; whole nodes can be slower."
@@ -125,10 +134,10 @@ def trouble_conditions(troubles: Sequence[Trouble]) -> str:
     """Describe the runs with a faulty leader."""
     over_tolerance = [trouble.protocol for trouble in troubles if trouble.beyond]
     excess = f" One liar is more than {listed(over_tolerance)} can tolerate there." if over_tolerance else ""
-    # A run lasts `TROUBLED` seconds, and the crash its middle third.
+    # A run lasts `FAULT_RUN_S` seconds, and the crash its middle third.
     return (
         f"Faults were run on whole nodes with {troubles[0].place}, at one transaction a second. The faulty leader "
-        f"was node 0, which under mining is just one miner. Its crash lasted {TROUBLED // 3} s, and a client tried "
+        f"was node 0, which under mining is just one miner. Its crash lasted {FAULT_RUN_S // 3} s, and a client tried "
         f"another node after {Workload().patience // SECOND} s.{excess}"
     )
 
@@ -138,14 +147,14 @@ def _cpu_sentence(curves: Sequence[Curve]) -> str:
     peak_rates: dict[str, float] = {}
     for curve in curves:
         if curve.loads:
-            peak_rates[curve.protocol] = max(peak_rates.get(curve.protocol, 0), curve.most)
-    below_cpu_limit = [name for name, speed in peak_rates.items() if speed < PROCESSOR]
+            peak_rates[curve.protocol] = max(peak_rates.get(curve.protocol, 0), curve.peak_rate)
+    below_cpu_limit = [name for name, speed in peak_rates.items() if speed < CPU_RATE_LIMIT]
     below = (
         f"; {listed(below_cpu_limit)} {'stays' if len(below_cpu_limit) == 1 else 'stay'} below that in every network"
         if below_cpu_limit
         else ""
     )
-    return f"Assumed, not simulated: one core executes {_format_rate(PROCESSOR)} transactions/s{below}."
+    return f"Assumed, not simulated: one core executes {_format_rate(CPU_RATE_LIMIT)} transactions/s{below}."
 
 
 def _most_often_fastest(curves: Sequence[Curve], places: Sequence[Place], rate: float) -> tuple[list[str], int]:
@@ -161,7 +170,7 @@ def _fault_sentences(
     """Describe the waits after a leader fault: the shortest, and those of the `best` protocols."""
     waits = sorted((wait, trouble.protocol) for trouble in troubles if (wait := wait_of(trouble)) is not None)
     if waits:
-        timeout = {trouble.protocol: timeouts.beside(trouble.timeout_ms) for trouble in troubles}
+        timeout = {trouble.protocol: timeouts.timeout_suffix(trouble.timeout_ms) for trouble in troubles}
         _, quickest = waits[0]
         phrases = [f"{say(wait, 'ms')} with {name}{timeout[name]}" for wait, name in waits if name in (quickest, *best)]
         yield f"When the leader {fault}, the longest wait is {listed(phrases)}."
@@ -197,7 +206,7 @@ def table(curves: Sequence[Curve]) -> list[tuple[str, ...]]:
             curve.protocol,
             _format_latency(curve.loads[0]) if curve.loads else "-",
             _format_latency(curve.loads[-1]) if curve.loads else "-",
-            _format_rate(curve.most) if curve.loads else "-",
+            _format_rate(curve.peak_rate) if curve.loads else "-",
         )
         for curve in curves
     ]
@@ -208,7 +217,7 @@ def asked_table(curves: Sequence[Curve], rate: float = 0) -> list[tuple[str, ...
 
     def cells(curve: Curve) -> tuple[str, str]:
         if (load := curve.asked) is None:
-            return f"above the {int(curve.most):,}/s measured" if rate > curve.most else "not sustained", "-"
+            return f"above the {int(curve.peak_rate):,}/s measured" if rate > curve.peak_rate else "not sustained", "-"
         return _format_latency(load), "whole nodes" if load.whole_nodes else "engines"
 
     return [(curve.place.name, curve.protocol, *cells(curve)) for curve in curves if curve.loads]
@@ -239,7 +248,7 @@ def to_json(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 
     return {
         "advice": list(advice(curves, troubles, rate)),
         "best": best_table(curves, rate),
-        "processor": PROCESSOR,
+        "processor": CPU_RATE_LIMIT,
         "curves": [curve.to_json() for curve in curves],
         "troubles": [trouble.to_json() for trouble in troubles],
     }

@@ -21,7 +21,7 @@ from raclette.lab.compare import timeouts
 from raclette.lab.compare.choice import MORE_PLACES, PLACES
 from raclette.lab.compare.choice_report import BEST_HEAD
 from raclette.lab.compare.plan import CASES
-from raclette.lab.compare.ranking import number
+from raclette.lab.compare.ranking import format_mean
 from raclette.lab.compare.run import Row, Summary, summarise
 from raclette.lab.report.names import capital, counted
 from raclette.primitives.errors import ConfigError
@@ -69,11 +69,11 @@ def table(rows: Sequence[Row]) -> str:
         cells = [
             f"`{summary.protocol}`",
             summary.finality,  # how blocks become final, such as "certificate"
-            number(summary, "latency_p50_ms", interval=True),
-            *(number(summary, name) for name in ("latency_p99_ms", "messages_per_block", "bytes_per_block")),
+            format_mean(summary, "latency_p50_ms", interval=True),
+            *(format_mean(summary, name) for name in ("latency_p99_ms", "messages_per_block", "bytes_per_block")),
             timeouts.cell(summary.timeout_ms, summary.timeout_parameter),
-            *(number(summaries[summary.protocol, case], "pause_s") for case in CASES),
-            number(summaries[summary.protocol, "liar"], "latency_p50_ms"),
+            *(format_mean(summaries[summary.protocol, case], "pause_s") for case in CASES),
+            format_mean(summaries[summary.protocol, "liar"], "latency_p50_ms"),
         ]
         lines.append(f"| {' | '.join(cells)} |")
     return "\n".join(lines)
@@ -95,7 +95,7 @@ def with_medians(overview: str, found: Sequence[Summary]) -> str:
             # Group 1 is the row from "| [`protocol`]" up to its last cell. The time after it is like "80 ms" or "1 min
             # 5 s".
             row = rf"(?m)^(\| \[`{re.escape(summary.protocol)}`\].*\| )[\d.]+ (?:ms|s|min(?: \d+ s)?)(?=[^|]*\|$)"
-            overview = re.sub(row, rf"\g<1>{number(summary, 'latency_p50_ms')}", overview)
+            overview = re.sub(row, rf"\g<1>{format_mean(summary, 'latency_p50_ms')}", overview)
     return overview
 
 

@@ -14,7 +14,7 @@ import orjson
 
 from raclette.lab.compare import timeouts
 from raclette.lab.compare.plan import CASES, Comparison, parameters_of
-from raclette.lab.compare.ranking import QUESTIONS, number, rank
+from raclette.lab.compare.ranking import QUESTIONS, format_mean, rank
 from raclette.lab.compare.run import PERCENTS, QUANTITIES, Row, Summary, summarise
 from raclette.lab.figures import Axis, Bars, Dots, Figure, Line
 from raclette.lab.figures.amounts import say
@@ -69,7 +69,7 @@ def costs(summaries: Sequence[Summary]) -> list[tuple[str, ...]]:
         "bytes_per_transaction",
     )
     return [
-        (summary.protocol, summary.finality, *(number(summary, name, interval=name == names[0]) for name in names))
+        (summary.protocol, summary.finality, *(format_mean(summary, name, interval=name == names[0]) for name in names))
         for summary in summaries
         if summary.case == "calm"
     ]
@@ -83,10 +83,10 @@ def trouble(summaries: Sequence[Summary]) -> list[tuple[str, ...]]:
             summary.case,
             f"{summary.held} of {summary.runs}",
             f"{summary.final} of {summary.submitted}",
-            number(summary, "pause_s", interval=True),
+            format_mean(summary, "pause_s", interval=True),
             timeouts.cell(summary.timeout_ms, summary.timeout_parameter),
-            number(summary, "latency_p50_ms"),
-            number(summary, "latency_p99_ms"),
+            format_mean(summary, "latency_p50_ms"),
+            format_mean(summary, "latency_p99_ms"),
             str(summary.evidence),
             remark(summary),
         )

@@ -173,7 +173,7 @@ def block_time(protocol: str, parameters: Mapping[str, Any]) -> int:
     return max(int(resolved["block_interval_s"]) * SECOND, int(resolved.get("window_ms", 0)) * MILLISECOND)
 
 
-def aftermath(protocol: str, parameters: Mapping[str, Any], depth: int) -> int:
+def finality_allowance(protocol: str, parameters: Mapping[str, Any], depth: int) -> int:
     """Return the most virtual ns that a transaction may take to be mined, and to get `depth` blocks on top."""
     return FINALITY_TIME_FACTOR * (depth + 1) * block_time(protocol, parameters)
 

@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass, field
 from statistics import median
 from typing import Any
 
-from raclette.lab.compare.plan import DEPTH_DEFAULT, aftermath, block_time
+from raclette.lab.compare.plan import DEPTH_DEFAULT, block_time, finality_allowance
 from raclette.lab.measured_runs import each_run
 from raclette.lab.tolerance import too_many
 from raclette.lab.workers import Died
@@ -37,8 +37,8 @@ PAYMENTS = 12
 PACE_HOPS, PACE_MIN = 16, SECOND
 # Without certificates, payments are also at least this many block times apart.
 PACE_BLOCKS = 8
-# Time limit after the last payment: in hops, and its minimum in ns. Without certificates it is at least `aftermath`, a
-# generous time for mining `depth` more blocks.
+# Time limit after the last payment: in hops, and its minimum in ns. Without certificates it is at least
+# `finality_allowance`, a generous time for mining `depth` more blocks.
 PATIENCE_HOPS, PATIENCE_MIN = 400, 2 * MINUTE
 # Bandwidth of each member's uplink, high enough to add nothing to a hop.
 BITS_PER_SECOND = 10**9
@@ -159,7 +159,7 @@ def _waits(case: Case) -> tuple[list[float], int]:
     hop_ns, block_ns = case.hop_ms * MILLISECOND, block_time(case.protocol, case.parameters)
     pace_ns = max(PACE_BLOCKS * block_ns if depth else PACE_MIN, PACE_HOPS * hop_ns)
     timeout_ns = max(
-        PATIENCE_MIN, PATIENCE_HOPS * hop_ns, aftermath(case.protocol, case.parameters, depth) if depth else 0
+        PATIENCE_MIN, PATIENCE_HOPS * hop_ns, finality_allowance(case.protocol, case.parameters, depth) if depth else 0
     )
     # Spread the offline members evenly, starting with node 0, the first leader.
     offline = [index * case.nodes // case.offline for index in range(case.offline)]

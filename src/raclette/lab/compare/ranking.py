@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from raclette.lab.compare.run import QUANTITIES, Summary
-from raclette.lab.compare.timeouts import beside
+from raclette.lab.compare.timeouts import timeout_suffix
 from raclette.lab.figures.amounts import say
 from raclette.lab.report.names import listed
 from raclette.lab.report.statistics import Estimate, difference
@@ -87,7 +87,7 @@ def leaders(
     return Leaders(unbeaten, [name for name in equal if costs[name].high <= _WIDE_INTERVAL_FACTOR * costs[name].value])
 
 
-def number(summary: Summary, quantity: str, *, interval: bool = False) -> str:
+def format_mean(summary: Summary, quantity: str, *, interval: bool = False) -> str:
     """Format the mean, with its `interval` if wanted and visible after rounding; a dash if it was not measured."""
     estimate = summary.estimates.get(quantity)
     if estimate is None:
@@ -118,9 +118,8 @@ def _verdict(ranked: Sequence[Summary], question: Question) -> str:
     """Name the winner and the runner-up, or say why there is no winner. `ranked` is sorted best first."""
 
     def describe(summary: Summary) -> str:
-        # `beside` gives a suffix such as " (timeout 2 s)".
-        timeout = beside(summary.timeout_ms) if question.case in _CASES_WITH_TIMEOUT else ""
-        return number(summary, question.quantity, interval=True) + timeout
+        timeout = timeout_suffix(summary.timeout_ms) if question.case in _CASES_WITH_TIMEOUT else ""
+        return format_mean(summary, question.quantity, interval=True) + timeout
 
     def describe_all(group: Sequence[Summary]) -> str:
         return listed([f"{describe(summary)} for {summary.protocol}" for summary in group])

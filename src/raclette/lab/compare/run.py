@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
 from typing import Any
 
-from raclette.lab.compare.plan import Comparison, Job, aftermath, case_of, jobs_of
+from raclette.lab.compare.plan import Comparison, Job, case_of, finality_allowance, jobs_of
 from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.measured_runs import each_run
 from raclette.lab.report.statistics import Estimate, mean
@@ -100,7 +100,7 @@ QUANTITIES: Mapping[str, str] = {
 def run_job(comparison: Comparison, job: Job) -> Row:
     """Run one job; the result is deterministic."""
     case = case_of(comparison, job)
-    simulation, depth = world_of(comparison, case.config)
+    simulation, depth = build_simulation(comparison, case.config)
     report, record = run_until_final(simulation, depth, case.config.duration)
     # In this list, `executed` is the time at which a transaction became final, or `NEVER`.
     transactions = measures.confirmations(record, depth)
@@ -142,11 +142,11 @@ def run_job(comparison: Comparison, job: Job) -> Row:
     )
 
 
-def world_of(comparison: Comparison, config: SimConfig) -> tuple[Simulation, int]:
+def build_simulation(comparison: Comparison, config: SimConfig) -> tuple[Simulation, int]:
     """Build the simulation; return it with its finality depth, which is 0 with certificates.
 
     Only a built node tells whether it uses certificates. If it does not, the simulation is built again with extra time
-    (`aftermath`) for the last transactions to reach the depth.
+    (`finality_allowance`) for the last transactions to reach the depth.
     """
 
     def simulation_of(config: SimConfig) -> Simulation:
@@ -158,7 +158,7 @@ def world_of(comparison: Comparison, config: SimConfig) -> tuple[Simulation, int
     nodes = (host.node for host in simulation.world.hosts if host.honest)
     if any(isinstance(node, Node) and node.engine.needs_certificate for node in nodes):
         return simulation, 0
-    extended_duration = load_end + aftermath(config.protocol, config.parameters, comparison.depth)
+    extended_duration = load_end + finality_allowance(config.protocol, config.parameters, comparison.depth)
     return simulation_of(replace(config, duration=extended_duration)), comparison.depth
 
 
@@ -193,7 +193,7 @@ def is_by_depth(comparison: Comparison) -> bool:
     """Return whether any compared protocol has finality by depth. Raises ConfigError."""
     comparison.validate()
     calm = (case_of(comparison, Job(name, "calm", comparison.first_seed)) for name in comparison.protocols)
-    return any(world_of(comparison, case.config)[1] for case in calm)
+    return any(build_simulation(comparison, case.config)[1] for case in calm)
 
 
 def _describe_finality(depth: int, record: RunRecord) -> str:
@@ -319,4 +319,4 @@ def _values_if_complete(values: Sequence[float | None]) -> list[float]:
     return [] if None in values else [value for value in values if value is not None]
 
 
-__all__ = ["QUANTITIES", "Row", "Summary", "run_comparison", "run_job", "summarise", "world_of"]
+__all__ = ["QUANTITIES", "Row", "Summary", "build_simulation", "run_comparison", "run_job", "summarise"]

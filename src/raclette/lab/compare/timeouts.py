@@ -31,7 +31,7 @@ def timeout_of(protocol: str, parameters: Mapping[str, Any]) -> tuple[float | No
     return factor * value, key if factor == 1 else f"{factor} x {key}"
 
 
-def beside(timeout_ms: float | None) -> str:
+def timeout_suffix(timeout_ms: float | None) -> str:
     """Return a suffix such as " (timeout 2 s)" for the text of a measured pause; "" without a timeout."""
     return "" if timeout_ms is None else f" (timeout {say(timeout_ms, 'ms')})"
 

@@ -4,7 +4,6 @@ The machine executes transactions, system calls, rewards and withdrawals. Blocks
 such as their difficulty, are skipped.
 
 A *machine* is an EVM interpreter, created for one block, and a *refusal* is its reason code for an invalid transaction.
-`octets` parses hex.
 """
 
 import re
@@ -13,10 +12,10 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from raclette.chain.transaction import decode_authored
-from raclette.lab.ethereum.reading import FORKS, Json, blob_base_fee, octets, state_of
+from raclette.lab.ethereum.reading import FORKS, Json, blob_base_fee, hex_to_bytes, state_of
 from raclette.lab.ethereum.state import MemoryState
 from raclette.lab.ethereum.stored_state import StoredState
-from raclette.lab.ethereum.verdict import Case, difference, judge_refusal
+from raclette.lab.ethereum.verdict import Case, difference, refusal_mismatch
 from raclette.ledgers.evm.contract import Environment, Machine, Refusal
 from raclette.ledgers.evm.envelope import message_of, types_of
 from raclette.ledgers.evm.forks import Fork
@@ -28,18 +27,18 @@ from raclette.primitives.hashing import keccak256
 _ETHER, _GWEI = 10**18, 10**9
 # Transition networks switch forks at a height, at a time, or at the first block without difficulty.
 _TRANSITION = re.compile(r"(?P<before>\w+)To(?P<after>\w+)At(?P<what>Time|Diff)?(?P<when>\w+)")
-_BEACON_ROOTS = octets("000f3df6d732807ef1319fb7b8bb8522d0beac02")  # EIP-4788
+_BEACON_ROOTS = hex_to_bytes("000f3df6d732807ef1319fb7b8bb8522d0beac02")  # EIP-4788
 # System contracts for block hashes (EIP-2935), and for requests (EIP-7002, EIP-7251). The second half of each tuple
 # has their addresses in a draft of Prague, which a few fixtures use.
 _BLOCK_HASHES = (
-    octets("0000f90827f1c53a10cb7a02335b175320002935"),
-    octets("0f792be4b0c0cb4dae440ef133e90c0ecd48cccc"),
+    hex_to_bytes("0000f90827f1c53a10cb7a02335b175320002935"),
+    hex_to_bytes("0f792be4b0c0cb4dae440ef133e90c0ecd48cccc"),
 )
 _REQUESTS = (
-    octets("00000961ef480eb55e80d19ad83579a64c007002"),
-    octets("0000bbddc7ce488642fb579f8b00f3a590007251"),
-    octets("0c15f14308530b7cdb8460094bbb9cc28b9aaaaa"),
-    octets("00431f263ce400f4455c2dcf564e53007ca4bbbb"),
+    hex_to_bytes("00000961ef480eb55e80d19ad83579a64c007002"),
+    hex_to_bytes("0000bbddc7ce488642fb579f8b00f3a590007251"),
+    hex_to_bytes("0c15f14308530b7cdb8460094bbb9cc28b9aaaaa"),
+    hex_to_bytes("00431f263ce400f4455c2dcf564e53007ca4bbbb"),
 )
 
 
@@ -75,13 +74,13 @@ def block_cases(name: str, test: Json) -> Iterator[Case]:
 
 def _run(test: Json, make_machine: MachineFactory) -> str | None:
     """Execute each block on its parent's state; return the first mismatch with the fixture, or None."""
-    genesis = octets(test["genesisBlockHeader"]["hash"])
+    genesis = hex_to_bytes(test["genesisBlockHeader"]["hash"])
     by_hash = {genesis: _ChainState(state_of(test["pre"]), (genesis,))}
     for index, block in enumerate(test["blocks"]):
         expected_exception = block.get("expectException")
         if expected_exception and "TransactionException" not in expected_exception:
             continue
-        fields: list[Any] = rlp.decode_list(octets(block["rlp"]))
+        fields: list[Any] = rlp.decode_list(hex_to_bytes(block["rlp"]))
         header_fields, transactions, uncles, *withdrawals = fields
         header = _parse_header(header_fields)
         parent = by_hash[header.parent]
@@ -92,7 +91,7 @@ def _run(test: Json, make_machine: MachineFactory) -> str | None:
         stored = StoredState(state)
         machine = make_machine(fork, _environment(header, fork, test), stored.reader)
         refusal, gas_used = _execute(machine, fork, header, transactions)
-        error = judge_refusal(refusal, expected_exception)
+        error = refusal_mismatch(refusal, expected_exception)
         if error is None and refusal is None:
             _finish_block(machine, fork, header, uncles, withdrawals)
             changes = machine.changes()
@@ -101,7 +100,7 @@ def _run(test: Json, make_machine: MachineFactory) -> str | None:
             if gas_used != header.gas_used:
                 error = f"{gas_used} gas used instead of {header.gas_used}"
             elif state.root() != header.state_root:
-                is_last = header.hash == octets(test["lastblockhash"])
+                is_last = header.hash == hex_to_bytes(test["lastblockhash"])
                 error = f"another state: {difference(state, test.get('postState') if is_last else None)}"
             else:
                 error = stored.write_and_compare(changes, header.state_root)

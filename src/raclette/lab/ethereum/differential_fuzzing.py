@@ -14,7 +14,7 @@ from itertools import zip_longest
 from typing import Any, NamedTuple
 
 from raclette.lab.ethereum.guard_pages import SIDES, fence
-from raclette.lab.ethereum.programs import RandomCase, RandomTransaction, plot_of
+from raclette.lab.ethereum.programs import RandomCase, RandomTransaction, generate_case
 from raclette.lab.workers import Died, Workers
 from raclette.ledgers.evm.contract import Message
 from raclette.ledgers.evm.forks import Fork
@@ -72,10 +72,10 @@ def difference(case: RandomCase, against: str = PLAIN) -> tuple[str, str] | None
         from raclette.lab.ethereum.py_evm_comparison import difference_from_py_evm
 
         mismatch = difference_from_py_evm(case)
-        return (plain(mismatch[0]), plain(mismatch[1])) if mismatch else None
+        return (format_value(mismatch[0]), format_value(mismatch[1])) if mismatch else None
     for expected, actual in zip_longest(execute_case(case, "plain"), _native_outputs(case)):
         if expected != actual:
-            return plain(expected), plain(actual)
+            return format_value(expected), format_value(actual)
     return None
 
 
@@ -153,20 +153,20 @@ def describe(case: RandomCase) -> str:
 def _format_message(message: Message) -> str:
     """Format a message's non-empty fields."""
     return ", ".join(
-        f"{name} {plain(value)}" for name, value in message._asdict().items() if value or name in ("to", "nonce")
+        f"{name} {format_value(value)}" for name, value in message._asdict().items() if value or name in ("to", "nonce")
     )
 
 
-def plain(value: Any) -> str:
+def format_value(value: Any) -> str:
     """Format a value, with all nested bytes in hex."""
     if isinstance(value, bytes):
         return f"0x{value.hex()}"
     if isinstance(value, dict):
-        return "{" + ", ".join(f"{plain(key)}: {plain(entry)}" for key, entry in value.items()) + "}"
+        return "{" + ", ".join(f"{format_value(key)}: {format_value(entry)}" for key, entry in value.items()) + "}"
     if isinstance(value, tuple):
         names = getattr(value, "_fields", ())
         parts = [f"{name}=" for name in names] or [""] * len(value)
-        return f"({', '.join(name + plain(part) for name, part in zip(parts, value, strict=True))})"
+        return f"({', '.join(name + format_value(part) for name, part in zip(parts, value, strict=True))})"
     return str(value)
 
 
@@ -180,7 +180,7 @@ def run(task: Task) -> list[int]:
     """Return the task's seeds on which the machines disagree. Guard pages stay enabled in this process afterwards."""
     if task.fence:
         fence(task.fence)
-    return [seed for seed in range(task.first, task.end) if difference(plot_of(seed), task.against)]
+    return [seed for seed in range(task.first, task.end) if difference(generate_case(seed), task.against)]
 
 
 def failing_seeds(tasks: Iterator[Task], jobs: int) -> Iterator[int]:
@@ -210,7 +210,7 @@ def shrink_and_report(seed: int, against: str = PLAIN, side: str | None = None) 
             _, result = next(worker.run(iter([case])))
             return result
 
-        shrunk = shrink(plot_of(seed), lambda case: compare_in_worker(case) is not None)
+        shrunk = shrink(generate_case(seed), lambda case: compare_in_worker(case) is not None)
         mismatch = compare_in_worker(shrunk)
     expected, actual = mismatch if isinstance(mismatch, tuple) else ("", str(mismatch))
     return f"seed {seed}\n  {against + ':':7} {expected[:600]}\n  native: {actual[:600]}\n  {describe(shrunk)}"

@@ -112,7 +112,7 @@ class RandomCase(NamedTuple):
         return state
 
 
-def plot_of(seed: int) -> RandomCase:
+def generate_case(seed: int) -> RandomCase:
     """Generate the test case of a seed, deterministically."""
     random = Random(seed)
     fork = random.choice((NEWEST, NEWEST, *Fork))

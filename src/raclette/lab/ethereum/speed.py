@@ -140,7 +140,7 @@ def _prepare(name: str, state: MemoryState) -> Prepare:
     return prepare
 
 
-def measure_works(size: int, seconds: float) -> dict[str, dict[str, Throughput]]:
+def measure_workloads(size: int, seconds: float) -> dict[str, dict[str, Throughput]]:
     """Measure each machine on each workload, with `size` transactions per block; includes py-evm if installed.
 
     The best of several runs counts, since other processes can only slow a run down.

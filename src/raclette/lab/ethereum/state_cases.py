@@ -1,7 +1,6 @@
 """Ethereum's state tests: one transaction on a given state, with the expected state root and logs.
 
 A *machine* is an EVM interpreter, created for one block, and a `Refusal` is its reason code for an invalid transaction.
-`number` and `octets` parse the fixture's hex as an integer and as bytes.
 """
 
 from collections.abc import Callable, Iterator
@@ -11,14 +10,14 @@ from raclette.lab.ethereum.reading import (
     FORKS,
     Json,
     blob_base_fee,
+    hex_to_bytes,
+    hex_to_int,
     logs_hash,
-    number,
-    octets,
     state_of,
     transaction_of,
 )
 from raclette.lab.ethereum.stored_state import StoredState
-from raclette.lab.ethereum.verdict import Case, difference, judge_refusal
+from raclette.lab.ethereum.verdict import Case, difference, refusal_mismatch
 from raclette.ledgers.evm.contract import Changes, Environment, Message, Refusal, Result
 from raclette.ledgers.evm.envelope import message_of, types_of
 from raclette.ledgers.evm.forks import Fork
@@ -38,34 +37,34 @@ def _run(test: Json, fork: str, expected: Json, make_machine: MachineFactory) ->
     state = state_of(test["pre"])
     previous = test["env"].get("previousHash")
     # State tests have no chain. Unless they give a hash, a block's hash is that of its number in decimal.
-    state.block_hash = lambda number: octets(previous) if previous else keccak256(str(number).encode())
+    state.block_hash = lambda height: hex_to_bytes(previous) if previous else keccak256(str(height).encode())
     # The machine reads a copy of the state in a node's storage format, whose root is checked last.
     stored = StoredState(state)
     machine = make_machine(FORKS[fork], _environment(test, fork), stored.reader)
     result = _transact(test, FORKS[fork], expected["indexes"], machine.transact)
     changes = machine.changes() if isinstance(result, Result) else Changes({}, {})
     state.apply(changes)
-    error = judge_refusal(None if isinstance(result, Result) else result, expected.get("expectException"))
-    if error is None and state.root() != octets(expected["hash"]):
+    error = refusal_mismatch(None if isinstance(result, Result) else result, expected.get("expectException"))
+    if error is None and state.root() != hex_to_bytes(expected["hash"]):
         error = f"another state: {difference(state, expected.get('state'))}"
     logs = result.logs if isinstance(result, Result) else ()
-    if error is None and logs_hash(logs) != octets(expected["logs"]):
+    if error is None and logs_hash(logs) != hex_to_bytes(expected["logs"]):
         error = f"other logs: {logs}"
-    return error or stored.write_and_compare(changes, octets(expected["hash"]))
+    return error or stored.write_and_compare(changes, hex_to_bytes(expected["hash"]))
 
 
 def _environment(test: Json, fork: str) -> Environment:
     env, config = test["env"], test.get("config", {})
     return Environment(
-        number=number(env["currentNumber"]),
-        timestamp=number(env["currentTimestamp"]),
-        beneficiary=octets(env["currentCoinbase"]),
-        gas_limit=number(env["currentGasLimit"]),
-        base_fee=number(env.get("currentBaseFee")),
-        random=number(env.get("currentRandom")).to_bytes(32),
-        difficulty=number(env.get("currentDifficulty")),
-        chain_id=number(config.get("chainid", "0x1")),
-        blob_base_fee=blob_base_fee(number(env.get("currentExcessBlobGas")), fork, config.get("blobSchedule", {})),
+        number=hex_to_int(env["currentNumber"]),
+        timestamp=hex_to_int(env["currentTimestamp"]),
+        beneficiary=hex_to_bytes(env["currentCoinbase"]),
+        gas_limit=hex_to_int(env["currentGasLimit"]),
+        base_fee=hex_to_int(env.get("currentBaseFee")),
+        random=hex_to_int(env.get("currentRandom")).to_bytes(32),
+        difficulty=hex_to_int(env.get("currentDifficulty")),
+        chain_id=hex_to_int(config.get("chainid", "0x1")),
+        blob_base_fee=blob_base_fee(hex_to_int(env.get("currentExcessBlobGas")), fork, config.get("blobSchedule", {})),
     )
 
 
@@ -84,4 +83,4 @@ def _transact(
     )
     if transaction.type not in types_of(fork):
         return "type-not-supported"
-    return transact(message_of(octets(fields["sender"]), transaction))
+    return transact(message_of(hex_to_bytes(fields["sender"]), transaction))

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from functools import partial
 
 from raclette.chain.transaction import decode_authored
-from raclette.lab.ethereum.reading import FORKS, Json, number, octets
+from raclette.lab.ethereum.reading import FORKS, Json, hex_to_bytes, hex_to_int
 from raclette.lab.ethereum.verdict import Case
 from raclette.ledgers.evm.admission import flaw, intrinsic_gas
 from raclette.ledgers.evm.envelope import message_of, types_of
@@ -16,7 +16,7 @@ from raclette.primitives.errors import DecodeError, Refused
 def transaction_cases(name: str, test: Json) -> Iterator[Case]:
     """Yield one case per fork. Nothing is executed, so the cases ignore the EVM interpreter that they are given."""
     for fork, expected in test["result"].items():
-        yield Case(f"{name} {fork}", partial(_run, octets(test["txbytes"]), fork, expected))
+        yield Case(f"{name} {fork}", partial(_run, hex_to_bytes(test["txbytes"]), fork, expected))
 
 
 def _run(raw: bytes, network: str, expected: Json, _: MachineFactory) -> str | None:
@@ -39,5 +39,5 @@ def _run(raw: bytes, network: str, expected: Json, _: MachineFactory) -> str | N
     if refusal is not None:
         return f"refused: {refusal}"
     actual = (hash_, sender, intrinsic_gas(message, fork))
-    wanted = (octets(expected["hash"]), octets(expected["sender"]), number(expected["intrinsicGas"]))
+    wanted = (hex_to_bytes(expected["hash"]), hex_to_bytes(expected["sender"]), hex_to_int(expected["intrinsicGas"]))
     return None if actual == wanted else f"{actual} instead of {wanted}"

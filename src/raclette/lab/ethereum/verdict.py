@@ -7,7 +7,7 @@ reason code for an invalid transaction.
 from collections.abc import Callable
 from typing import NamedTuple
 
-from raclette.lab.ethereum.reading import Json, number, octets
+from raclette.lab.ethereum.reading import Json, hex_to_bytes, hex_to_int
 from raclette.lab.ethereum.state import MemoryState
 from raclette.ledgers.evm.contract import Refusal
 from raclette.ledgers.evm.machines import MachineFactory
@@ -51,7 +51,7 @@ _REFUSALS = {
 }
 
 
-def judge_refusal(refusal: Refusal | None, expected: str | None) -> str | None:
+def refusal_mismatch(refusal: Refusal | None, expected: str | None) -> str | None:
     """Return an error text if the refusal, or its absence, does not match the expected exception."""
     if expected is None:
         return None if refusal is None else f"refused: {refusal}"
@@ -69,7 +69,7 @@ def difference(state: MemoryState, expected: Json | None) -> str:
     """
     if expected is None:
         return "the case has only its root"
-    wanted = {octets(address): account for address, account in expected.items()}
+    wanted = {hex_to_bytes(address): account for address, account in expected.items()}
     differences = []
     for address in sorted(wanted.keys() | state.accounts.keys()):
         record, account = state.accounts.get(address), wanted.get(address)
@@ -78,8 +78,8 @@ def difference(state: MemoryState, expected: Json | None) -> str:
             continue
         have = {"nonce": record.nonce, "balance": record.balance}
         have |= {hex(slot): value for slot, value in state.storage.get(address, {}).items()}
-        want = {"nonce": number(account["nonce"]), "balance": number(account["balance"])}
-        want |= {hex(number(slot)): number(value) for slot, value in account["storage"].items()}
+        want = {"nonce": hex_to_int(account["nonce"]), "balance": hex_to_int(account["balance"])}
+        want |= {hex(hex_to_int(slot)): hex_to_int(value) for slot, value in account["storage"].items()}
         for key in sorted(have.keys() | want.keys()):
             if have.get(key, 0) != want.get(key, 0):
                 differences.append(f"0x{address.hex()} {key}: {have.get(key, 0):#x} instead of {want.get(key, 0):#x}")

@@ -48,7 +48,7 @@ class Clients:
         """Number of transactions that no node has executed."""
         return sum(1 for transaction_hash in self.hashes if transaction_hash not in self._observer.executed)
 
-    def orders(self) -> list[TransactionTimes]:
+    def transaction_times(self) -> list[TransactionTimes]:
         """Return submission and execution times for the run's record."""
         pairs = zip(self._submitted_at, self.hashes, strict=True)
         return [

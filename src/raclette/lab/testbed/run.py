@@ -156,7 +156,7 @@ class _Runner:
         await verdicts.supply(sum(int(entry["balance"], 0) for entry in self._network.genesis.alloc.values()))
         await verdicts.outcomes(config.workload.calls, self._clients.hashes)
         await count_frames(self._network.nodes, self._record)
-        self._record.orders = self._clients.orders()
+        self._record.orders = self._clients.transaction_times()
         self._observer.finish()
         return RunResult(await self._report(verdicts), self._record)
 

@@ -22,21 +22,21 @@ class Verdicts:
 
     def __init__(self, observer: RunObserver, nodes: Sequence[LocalNode]) -> None:
         self.violations: list[dict[str, Any]] = []
-        self._seen = observer  # everything that was seen of the nodes during the run
+        self._observer = observer
         self._nodes = nodes
 
     def _report(self, checker: str, node: int, detail: str) -> None:
         """Record a violation; `node` is -1 if it concerns no particular node."""
-        time = self._seen.now // MILLISECOND
+        time = self._observer.now // MILLISECOND
         self.violations.append({"checker": checker, "time_ms": time, "node": node, "detail": detail})
 
     def agreement(self) -> None:
         """Check that no two nodes finalised different blocks at one height, and that no final block was reverted."""
-        record = self._seen.record
+        record = self._observer.record
         # By height: (block, node) of the first finalisation.
         final: dict[int, tuple[int, int]] = {}
         for _, node, block in record.finals:
-            for ancestor in self._seen.branch(block):
+            for ancestor in self._observer.branch(block):
                 height = record.blocks[ancestor].height
                 first_block, first_node = final.setdefault(height, (ancestor, node))
                 if first_block != ancestor:
@@ -44,15 +44,15 @@ class Verdicts:
                     break
         for node in range(record.nodes):
             highest_final = max((f.block for f in record.finals if f.node == node), default=0, key=self._height)
-            if highest_final not in self._seen.branch(self._seen.head(node)):
+            if highest_final not in self._observer.branch(self._observer.head(node)):
                 self._report("finality-kept", node, f"height {self._height(highest_final)} was final and is reverted")
 
     def exactly_once(self) -> None:
         """Check that no transaction appears twice on a node's branch."""
-        for node in range(self._seen.record.nodes):
+        for node in range(self._observer.record.nodes):
             on_branch: set[str] = set()
-            for block in self._seen.branch(self._seen.head(node)):
-                in_block = self._seen.transactions(block)
+            for block in self._observer.branch(self._observer.head(node)):
+                in_block = self._observer.transactions(block)
                 if on_branch.intersection(in_block) or len(set(in_block)) < len(in_block):
                     self._report("exactly-once", node, f"height {self._height(block)} repeats a transaction")
                     return
@@ -88,8 +88,8 @@ class Verdicts:
 
     def progress(self) -> None:
         """Check that at least one block was made; otherwise the run proves nothing."""
-        if not any(block.height for block in self._seen.record.blocks):
+        if not any(block.height for block in self._observer.record.blocks):
             self._report("progress", -1, "no block was ever made")
 
     def _height(self, block: int) -> int:
-        return self._seen.record.blocks[block].height
+        return self._observer.record.blocks[block].height
