@@ -184,7 +184,7 @@ def test_the_ledger_decides_what_is_sent() -> None:
 
 
 def test_a_comparison_without_protocols_is_refused() -> None:
-    with pytest.raises(ConfigError, match="one at least"):
+    with pytest.raises(ConfigError, match="give one or more different names"):
         run_comparison(Comparison(protocols=()))
 
 

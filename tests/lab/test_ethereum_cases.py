@@ -129,10 +129,10 @@ def state_before():
 @pytest.mark.parametrize(
     ("case", "told"),
     [
-        (state_test(hash=text(bytes(32))), "another state"),
-        (state_test(hash=text(root_after()), logs=text(bytes(32))), "other logs"),
+        (state_test(hash=text(bytes(32))), "wrong state root"),
+        (state_test(hash=text(root_after()), logs=text(bytes(32))), "wrong logs"),
         (state_test(hash=text(root_after()), expectException="TR_NoFunds"), "not refused"),
-        (block_test(root_after()), "block 0: another state"),
+        (block_test(root_after()), "block 0: wrong state root"),
         (transaction_test(**KNOWN | {"intrinsicGas": "0x01"}), "instead of"),
     ],
 )

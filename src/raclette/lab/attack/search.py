@@ -200,7 +200,7 @@ class Search:
             raise self._cannot_model_error(f"honest mining with a share of {share:g} earns {earned:.4f} in the model")
 
     def _cannot_model_error(self, difference: str) -> RuleError:
-        advice = "The fixed strategies run on any rule (raclette docs attacks)"
+        advice = "Simulate one of the fixed strategies instead, which work with any rule (raclette docs attacks)"
         return RuleError(" ".join((f"the search cannot model {self.name}: {difference}.", *self._notes(), advice)))
 
     def _solver_for_depth(self, requested_depth: int | None) -> Solver:
@@ -224,8 +224,9 @@ class Search:
                 last_size = f" (depth {processes[-1].depth} has {len(processes[-1].states):,})" if processes else ""
                 raise TooLarge(
                     f"the state space of {self.name} is too large: "
-                    f"depth {requested_depth or depth} has {error}{last_size}; accepted "
-                    f"are {states_max:,}. Lower or omit --depth, or give the rule a summary (raclette docs attacks)"
+                    f"depth {requested_depth or depth} has {error}{last_size}; "
+                    f"the limit is {states_max:,}. Lower or omit --depth, or give the rule a `summary` method "
+                    "(raclette docs attacks)"
                 ) from None
             processes.append(self._solvers[depth].process)
         return self._solvers[processes[-1].depth]
@@ -283,8 +284,8 @@ class Search:
                 raise RuleError(f"{name}.summary is equal for two races with different futures: {example}")
             if races.detail.history == _HISTORY_MAX:
                 raise RuleError(
-                    f"{name} depends on more than a race and the {_HISTORY_MAX} blocks below it; expected a `summary` "
-                    f"that includes the rest. Two races with different futures: {example}"
+                    f"{name} depends on more than a race and the {_HISTORY_MAX} blocks below it; give it a `summary` "
+                    f"method that includes everything it depends on. Two races with different futures: {example}"
                 )
             races.detail = replace(races.detail, history=races.detail.history + 1)
 
@@ -294,8 +295,8 @@ class Search:
         modelled_ancestors = _HISTORY_MAX + (races.rule.reference_depth if races.rule.references_max else 0)
         # Each note is mapped to the condition under which it applies.
         notes = {
-            f"The state space is too large to search whole. Searched were all races of up to {depth} blocks and the "
-            "likeliest longer ones. A better attack may exist.": is_partial,
+            f"The state space is too large to search completely. The search covered all races of up to {depth} "
+            "blocks and the likeliest longer ones. A better attack may exist.": is_partial,
             f"The rule reads heights; all races begin just above height {ANCESTORS}. If it changes at another height, "
             "search each version alone.": races.reads_heights,
             f"The rule reads {races.reach} blocks below a fork. The search includes payments that every block makes "
@@ -306,8 +307,8 @@ class Search:
             "one that knows more may exceed the bound.": isinstance(races, HashRaces),
             "The rule sets its own difficulty; the search gives all blocks equal work.": races.has_own_difficulty,
             "The rule reads times; the search puts all blocks one interval apart.": races.detail.times,
-            "The rule reads arrivals; the search gives all honest miners those of the miners that receive honest "
-            "blocks first. With gamma above 0 a simulation can therefore differ.": races.detail.arrivals
+            "The rule reads arrivals; the search uses the same arrival times for all honest miners, as if each "
+            "received honest blocks first. With gamma above 0 a simulation can therefore differ.": races.detail.arrivals
             and races.gamma > 0,
             "Moves after which honest miners stay divided beyond their next block were left out.": races.omits_moves,
         }

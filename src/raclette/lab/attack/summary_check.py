@@ -100,7 +100,7 @@ def _describe_difference(
     events = next(events for events in (*first, *second) if first.get(events) != second.get(events))
     then = f"Then '{', '.join(events)}'"
     if events not in first or events not in second:
-        return f"{then} is a distinct continuation only of ({1 if events in first else 2})"
+        return f"{then} is a distinct next step only in race ({1 if events in first else 2})"
     names = ("probability", "rewards (attacker's, all)", "next state")
     name, one, two = next(row for row in zip(names, first[events], second[events], strict=True) if row[1] != row[2])
     return f"{then} differs in its {name}: {one} and {two}"

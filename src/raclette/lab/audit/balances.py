@@ -143,7 +143,7 @@ def _apply_payment(rows: Sequence[Row], block: PaidBlock, payment: Payment) -> N
     payer = rows[payment.payer]
     payer.paid += payment.amount + payment.fee
     if payer.computed < 0:
-        payer.reasons.append(f"block {block.number}: spends {format_amount(-payer.computed)} more than there is")
+        payer.reasons.append(f"block {block.number}: spends {format_amount(-payer.computed)} more than it owns")
     rows[payment.receiver].received += payment.amount
     rows[block.miner].earned += payment.fee
 

@@ -23,10 +23,11 @@ HEAD = ("node", *AMOUNTS, "double spends", "balance")
 # Most curves in the plot. The last nodes are shown, since they are the double spenders.
 LINES_MAX = 10
 METHOD = (
-    "Paid includes the fees that a node paid, earned are the rewards and fees of its own blocks. A double spend is a "
-    "second payment with the same money, sent to another node at the same moment. A balance is legal if the chain has "
-    "each payment once, no two that spend the same money, none of more than there was, and if the state has what they "
-    "add up to. This is computed from the signed payments, not by the ledger."
+    "The column 'paid' includes the node's fees, and 'earned' is the rewards and fees of its own blocks. A double "
+    "spend is a second payment with the same money, sent to another node at the same moment. A balance is legal if "
+    "the chain contains each payment only once, no two payments spend the same money, no payment exceeds the payer's "
+    "funds, and the balance in the state equals the computed total. That total comes from the signed payments, not "
+    "from the ledger."
 )
 
 

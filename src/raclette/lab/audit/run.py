@@ -61,7 +61,7 @@ class Plan:
         if not 3 <= self.nodes <= NODES_MAX:
             raise ConfigError(f"nodes: {self.nodes}; accepted are 3 to {NODES_MAX}")
         if not 0 <= self.spenders <= self.nodes:
-            raise ConfigError(f"spenders: {self.spenders}; accepted are 0 to {self.nodes}, as many as there are nodes")
+            raise ConfigError(f"spenders: {self.spenders}; accepted are 0 to {self.nodes}, the number of nodes")
         if not 1 <= self.blocks <= BLOCKS_MAX:
             raise ConfigError(f"blocks: {self.blocks}; accepted are 1 to {BLOCKS_MAX}")
         check_ledger(self.ledger)
@@ -196,7 +196,7 @@ class AuditRun(Simulation):
         view = self._lowest()
         state = view.state(view.head.hash)
         if state is None:
-            raise Misuse(f"the state of block {view.head.number} is not there")
+            raise Misuse(f"the state of block {view.head.number} is missing on the audited node")
         # A node owns two accounts: that of its wallet, and that of its block rewards.
         final = [
             sum(self._ledger.query("balance", [account], state) for account in (sample_key(node).address, miner))
@@ -209,7 +209,7 @@ class AuditRun(Simulation):
             header = view.canonical(number)
             block = view.block(header.hash) if header is not None else None
             if header is None or block is None:
-                raise Misuse(f"block {number} is not there")
+                raise Misuse(f"block {number} is missing on the audited node")
             reward = view.reward(header)
             others = [(self._miners[account], amount) for account, amount in other_parts(reward)]
             yield PaidBlock(number, self._miners[header.beneficiary], own_part(reward), block.transactions, others)

@@ -123,7 +123,7 @@ def renew(root: Path, folder: Path) -> None:
 
 if __name__ == "__main__":
     if not sys.argv[1:]:
-        sys.exit("no folder given; expected folders of `raclette lab compare --out`")
+        sys.exit("no folder given; name one or more folders that `raclette lab compare --out` has written")
     try:
         for argument in sys.argv[1:]:
             renew(Path(), Path(argument))

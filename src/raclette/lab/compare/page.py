@@ -111,8 +111,8 @@ def caveats(rows: Sequence[Row]) -> Iterator[str]:
     calm = (row for row in rows if row.case == "calm" and row.blocks is not None)
     if short := dict.fromkeys(row.protocol for row in calm if (row.blocks or 0) < STEADY_BLOCKS):
         yield (
-            f"The load was too short for a steady throughput and traffic of {listed(list(short))}: a run made under "
-            f"{STEADY_BLOCKS} blocks meanwhile. Raise --seconds."
+            f"The load was too short to measure the throughput and traffic of {listed(list(short))} reliably: a run "
+            f"made fewer than {STEADY_BLOCKS} blocks under load. Raise --seconds."
         )
     if ends := [row.virtual_s for row in rows if not row.recovered and row.virtual_s]:
         yield f"{counted(len(ends), 'run')} ended with waiting transactions, after at least {say(min(ends), 's')}."
@@ -125,7 +125,7 @@ def method(comparison: Comparison) -> str:
     intervals = (
         f"Numbers are means of {comparison.seeds} seeds, with 95 % confidence intervals in brackets."
         if comparison.seeds > 1
-        else "One seed gives no confidence intervals; --seeds 3 does."
+        else "One seed gives no confidence intervals; use --seeds 3 to get them."
     )
     return f"{warm_up if comparison.warm_up_s else ''}{window}{intervals} A dash: not measured."
 
@@ -136,7 +136,7 @@ def remark(summary: Summary) -> str:
     if summary.lie:
         parts.append(f"lie: {summary.lie}")
     if summary.beyond:  # the liar is more than the protocol claims to tolerate
-        parts.append("beyond its claim")
+        parts.append("more faults than the protocol tolerates")
     if summary.violated:
         parts.append(f"violated: {summary.violated}")
     if summary.reverted:

@@ -76,7 +76,7 @@ class Comparison:
             if problem := unknown_protocol(name):
                 raise ConfigError(f"protocols: {problem}")
         if not self.protocols or len(set(self.protocols)) != len(self.protocols):
-            raise ConfigError("protocols: accepted is a list of different names, one at least")
+            raise ConfigError("protocols: the list is empty or repeats a name; give one or more different names")
         if problem := unknown_ledger(self.ledger):
             raise ConfigError(f"ledger: {problem}")
         for name, overrides in self.parameters.items():

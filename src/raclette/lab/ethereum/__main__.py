@@ -26,12 +26,14 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m raclette.lab.ethereum", description=__doc__)
     parser.add_argument("folders", type=Path, nargs="+", metavar="FOLDER", help="folder of fixtures, or one file")
     parser.add_argument("--machine", choices=MACHINES, default="plain")
-    parser.add_argument("--every", type=int, default=1, metavar="N", help="run each N-th case only")
-    parser.add_argument("--only", default="", metavar="TEXT", help="run cases with this in their name")
-    parser.add_argument("--without", action="append", default=[], metavar="TEXT", help="skip cases with this name")
+    parser.add_argument("--every", type=int, default=1, metavar="N", help="run only every N-th case")
+    parser.add_argument("--only", default="", metavar="TEXT", help="run only cases whose name contains TEXT")
+    parser.add_argument(
+        "--without", action="append", default=[], metavar="TEXT", help="skip cases whose name contains TEXT"
+    )
     parser.add_argument("--seconds", type=float, default=60, help="processor time that a case may take")
     parser.add_argument("--fence", choices=SIDES, help="put a guard page before or after each memory region")
-    parser.add_argument("--jobs", type=int, default=usable_cores(), help="processes")
+    parser.add_argument("--jobs", type=int, default=usable_cores(), help="number of worker processes")
     return parser.parse_args(arguments)
 
 

@@ -101,7 +101,7 @@ def _run(test: Json, make_machine: MachineFactory) -> str | None:
                 error = f"{gas_used} gas used instead of {header.gas_used}"
             elif state.root() != header.state_root:
                 is_last = header.hash == hex_to_bytes(test["lastblockhash"])
-                error = f"another state: {difference(state, test.get('postState') if is_last else None)}"
+                error = f"wrong state root: {difference(state, test.get('postState') if is_last else None)}"
             else:
                 error = stored.write_and_compare(changes, header.state_root)
         if error is not None:

@@ -222,7 +222,7 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--first", type=int, default=0, metavar="SEED", help="first seed")
     parser.add_argument("--against", choices=(PLAIN, PY_EVM), default=PLAIN, help="reference implementation")
     parser.add_argument("--fence", choices=SIDES, help="put a guard page before or after each memory region")
-    parser.add_argument("--jobs", type=int, default=usable_cores(), help="processes")
+    parser.add_argument("--jobs", type=int, default=usable_cores(), help="number of worker processes")
     options = parser.parse_args()
     for name, value in (("--seeds", options.seeds), ("--jobs", options.jobs)):
         if value < 1:

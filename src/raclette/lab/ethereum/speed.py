@@ -170,7 +170,7 @@ def _time_machines(messages: Sequence[Message], machines: dict[str, Prepare], se
             cpu_seconds = time.process_time() - start
             expected = expected or gas  # the native machine runs first
             if gas != expected[: len(gas)]:
-                raise InvariantBroken(f"{name} uses other gas than the native machine")
+                raise InvariantBroken(f"{name} and the native machine use different amounts of gas")
             best[name] = max(best[name], Throughput(len(batch) / cpu_seconds, sum(gas) / cpu_seconds))
         turns += 1
     return best

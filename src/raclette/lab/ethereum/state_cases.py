@@ -46,10 +46,10 @@ def _run(test: Json, fork: str, expected: Json, make_machine: MachineFactory) ->
     state.apply(changes)
     error = refusal_mismatch(None if isinstance(result, Result) else result, expected.get("expectException"))
     if error is None and state.root() != hex_to_bytes(expected["hash"]):
-        error = f"another state: {difference(state, expected.get('state'))}"
+        error = f"wrong state root: {difference(state, expected.get('state'))}"
     logs = result.logs if isinstance(result, Result) else ()
     if error is None and logs_hash(logs) != hex_to_bytes(expected["logs"]):
-        error = f"other logs: {logs}"
+        error = f"wrong logs: {logs}"
     return error or stored.write_and_compare(changes, hex_to_bytes(expected["hash"]))
 
 

@@ -35,7 +35,7 @@ def _run(raw: bytes, network: str, expected: Json, _: MachineFactory) -> str | N
     except (DecodeError, Refused) as refused:
         refusal = refused.reason
     if "exception" in expected:
-        return f"taken, which is wrong: {expected['exception']}" if refusal is None else None
+        return f"not refused, but the fixture expects {expected['exception']}" if refusal is None else None
     if refusal is not None:
         return f"refused: {refusal}"
     actual = (hash_, sender, intrinsic_gas(message, fork))

@@ -56,10 +56,10 @@ def refusal_mismatch(refusal: Refusal | None, expected: str | None) -> str | Non
     if expected is None:
         return None if refusal is None else f"refused: {refusal}"
     if refusal is None:
-        return f"not refused, which {expected} asks for"
+        return f"not refused, but the fixture expects {expected}"
     # "|" separates alternatives. A name that is not in the table accepts any refusal.
     accepted = [_REFUSALS.get(name.removeprefix("TransactionException."), {refusal}) for name in expected.split("|")]
-    return None if refusal in set().union(*accepted) else f"refused: {refusal}, for {expected}"
+    return None if refusal in set().union(*accepted) else f"refused: {refusal}, but the fixture expects {expected}"
 
 
 def difference(state: MemoryState, expected: Json | None) -> str:
@@ -68,13 +68,13 @@ def difference(state: MemoryState, expected: Json | None) -> str:
     Code is not compared, but is named as the cause if everything else is equal.
     """
     if expected is None:
-        return "the case has only its root"
+        return "the fixture lists no accounts to compare with"
     wanted = {hex_to_bytes(address): account for address, account in expected.items()}
     differences = []
     for address in sorted(wanted.keys() | state.accounts.keys()):
         record, account = state.accounts.get(address), wanted.get(address)
         if record is None or account is None:
-            differences.append(f"0x{address.hex()} {'is missing' if record is None else 'should not be'}")
+            differences.append(f"0x{address.hex()} {'is missing' if record is None else 'should not exist'}")
             continue
         have = {"nonce": record.nonce, "balance": record.balance}
         have |= {hex(slot): value for slot, value in state.storage.get(address, {}).items()}
@@ -83,4 +83,4 @@ def difference(state: MemoryState, expected: Json | None) -> str:
         for key in sorted(have.keys() | want.keys()):
             if have.get(key, 0) != want.get(key, 0):
                 differences.append(f"0x{address.hex()} {key}: {have.get(key, 0):#x} instead of {want.get(key, 0):#x}")
-    return "; ".join(differences[:5]) or "other code"
+    return "; ".join(differences[:5]) or "the code of an account differs"

@@ -37,15 +37,15 @@ def split_faults(faults: Sequence[Fault], *, emulates: bool) -> tuple[list[Fault
             case _ if fault.on_processes:  # the fault declares that it works on real processes unchanged
                 injected.append(fault)
             case Crash():
-                why = "a killed process loses no write that the system has taken; done as a clean crash"
+                why = "a killed process loses no write that the operating system has accepted; done as a clean crash"
                 skipped.append(Skipped(f"{fault.kind} mode={fault.mode}", why))
                 injected.append(replace(fault, mode="clean"))
             case Standstill():
                 # A signal can stop a process, but not put its machine to sleep (`suspended`) or drop its links (`cut`).
-                skipped.append(Skipped(f"{fault.kind} with suspended or cut", "done as a plain stop of the process"))
+                skipped.append(Skipped(f"{fault.kind} with suspended or cut", "the process is only paused"))
                 injected.append(replace(fault, suspended=False, cut=False))
             case _:
-                skipped.append(Skipped(fault.kind, "cannot be done to a process from outside"))
+                skipped.append(Skipped(fault.kind, "this fault cannot be injected into a real process"))
     return injected, skipped
 
 

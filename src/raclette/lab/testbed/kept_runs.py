@@ -77,8 +77,8 @@ def _clear(folder: Path) -> None:
     foreign = links or [path for path in files if _marker_line(path).encode() not in listed]
     if foreign:
         raise ConfigError(
-            f"--keep {folder}: {foreign[0].relative_to(folder)} is not marked as a testbed's file, and is not "
-            "replaced; move that network away, or name another folder"
+            f"--keep {folder}: {foreign[0].relative_to(folder)} is not marked as a testbed's file, so it will not "
+            "be replaced; move the existing network's files elsewhere, or name another folder"
         )
     for path in files:
         if path.name == "db":

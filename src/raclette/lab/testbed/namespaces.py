@@ -58,7 +58,7 @@ class Namespaces:
 
     def __init__(self, nodes: int) -> None:
         if not 1 <= nodes <= NODES_MAX:
-            raise ConfigError(f"nodes: {nodes}; accepted on a testbed are 1 to {NODES_MAX}")
+            raise ConfigError(f"nodes: {nodes}; a testbed can run 1 to {NODES_MAX} nodes")
         self.nodes = nodes
         self._tag = f"{PREFIX}{os.getpid()}"
         # The /16 network depends on the process id, so that concurrent testbeds are unlikely to share addresses.
@@ -129,7 +129,7 @@ class Namespaces:
         """Send one line of JSON to the emulator and return its reply."""
         emulator = self._emulator
         if emulator is None or emulator.stdin is None or emulator.stdout is None or emulator.stderr is None:
-            raise WiresFailed("the emulator does not run")
+            raise WiresFailed("the network emulator is not running")
         emulator.stdin.write(json.dumps(request).encode() + b"\n")
         with suppress(ConnectionError):
             await emulator.stdin.drain()
@@ -170,7 +170,7 @@ async def _ip_batch(namespace: str, lines: list[str]) -> None:
     )
     _, stderr = await process.communicate("".join(f"{line}\n" for line in lines).encode())
     if process.returncode:
-        raise WiresFailed(f"ip refused: {stderr.decode(errors='replace').strip().splitlines()[0]}")
+        raise WiresFailed(f"the program `ip` failed: {stderr.decode(errors='replace').strip().splitlines()[0]}")
 
 
 async def remove_stale() -> None:

@@ -65,7 +65,7 @@ def _skipped_node_settings(config: SimConfig) -> Iterator[Skipped]:
     for node, spec in config.liars.items():
         yield Skipped(f"liar n{node:02d}: {spec}", "a real node runs honest code")
     for setting in config.settings:
-        yield Skipped(f"setting {setting}", "a testbed runs the deployed settings")
+        yield Skipped(f"setting {setting}", "a testbed uses the default settings of real nodes")
     # Observers are the last nodes, and do not mine.
     if len(set(config.hash_shares[: config.nodes - config.observers])) > 1:
         yield Skipped("hash-power", "every miner has one thread of this machine")
@@ -81,6 +81,6 @@ def _skipped_node_settings(config: SimConfig) -> Iterator[Skipped]:
 def _skipped_link_settings(config: SimConfig, neighbours: str, *, emulates: bool) -> Iterator[Skipped]:
     policy = tracker_policy(config, neighbours)
     if config.topology != "full" and not (config.topology == FANOUT and policy == tracker_policy(config)):
-        yield Skipped(f"topology {config.topology}", f"the tracker links newcomers with others: {policy}")
+        yield Skipped(f"topology {config.topology}", f"the tracker assigns peers with the policy {policy}")
     if not emulates and config.network not in (_DEFAULTS.network, NetworkSpec()):
         yield Skipped(f"network {config.network}", "only --wires namespaces emulates latency and bandwidth")
