@@ -25,7 +25,7 @@ class Indexer(NamedTuple):
 
 
 class _Postings:
-    """The `first` and the `further` keys of each term.
+    """The keys of the records that have each term: one key in `first`, and any others in `further`.
 
     Most terms have one key, and a list for each term would slow down the garbage collector.
     """

@@ -251,6 +251,7 @@ def _reopen(database: Path, digest: bytes, with_chain: bool, options: StoreOptio
     store = disk.open(database, options)
     try:
         row, stored_hash = store.get_many(Table.META, [FILE_KEY, GENESIS_KEY])
+        # `stored_hash` is None until block 0 is stored. Such a database suffices only without `with_chain`.
         if row is not None and row[:HASH_BYTES] == digest and (stored_hash is not None or not with_chain):
             identity = read_identity(store, database)
             if identity is not None:

@@ -152,7 +152,7 @@ def _toml_error(text: str, message: str) -> TextError:
     """Convert a `tomllib` error, naming the likely cause where its message would mislead."""
     position = _POSITION.search(message)
     message = message.replace(position[0], "") if position else message
-    if position is None or position[1] is None:
+    if position is None or position[1] is None:  # no line is named, so report the last
         return TextError(f"invalid TOML: {message}", text.count("\n") + 1)
     line, column = int(position[1]), int(position[2])
     line_text = text.split("\n")[line - 1]

@@ -74,14 +74,14 @@ class Declaration:
             `promise_reader` with `READER`.
         draft: `draft(parameters, chain, parent, node_id, now_s)` plans the block after `parent`, where blocks need
             only a nonce; `Blockchain` then lets a program mine on any block.
-        liars: How many of so many nodes may be Byzantine. By default fewer than a third, or none if the parameters say
-            `bears_liars = False`.
+        liars: `liars(n)` returns how many of n nodes may be Byzantine. By default fewer than a third, or none if the
+            parameters say `bears_liars = False`.
         claim: A bound that scenarios check instead of `liars`, for claims about stake or hash power or with a source.
         exam: Parameters that make blocks come soon, one set for each run of `raclette exam`.
         explore: Parameters for `raclette lab explore`: logs and windows so short that two blocks move them.
         no_timeouts: Parameters for benchmarks and experiments: no timer fires in ten minutes without faults.
         fit: `fit(nodes, chosen)` returns parameters that `raclette lab compare` adds so that one Byzantine node is
-            within the claim.
+            within the claim. `chosen` are the parameters that are already set.
         leader_timeout: A parameter in ms, and the multiple of it after which a silent leader is replaced. By default
             the first parameter whose name ends in "timeout_ms" or "patience_ms".
         effort: CPU seconds of `raclette lab compare` for ten replicas, and the power of their number by which they
@@ -96,13 +96,13 @@ class Declaration:
             election, from the enrolled nodes at the parent.
         election_rules: `election_rules(consensus_state)` describes such elections under the chain's parameters.
         draw: `draw(history, header)` returns a block's committee (the next one's for None), where stake draws one for
-            each block (`protocols.committee_reports`).
+            each block. `history` is a view of the node's chain (`protocols.committee_reports`).
         rotation: `rotation(history)` returns the latest committees, where mining elects them.
         day: The number of the committee that ordered a block, where committees take turns; else 0.
         votes_needed: `votes_needed(consensus_state, header)` returns the votes that decide, or 0 if the current voters
             are not those of that block.
         all_propose: A block needs proposals of a quorum, which a patient `Pending` does not start. Nodes then ask for
-            the block of a deadline without waiting for a leader.
+            the empty block that is due at a ledger's deadline without waiting for a leader (`node.consensus.idle`).
         leaders_decide: Only leaders get the deciding votes, so the other validators need their announcement of a block.
     """
 

@@ -71,7 +71,7 @@ class Patience:
             self._failures_at_ceiling += 1
             if self._failures_at_ceiling >= STALLED_MAX * (self._committee.faults + 1):
                 self._raise_ceiling()
-        if self.ms < self.ceiling_ms:
+        if self.ms < self.ceiling_ms:  # also if the ceiling has just risen
             self.doublings += 1
             self.since = turn
 

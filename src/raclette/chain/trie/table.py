@@ -5,9 +5,11 @@ removed ones, so no garbage collection is needed. The unloaded nodes of a later 
 the same path; each is checked against its hash when loaded.
 
 The *base* is the block whose state is on disk. A *ref* stands for a node in its parent: 33 bytes (0xa0 and its hash),
-or a short node's own RLP list. Only roots and hashed nodes are *stored*, that is, have a row in the table. A `Subtree`
-is a node object, or a small subtree that is *packed* into one byte string. `subtrees.operations` holds the functions
-that work on such bytes.
+or a short node's own RLP list (first byte 0xc0 or more). Only roots and hashed nodes are *stored*, that is, have a row
+in the table. A branch has one *slot* for each nibble; `TERMINATOR` (16) is the first index after them.
+
+A `Subtree` is a node object, or a small subtree that is *packed* into one byte string. `subtrees.operations` holds the
+functions that work on such bytes, and `unpack_top` gives the top node of either form as an object.
 """
 
 from collections.abc import Iterator
@@ -206,9 +208,9 @@ class _Difference:
     def _compare_branches(self, path: bytes, before: bytes | Branch, after: bytes | Branch) -> bool:
         """Descend into the differing children of two branches (the hot path). Return False if there are none."""
         old, new = _encoding(before), _encoding(after)
-        slots = subtrees.operations.differing(old, new)
+        slots = subtrees.operations.differing(old, new)  # empty if either top node is not a branch
         for slot in slots:
-            step = subtrees.STEPS[slot]
+            step = subtrees.STEPS[slot]  # the nibble as a byte string
             self.compare(path + step, _child_cursor(before, old, step), _child_cursor(after, new, step))
         return bool(slots)
 
@@ -219,6 +221,7 @@ def _encoding(node: bytes | Branch) -> bytes:
 
 
 def _child_cursor(node: bytes | Branch, encoded: bytes, step: bytes) -> _Cursor:
+    """Return the position of a branch's child at the nibble `step`. `encoded` is `_encoding(node)`."""
     ref = subtrees.operations.ref_at(encoded, step)
     child = (subtrees.operations.kid_at(node, step) or None) if isinstance(node, bytes) else node.children[step[0]]
     return _Cursor(child, ref, stored=len(ref) == 33)

@@ -114,6 +114,7 @@ class Writer(Flow[Value]):
         self._lists: dict[str, int] = {}
 
     def _fail(self, message: str) -> NoReturn:
+        """Raise KernelError with the line of `_node`, the statement that is being translated."""
         line = getattr(self._node, "lineno", self._function.lineno)
         raise KernelError(f"{self._module.__name__}, line {line}, in {self._function.name}: {message}")
 

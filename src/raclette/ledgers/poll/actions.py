@@ -136,6 +136,7 @@ def _read_action(number: int, fields: list[Item], sender: bytes) -> Action:
     if kind is Enrol:
         return Enrol(name, _read_voters(fields[1]))
     if kind is Commit:
+        # The commitment is a hash of exactly 32 bytes.
         return Commit(name, as_bytes(fields[1], 32))
     if kind is Vote:
         return Vote(name, bytes_to_int(fields[1], size_max=4))

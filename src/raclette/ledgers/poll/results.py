@@ -65,7 +65,7 @@ class Result(NamedTuple):
         """The sentences that name the winners and a tie for the last place; none while the count can change."""
         tie = [f"Tie for place {len(self.winners) + 1}: {_join_names(self.tied)}."] if self.tied else []
         if not self.winners:
-            return tie or ["There is no winner."] * self.final
+            return tie or (["There is no winner."] if self.final else [])
         names = _join_names(self.winners)
         return [f"{names} has won." if self.places == 1 else f"Most votes: {names}.", *tie]
 
@@ -126,7 +126,9 @@ def abstention_note(question: Mapping[str, Any]) -> str:
     """Return the sentence on what counts as an abstention, for the preview of a new election."""
     if _hides_empty(question):
         return _EMPTY_UNKNOWN
-    named = [f'"{answer}"' for answer in abstentions_of(question)] + ["a blank vote"] * _allows_empty(question)
+    named = [f'"{answer}"' for answer in abstentions_of(question)]
+    if _allows_empty(question):
+        named.append("a blank vote")
     return (
         f"Counted as an abstention: {_join_names(named)}." if named else "None of the answers counts as an abstention."
     )
@@ -175,7 +177,8 @@ def result_of(
         # With one vote per ballot, all weight that no answer got is empty. Otherwise only the blank count shows it.
         empty = counted - sum(votes for _, votes in pairs) if places == 1 else blank
         decided = counted - abstaining - empty
-        undecided += [("(blank)", empty)] * _allows_empty(question)
+        if _allows_empty(question):
+            undecided.append(("(blank)", empty))
     lines = [
         Line(answer, votes, format_share(votes, counted), format_share(votes, decided or 0)) for answer, votes in ranked
     ]
@@ -184,8 +187,9 @@ def result_of(
     # Nobody wins or ties before the result is final, or if no answer has a vote.
     competing = ranked if final and any(votes for _, votes in ranked) else []
     # The runner-up is the best answer beyond the places. A winner needs more votes than it, and at least one.
-    runner_up_votes = competing[places][1] if len(competing) > places else None
-    is_tied = runner_up_votes is not None and competing[places - 1][1] == runner_up_votes
+    votes_by_rank = [votes for _, votes in competing]
+    runner_up_votes = votes_by_rank[places] if len(competing) > places else None
+    is_tied = runner_up_votes is not None and votes_by_rank[places - 1] == runner_up_votes
     winners = [answer for answer, votes in competing if votes > (runner_up_votes or 0)]
     tied = [answer for answer, votes in competing if is_tied and votes == runner_up_votes]
     return Result(

@@ -114,7 +114,7 @@ class GrantBook:
         return self._grants.get(request)
 
     def keep(self, request: bytes, grant: Grant) -> None:
-        """Store a grant, evicting the smallest if the book is full. The caller syncs."""
+        """Store a grant, evicting the smallest if the book is full. It is durable only after `sync`."""
         batch = Batch()
         self._remove(request)
         if len(self._grants) >= GRANTS_MAX:

@@ -51,6 +51,7 @@ class TermHandler:
         blocks: ConsensusRelay,
         term_started: Callable[[Term], None],
     ) -> None:
+        # `port` queues events for the engine, `out` collects the node's effects, and `blocks` frames messages.
         self.engine, self._port, self._out, self._links, self._blocks = engine, port, out, links, blocks
         self._term_started = term_started
         self.newcomers: tuple[bytes, ...] = ()
@@ -71,6 +72,7 @@ class TermHandler:
             if not verifier.holds(claim):
                 raise Refused("approval-signature", f"the signature is not that of 0x{claim.author.hex()}")
         self.engine.check_approvals(approvals, self._out.now)
+        # The engine gets local input as a message from this node itself.
         self._port.enqueue(Received(self._out.now, self._links.node_id, approvals))
 
     def reset(self, border: Border) -> None:

@@ -70,8 +70,10 @@ class Sync:
         self._engine = engine
         # Computes a body's transactions root.
         self._root = root
+        # Each entry (`Wanted`) is a checked header. Its body goes from WAITING to ASKED, HERE and IMPORTING.
         self._queue = BlockQueue(self.limits)
         self._requests = Requests(self.limits)
+        # Both are shared with `_requests`. `_out` collects the effects of the current event.
         self._peers, self._out = self._requests.peers, self._requests.out
         self._check = HeaderCheck(chain, engine, self._queue, self.limits)
         self._downloads = DownloadScheduler(
@@ -105,6 +107,7 @@ class Sync:
         current, main = self._chain.head.number, self._downloads.main
         if not len(self._queue):
             return None
+        # The claim counts only once the peer's branch has enough weight or proof to be `released` into the queue.
         claimed = self._peers[main.peer].height if main is not None and main.released else 0
         highest = max(self._queue.highest(), claimed, current)
         starting = current if self._start_height is None else self._start_height
@@ -216,6 +219,7 @@ class Sync:
         for peer, sync_peer in self._peers.items():
             self._downloads.abandon(now, peer)
             sync_peer.delivered()
+            # Of the wait before this peer may serve a main download, only an explicit pause remains.
             sync_peer.doubted_until, sync_peer.main_download_from = now, sync_peer.paused_until
         return self._finish_event(now)
 
@@ -241,7 +245,7 @@ class Sync:
             self._punish(now, peer, "too-many-headers")
             return self._finish_event(now)
         try:
-            useful = self._check.accept(now, download, answer, request.locator)
+            useful_headers = self._check.accept(now, download, answer, request.locator)
         except PeerFault as fault:
             self._punish(now, peer, fault.reason)
             return self._finish_event(now)
@@ -255,9 +259,9 @@ class Sync:
                 mark("known-block-certified")
                 self._out.append(Import(block, certificate, peer, is_proven=True))
         if download.proven:
-            self._note_proven(now, peer, download.proven[0][0].number, download.proven[-1][0].number)
+            self._note_proven(now, peer, first=download.proven[0][0].number, last=download.proven[-1][0].number)
         download.proven = []
-        if not download.target:
+        if not download.target:  # only a fetch has a target block; this download follows the peer's head
             self.useful_answers += bool(download.queued)
             self._peers[peer].note_new_headers(len(download.queued))
         for header in download.queued:
@@ -265,8 +269,9 @@ class Sync:
             # An empty block needs no body, so it is complete as soon as it is queued.
             if wanted is not None and wanted.state is State.HERE:
                 self._import_ready(header.parent_hash)
+        # Continue the download only if it is still running, as the main one or as a fetch.
         if download is self._downloads.main or self._downloads.fetches.get(download.target) is download:
-            self._downloads.after_answer(now, download, useful, quickly=quickly)
+            self._downloads.after_answer(now, download, useful_headers, quickly=quickly)
         else:
             self._downloads.limit_waiting(now)  # a late answer may have extended a waiting download
         return self._finish_event(now)
@@ -282,6 +287,7 @@ class Sync:
 
     def _download_of(self, request: Request, download: HeaderDownload) -> HeaderDownload:
         """Return the download for an answer. A late answer gets a new one, which becomes the main one if none runs."""
+        # A request is `late` once it has expired, or a faster peer has taken it over.
         if not request.late or self._downloads.waiting.get(request.peer) is download:
             download.request = None
             return download
@@ -439,6 +445,7 @@ class Sync:
             return False
         if wanted.awaited_since is None:
             wanted.awaited_since = now
+        # The bound is the extra time that a request gets while its answer may be queued at the gate.
         if now - wanted.awaited_since >= self.limits.unheard_ticks * self.limits.tick:
             return False
         self._set_retry_timer(now, now + self.limits.tick)
@@ -521,6 +528,7 @@ class Sync:
 
     def _import_ready(self, parent_hash: bytes) -> None:
         """Import the downloaded blocks above a known parent, a few at a time so that other events get a turn."""
+        # The parent must be in the chain, or already handed to the node for import.
         parent = self._queue.get(parent_hash)
         if parent is None and self._chain.header(parent_hash) is None:
             return

@@ -25,7 +25,10 @@ _FRACTION = re.compile(r"(0|[1-9]\d{0,8})/([1-9]\d{0,8})")
 
 
 def parse_fraction(text: str) -> Fraction:
-    """Parse a fraction from 0 to below 1, such as "1/3". Raises ValueError."""
+    """Parse a fraction from 0 to below 1, such as "1/3". Raises ValueError.
+
+    The result is this package's `Fraction`, a pair (part, whole). The standard library's class is `Rational` here.
+    """
     match = _FRACTION.fullmatch(text)
     if match is None or int(match[1]) >= int(match[2]):
         raise ValueError(f"{text!r} is not a fraction from 0 to below 1 as in '1/3'")
@@ -117,6 +120,7 @@ class Parameters(ProtocolParameters):
         # Stand-ins for node ids and accounts. They descend, since version 1 ranks equal stakes by account.
         names = [index.to_bytes(4, "big") for index in range(len(ranked), 0, -1)]
         members = [Member(name, name, stake) for name, stake in zip(names, ranked, strict=True)]
+        # The register has each voter's weight, and their total.
         register, online = register_of(members, by_stake=self.voting_version == 2), names[offline:]
         weight = sum(register.weights.get(name, 0) for name in online)
         # More than the quorum must vote. If the quorum is at least 1/2 (decisive), the winner needs that weight too.

@@ -3,7 +3,9 @@
 The proof-of-work *snail chain* gives the *seats* (votes) of a committee to recent miners, by their blocks or *fruits*
 (easier proofs of work). The committee orders the *log* of transactions for one *day*, its term. A day that does not
 hand over is *cut* (its members stop signing) and later *closed* at the last log block that the snail chain has
-recorded. HYB-n are rules of spec/hybrid.md; "the paper" is Pass and Shi's Hybrid Consensus.
+recorded. A member that sees no progress may *complain* on the snail chain, to bring the next election forward.
+
+HYB-n are rules of spec/hybrid.md; "the paper" is Pass and Shi's Hybrid Consensus.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -218,6 +220,7 @@ class Parameters(ProtocolParameters):
         """Warn of values that do not tolerate an attacker with a tenth of the hash power (HYB-61)."""
         # This warns if one Byzantine validator can break the first committee, in which each has one seat.
         yield from cautions_of([1] * len(self.validators))
+        # The combined risk is reported only if no single size is too small.
         yield from list(self._cautions_of_sizes()) or self._cautions_of_failure_chance()
         if not self.ancestor_proofs:
             yield (

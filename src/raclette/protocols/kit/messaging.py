@@ -3,7 +3,8 @@
 This is the lowest layer of `Replica`, the base class that the *kit* offers for writing a consensus protocol. A *word*
 is a signed message for a round, and its `claim` is (author, digest, signature). If its class sets `once`, an honest
 replica signs only one per round. A *note* is an unsigned message, and a `Quorum` one word with a quorum's signatures.
-Replicas are identified by number and weighted by *seats*; `me` is None on an *observer*, which has no vote.
+Replicas are identified by number and weighted by *seats*; `me` is None on an *observer*, which has no vote. `final`
+is the header of the last final block.
 """
 
 from abc import abstractmethod
@@ -215,7 +216,7 @@ class Speaker(CommitteeCore):
         """
         if isinstance(message, Word):
             return message.sender == node_id and self._is_unsaid(message)
-        # `Decided` announces a final block with its certificate. `self.final` is this replica's last final header.
+        # `Decided` announces a final block with its certificate.
         if not isinstance(message, Decided) or message.header.number <= self.final.number:
             return False
         proof = self.codec.finality.decode(message.header, message.certificate).proof
@@ -261,11 +262,12 @@ class Speaker(CommitteeCore):
     def forget_words(self) -> None:
         """Drop the words and notes of finished rounds."""
         final_round = self.round_of(self.final)
-        # In the keys of both `_kept` and `_tallies`, `key[1]` is the round.
-        for key in [key for key in self._kept if key[1] is not None and key[1] <= final_round]:
-            self.forget(_key_of(cast(Note, self._kept.pop(key)), key[1]))
+        finished = [(kind, round) for kind, round in self._kept if round is not None and round <= final_round]
+        for kind, round in finished:
+            note = cast(Note, self._kept.pop((kind, round)))
+            self.forget(_key_of(note, round))  # deletes the stored record
         self._heard = {round: words for round, words in self._heard.items() if self.is_current(round)}
-        self._tallies = {key: tally for key, tally in self._tallies.items() if key[1] in self._heard}
+        self._tallies = {(kind, round): tally for (kind, round), tally in self._tallies.items() if round in self._heard}
 
     @abstractmethod
     def round_of(self, header: Header) -> int:

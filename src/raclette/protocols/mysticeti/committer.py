@@ -145,6 +145,7 @@ class Committer:
         pair = witness.digest, proposal.digest
         if pair not in self._certified:
             graph = self._graph
+            # `graph.links` has each vertex's references by (round, author). Their targets may have left the graph.
             supporters = [
                 author
                 for (round, author), ref in graph.links[witness.digest].items()

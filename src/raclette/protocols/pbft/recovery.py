@@ -6,7 +6,8 @@ what it lacks. Answers are bounded per peer and period.
 A *tick* is a firing of the retransmission timer, every `period` ns. The base class rate-limits incoming
 statuses and sends what `answers` returns. A view's *base* is the block that its first new proposal extends, and the
 *tip* is the last block accepted in the view. `core.active` is False during a view change; `core.me` is this replica's
-number, or None without a vote. PBFT-n are rules of spec/pbft.md.
+number, or None without a vote. `core.low` and `core.high` are the watermarks. By height, `core.voted` has the hash that
+this replica voted for in this view, and `core.slots` all replicas' votes. PBFT-n are rules of spec/pbft.md.
 """
 
 from raclette.protocols.blocks import import_block
@@ -65,7 +66,7 @@ class Recovery(StatusResponder[Status]):
     def status(self) -> Status:
         """Return this replica's STATUS."""
         core = self.core
-        tip = core.tip.number if core.tip is not None else core.start
+        tip = core.tip.number if core.tip is not None else core.start  # the height of the starting block
         return Status(core.view, core.active, core.final.number, tip, core.low)
 
     def send_status(self) -> None:
@@ -94,6 +95,7 @@ class Recovery(StatusResponder[Status]):
         """Return a bounded list of messages that the status's sender lacks (PBFT-53)."""
         core = self.core
         answers: list[PbftMessage] = []
+        # The peer is in an earlier view, or is still changing to the view in which we are active.
         view_is_behind = (status.view, status.active) < (core.view, core.active)
         if view_is_behind and core.active and core.new_view is not None:
             answers.append(core.new_view)
