@@ -127,7 +127,7 @@ class Base:
             nodes.append(TreeNode(header, reward))
             batch.delete(Table.UNDO, header.hash)
             self.history.revert_block(batch, header.number, undo)
-            put_tree(batch, header, reward)
+            put_tree(batch, header, reward)  # lists the block in the stored tree again
         last = blocks[-1]
         parent = self._archive.need_header(last.parent_hash)
         overwritten = self.flat.get_many(merged)
@@ -216,4 +216,6 @@ class Base:
             _, undo = record
             merged.update(undo)
             cursor = self._archive.need_header(cursor.parent_hash)
-        return HistoricalState(StateLayer(self.flat, (), merged), merged) if cursor.hash == header.hash else None
+        return (
+            HistoricalState(StateLayer(self.flat, (), preserved=merged), merged) if cursor.hash == header.hash else None
+        )

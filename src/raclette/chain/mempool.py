@@ -130,7 +130,7 @@ class Mempool:
         self._held = DependentTransactions(self.limits.held_max, self.limits.held_sender_max)
         # All transactions that are not held. The next three fields are parts of it: the entries by short id, the lanes
         # by sender (by hash for loose transactions), and their order for inclusion and eviction. A lane's pending
-        # nonces are range(lane.next, lane.end).
+        # nonces are range(lane.next, lane.end). If gas is free, senders take turns instead of ranking by fee.
         self._waiting = Lanes(takes_turns=has_free_gas(ledger))
         self._entries = self._waiting.entries
         self._lanes = self._waiting.by_key
@@ -251,6 +251,7 @@ class Mempool:
     def waiting(self, sender: bytes | None = None) -> Iterator[tuple[Transaction, bool]]:
         """Yield (transaction, is pending): all in order of arrival, or one sender's in nonce order."""
         entries: Iterable[Entry] = self._entries.values()
+        # Only a sender without loose transactions can be looked up by its lane. Otherwise filter the whole pool.
         if sender is not None and sender not in self._waiting.loose:
             lane = self._lanes.get(sender)
             entries = () if lane is None else [lane.entries[nonce] for nonce in lane.nonces]
@@ -305,7 +306,7 @@ class Mempool:
         """Return whether the sender has an executable transaction."""
         lane = self._lanes.get(sender)
         if lane is None or lane.next == lane.end:
-            return sender in self._waiting.loose
+            return sender in self._waiting.loose  # a loose transaction waits for no nonce
         return lane.entries[lane.next].fee >= self._base_fee
 
     def _executable_in_lane(self, transaction: Transaction) -> Iterator[Transaction]:
@@ -498,6 +499,7 @@ class Mempool:
         all later transactions of its sender.
         """
         lane = self._lanes.get(transaction.sender)
+        # Skip the check if the transaction has no pooled predecessor, lies behind a nonce gap, or has too many.
         if lane is None or not lane.next < nonce <= min(lane.end, lane.next + TRIED_MAX):
             return
         earlier = [lane.entries[before].transaction for before in range(lane.next, nonce)]
@@ -544,6 +546,7 @@ class Mempool:
         gap_nonce = (standing.next_nonce or 0) if lane is None else lane.end
         is_queued = transaction.nonce is not None and transaction.nonce > gap_nonce
         leaving = dict.fromkeys(displaced)
+        # A replacement fills no nonce gap, so it displaces nothing.
         freed = displaced if replaced is None else [replaced]
         excess_count = len(self) + 1 - len(freed) - self.limits.count_max
         excess_bytes = self._waiting.bytes + self._held.bytes + transaction.size - self.limits.bytes_max
@@ -627,7 +630,7 @@ class Mempool:
                 self._waiting.set_next_nonce(lane, next_nonce)
                 self._recheck_head(lane, state)
         self._update_other_nonces(transactions, state)
-        self._ranking.drop_stale_heads()
+        self._ranking.drop_stale_heads()  # frees outdated items in the ranking's heap
 
     def _update_other_nonces(self, transactions: Iterable[Transaction], state: StateReader) -> None:
         """Update the lanes of accounts whose nonces were changed by other senders' transactions."""

@@ -90,7 +90,7 @@ class BlockStates:
                 return None
             cached = layer, self.trie_from_layer(header, layer)
             self._cache_past(header, cached)
-        return cached[1] or self.trie(header)
+        return cached[1] or self.trie(header)  # the cached trie, if it has been built
 
     def ensure_changes(self, node: TreeNode) -> None:
         """Make sure that `node.changes` is set, by executing the block again if necessary."""
@@ -112,6 +112,7 @@ class BlockStates:
                     self._executor.execute(self._archive.block(node.header), node.reward, layer, trie)
                 receipts = self._archive.receipts(node.header.hash)  # None if the block was never canonical
                 encoded = [receipt.encode() for receipt in receipts or ()]
+                # `repeat` only speeds up the root: it caches the leaves of receipts that recur.
                 if receipts is not None and ordered_root(encoded, repeat=True) != node.header.receipts_root:
                     key = node.header.hash.hex()
                     yield f"table receipts, key {key}: the receipts do not match the block's header"
@@ -141,6 +142,7 @@ class BlockStates:
             if node.header.hash in descendants:
                 node.layer = self._descendant_layer(node, node.layer, overwritten, memo)
                 if node.trie is not None:
+                    # The base's storage tries are now on disk, so each trie can free those that it shares with it.
                     node.trie.drop_shared_storages(self._base.trie)
             else:
                 # The layer keeps the overwritten values beneath its own, so that its reads give the same results.
@@ -157,11 +159,14 @@ class BlockStates:
             # The layer holds values of former bases, from when the base was on another
             # branch. Rebuild it without them, or all its descendants would inherit them.
             return parent.child(node.header.number, node.changes)
-        layer.drop_persisted_segments(self._base.number, overwritten, memo)
+        layer.drop_persisted_segments(self._base.number, overwritten, memo)  # frees the changes that are now on disk
         return layer
 
     def drop_side_layers(self, line: set[bytes]) -> None:
-        """Drop the states of older side blocks beyond `side_layers_max` or `side_keys_max`."""
+        """Drop the states of older side blocks beyond `side_layers_max` or `side_keys_max`.
+
+        `line` holds the hashes of the line's blocks. Only the keys that layers preserve from former bases count.
+        """
         side_nodes = [node for node in self._tree if node.layer is not None and node.header.hash not in line]
         spare_keys = self._limits.side_keys_max
         for newer_count, node in enumerate(reversed(side_nodes)):

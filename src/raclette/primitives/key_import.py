@@ -35,6 +35,7 @@ _KEY_FORMAT_HINT = "accepted: 64 hex digits of a number below the order of secp2
 _QUOTES = "\"'`“”„‘’"
 # Text that wallets put around a key's digits: `export PRIVATE_KEY=...`, "Private key: ...", a comment.
 _LABEL = re.compile(r"(?:export )?[\w ]{0,40}(?:key|secret)[\w ]{0,20}[=:]", re.IGNORECASE)
+# A comment runs from "#" to the end of the line. A number, as in "Account #0", does not begin one.
 _COMMENT = re.compile(r"(?:^|\s)#(?!\d).*", re.MULTILINE)
 # A candidate for a private key: 64 hex digits among other text.
 _HEX_CANDIDATE = re.compile(r"(?<![\w/])(?:0[xX])?([0-9a-fA-F]{64})(?!\w)")
@@ -114,6 +115,7 @@ def _from_text(text: str) -> AccountKey:
     if len(distinct_secrets) > 1:
         raise Misuse(f"has {len(distinct_secrets)} different keys; put each key into a file of its own")
     if not distinct_secrets:
+        # The key's digits may be divided by spaces. If they are not, this raises the most specific error.
         return _from_hex(text)
     key = candidates[0]
     stated_addresses = {address.lower() for address in _ADDRESS.findall(text)}
@@ -186,6 +188,7 @@ def _flatten_json(value: Any, name: str = "") -> Iterator[str]:
 def _from_hex(text: str) -> AccountKey:
     """Read the whole text as one hexadecimal key, which spaces may divide. Raises Misuse with the likely mistake."""
     text = _COMMENT.sub("", text).strip()
+    # Remove a leading label, all white space and the surrounding quotes.
     text = "".join(text[label.end() if (label := _LABEL.match(text)) else 0 :].split()).strip(_QUOTES)
     digits = text[2:] if text[:2] in ("0x", "0X") else text
     if kind := next((kind for pattern, kind in _LOOKALIKE_FORMATS if re.fullmatch(pattern, text)), ""):

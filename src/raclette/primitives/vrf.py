@@ -64,7 +64,7 @@ def vrf_key(seed: bytes) -> VrfKey:
     public_key, _ = crypto_sign_seed_keypair(seed)
     hashed = sha512(seed).digest()
     # Clamp the scalar: clear the lowest three bits and bit 255, and set bit 254.
-    scalar = int.from_bytes(hashed[:32], "little") & ~7 & (1 << 254) - 1 | 1 << 254
+    scalar = int.from_bytes(hashed[:32], "little") & ~7 & ((1 << 254) - 1) | (1 << 254)
     return VrfKey(public_key, scalar, hashed[32:])
 
 
@@ -85,7 +85,7 @@ def proof_to_hash(proof: bytes) -> bytes | None:
     parts = _split(proof)
     if parts is None:
         return None
-    return sha512(_SUITE + _OUTPUT + _times_eight(parts[0]) + _DOMAIN_BACK).digest()
+    return sha512(_SUITE + _OUTPUT + _times_eight(parts[0]) + _DOMAIN_BACK).digest()  # parts[0] is gamma
 
 
 def verify(public_key: bytes, alpha: bytes, proof: bytes) -> bytes | None:
@@ -140,7 +140,7 @@ def _is_point(data: bytes) -> bool:
 def _is_canonical(data: bytes) -> bool:
     """Return whether an encoded point (255 bits of y, then the sign of x) has a reduced y and no negative zero x."""
     y = int.from_bytes(data, "little")
-    return y & _Y_MASK < _PRIME and not (y >> 255 and y & _Y_MASK in _X_IS_ZERO)
+    return (y & _Y_MASK) < _PRIME and not (y >> 255 and (y & _Y_MASK) in _X_IS_ZERO)
 
 
 def _encode_to_curve(salt: bytes, alpha: bytes) -> bytes:

@@ -114,7 +114,7 @@ class Dialer:
             link = self._link_to(peer)
             if link is not None:
                 linked_at = loop.time()
-                await asyncio.shield(link.closed)
+                await asyncio.shield(link.closed)  # cancelling this task must not cancel the link's future
                 if loop.time() - linked_at > backoff_s:
                     backoff_s = backoff_min_s
             elif (ban_s := self._banned_for(peer)) > 0:

@@ -137,15 +137,15 @@ class TransactionRelay:
             lane = self._lanes[key]
             self._add_allowance(key, lane)
             while lane.waiting:
-                item = lane.waiting[0][1]
+                _, item = lane.waiting[0]
                 is_pooled = item in self._withheld and item in self._mempool
                 if is_pooled and not self._approve_relay(lane, item):
                     break
                 heappop(lane.waiting)
-                origin, is_new = self._withheld.pop(item, (None, False))
+                origin, replaces_none = self._withheld.pop(item, (None, False))
                 if is_pooled:
                     by_origin.setdefault(origin, []).append(item)
-                    count += is_new
+                    count += replaces_none
         for origin, items in by_origin.items():
             self._gossip.publish(Topic.TRANSACTIONS, tuple(items), origin)
         return count

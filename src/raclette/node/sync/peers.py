@@ -24,6 +24,7 @@ Claim: TypeAlias = tuple[bytes, int, int, int]
 
 
 def _back_off(failures: int, limits: SyncLimits) -> int:
+    # Double the wait with each failure. The cap of 20 keeps the shifted number small.
     return min(limits.backoff_first << min(failures, 20), limits.backoff_max)
 
 
@@ -77,6 +78,7 @@ class SyncPeer:
         self.delivering_towards = 0
         self.requests = 0  # open requests
         # Answers that it may still send: one for each request, however late.
+        # The count starts with the requests that were unanswered when its previous link ended.
         self.owed = owed
         self.failures = 0  # consecutive timeouts and bad answers
         self.backoff_end = 0  # end of the general back-off
@@ -122,6 +124,7 @@ class SyncPeer:
     def record_status(self, claim: Claim) -> None:
         """Record the claim of the peer's status. A repeated one ends neither a doubt nor a back-off."""
         if claim != self.last_claim:
+            # A new claim cancels the wait that the old one's unfulfilled downloads have caused.
             self.last_claim, self.unfulfilled_downloads, self.main_download_from = claim, 0, self.paused_until
         elif self.doubted is not None:
             return

@@ -9,6 +9,8 @@ The votes of a (height, round) are counted separately for each parent that has c
 (its voters and their weights). Later votes make a certificate heavier (BAL-27). With two *phases* (`core.two_phase`),
 even rounds only choose a candidate, and odd rounds confirm and elect it. `core.fault_bound` is the fraction of the
 weight that may be Byzantine. BAL-n are rules of spec/ballot.md.
+
+`core.register(parent)` is None if that block is abandoned or its state is pruned; nothing is then counted on it.
 """
 
 from collections.abc import Callable
@@ -61,6 +63,7 @@ class Polls:
         # Budgets that limit how many unelected candidates peers can make this node execute and store.
         self._admission = Admission(core, tree)
         # The recorded votes: the first of each voter at each (height, round). Waiting votes are not in it.
+        # With one phase, all rounds are kept. Two-phase voting has no last round, so only each voter's highest are.
         self.vote_store = VoteStore(rounds_kept=ROUNDS_KEPT if core.two_phase else ROUNDS_MAX + 1)
         # Called with a candidate's header and an even round in which voters agreed on it (BAL-48).
         self.on_agreed: Callable[[Header, int], None] = lambda header, round_number: None
@@ -103,7 +106,7 @@ class Polls:
             if self._conflicts_with_final(header):
                 core.refuse(peer, "beside-final", blame=False)
             elif peer is not None:
-                core.emit(Fetch(peer, header.hash))
+                core.emit(Fetch(peer, header.hash))  # also fetches the missing ancestors
             return False
         voters = self._voters_of(header)
         budget = Budget.FREE if from_store else self._choose_budget(header, parent, voters)
@@ -358,6 +361,7 @@ class Polls:
         register = core.register(parent) if parent is not None else None
         if register is None:
             return
+        # `tally` returns the candidate with the most weight, or None if the votes fall short of the quorum.
         while (outcome := tally(votes, register, core.quorum)) is not None:
             elected = core.chain.header(outcome.block_hash)
             if elected is not None and elected.parent_hash == parent_hash:
@@ -396,6 +400,7 @@ class Polls:
         # The fork choice keeps `WINDOW` blocks below the head in memory.
         if depth > WINDOW and self._core.is_canonical(header):
             return True
+        # For a block whose votes are no longer kept, only a certificate heavier than the known one matters.
         return depth >= HEIGHTS_KEPT and not self._tree.is_heavier(header, certificate.weight)
 
     def fetch_certified_block(self, peer: bytes, block_hash: bytes, certificate: Certificate) -> None:

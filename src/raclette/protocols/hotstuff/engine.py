@@ -31,7 +31,11 @@ from raclette.protocols.kit.messaging import WINDOW
 
 
 class HotStuffEngine(Replica):
-    """One replica, or an observer. The kit implements HS-1, HS-2, HS-3, HS-13, HS-23, HS-31, HS-43 and HS-51."""
+    """One replica, or an observer.
+
+    The kit implements quorums, leaders and signatures (HS-1, HS-2, HS-3), signing once per view (HS-13), block checks
+    (HS-23), retransmission (HS-31), block fetching (HS-43) and the `WINDOW` of views whose messages are kept (HS-51).
+    """
 
     name = "hotstuff"
     messages = (Proposal, Again, Vote, Timeout, Standpoint)
@@ -72,7 +76,7 @@ class HotStuffEngine(Replica):
 
     @property
     def lock(self) -> int:
-        """HS-21: the view of the certificate that we last voted on, or of a final block's if that is later."""
+        """The view of the certificate that our last vote built on, or the final block's if that is later (HS-21)."""
         voted = self.said(Vote)
         return max(0 if voted is None else voted.below, self._decided_view, self.round_of(self.final))
 
@@ -176,7 +180,7 @@ class HotStuffEngine(Replica):
                 self._vote(view, proposal.header.hash, rank(proposal.below))
         again = self.heard(Again, view).get(self.leader(view))
         if again is not None and self.is_safe(again.below):
-            header = self.header_of(again.below.word.block_hash, again.below)
+            header = self.header_of(again.below.word.block_hash, again.below)  # fetches a missing block
             if header is not None:
                 self._vote_again(view, again, header)
 
@@ -246,6 +250,7 @@ class HotStuffEngine(Replica):
 
     def _vote(self, view: int, block_hash: Hash, below: int) -> None:
         """Send a vote to this leader and the next, also after our TIMEOUT for the view (HS-21)."""
+        # `say` sends nothing if we have already voted in this view.
         self.say(Vote(view, block_hash, below), self.leader(view), self.leader(view + 1))
 
     def _vote_again(self, view: int, again: Again, header: Header) -> None:
@@ -257,6 +262,7 @@ class HotStuffEngine(Replica):
         """Send TIMEOUT when the view expires while work waits or f+1 others timed out (HS-30, HS-32)."""
         others_timed_out = self.committee.weigh(self.heard(Timeout, view)) > self.committee.faults
         timeout_ms = VIEW_DELTAS * self.delta_ms
+        # `has_work` holds if a block is needed or awaits finality, so an idle chain stays in its view.
         if (self.has_work(tip) or others_timed_out) and self.over("view", view, timeout_ms):
             last_timeout = self.said(Timeout)
             if last_timeout is None or last_timeout.round < view:
@@ -279,6 +285,7 @@ class HotStuffEngine(Replica):
             if first_block is None or second_block is None or first_block.number <= self.final.number:
                 continue
             if second_block.hash == first_block.hash or second_block.parent_hash == first_block.hash:
+                # The proof includes the child's header, if there is a child, to link the two certificates.
                 self.finalize(
                     first_block.hash,
                     Decision(first, second, None if second_block.hash == first_block.hash else second_block),
@@ -295,6 +302,7 @@ class HotStuffEngine(Replica):
 
         After a fork this convicts more than f replicas (Sheng et al., CCS 2021, HotStuff-view).
         """
+        # The kit orders the pair: `first` is not of a later view than `second`.
         lock_fell = isinstance(first, Vote) and isinstance(second, Vote) and first.below > second.below
         return lock_fell or super().contradicts(first, second)
 
@@ -303,6 +311,7 @@ class HotStuffEngine(Replica):
         first, second, child = proof.first.word, proof.second.word, proof.child
         # Without a child, both certificates must name the same block. Otherwise the child's header must link the two.
         linked = (first.block_hash, first.block_hash) if child is None else (child.parent_hash, child.hash)
+        # The second votes must also be of the very next view, and built on the first certificate.
         if linked != (first.block_hash, second.block_hash) or not second.round - 1 == first.round == second.below:
             raise InvalidCertificate("certificate-views", "not two views in a row for one block")
         return first.block_hash

@@ -105,7 +105,7 @@ def decode_proof(data: bytes) -> Proof:
         node_id, signature = expect(as_list(item), 2)
         signers.append((as_bytes(node_id, NODE_ID_BYTES), as_bytes(signature, SIGNATURE_BYTES)))
     # HYB-23: the strictly ascending order rules out a repeated signer.
-    if any(first[0] >= second[0] for first, second in pairwise(signers)):
+    if any(first_id >= second_id for (first_id, _), (second_id, _) in pairwise(signers)):
         raise DecodeError("proof-signers", "not in ascending order of node ids")
     return Proof(entry, tuple(signers))
 
@@ -122,7 +122,7 @@ def encode_records(
     """Encode a snail block's body."""
     records = [claim.encode()]
     if proof is not None:
-        records.append(frame(ENTRY, _proof_items(proof)))
+        records.append(frame(ENTRY, _proof_items(proof)))  # `frame` gives the kind byte, then the RLP
     records += [
         frame(COMPLAINT, [complaint.election, complaint.author, complaint.claim.signature]) for complaint in complaints
     ]

@@ -53,6 +53,10 @@ from raclette.protocols.timeouts import Patience
 # that may be faulty. `me` is this replica's number, or None on an observer. A round is *lost* if it times out, and a
 # `Patience` is a timeout that adapts to such losses. `frame` stands for an enclosing engine, if there is one. The
 # *host* is the runtime or simulator that delivers the events.
+#
+# `Replica` inherits finalisation from `Learner`, and signing and counting from its base, `messaging.Speaker`. There,
+# `_last` holds our last word of each kind, and `_own` our words that are not counted yet. A round `is_current` if it is
+# after the final block's and within `WINDOW` of ours. A word's `claim` is its author, digest and signature.
 
 # Name of the kit's own retransmission timer. Each of its firings is a *tick*.
 REPEAT = "say again"
@@ -105,6 +109,7 @@ class Replica(Learner, DecidingEngine):
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         """Restore the replica. Raises ConfigError for bad parameters, StoreDamaged for unreadable records."""
+        # `Settled` and `Standing` are the kit's own messages, which every protocol has besides its `messages`.
         super().__init__(setup, parameters, (Settled, Standing), self.proves)
         DecidingEngine.__init__(self, self.codec)
         self.parameters = parameters
@@ -285,6 +290,7 @@ class Replica(Learner, DecidingEngine):
             return
         if not self._is_stalled:
             self._lost_since_final.add(round)
+        # Faults alone cannot explain a stall, so during one even an excused round counts.
         if not self._is_stalled and self.excuses(round):
             return
         if self.committee.ids[leader] in signers or self.has_spoken(leader, round):
@@ -376,7 +382,7 @@ class Replica(Learner, DecidingEngine):
         return self.take_effects()
 
     def _receive(self, peer: bytes, message: Message) -> None:
-        self.teller = peer
+        self.teller = peer  # lets the protocol's handlers see who delivered the message
         if isinstance(message, Settled):  # a final block with its certificate: all that an observer handles
             self.on_settled(peer, message)
         elif self.me is None:
@@ -424,6 +430,7 @@ class Replica(Learner, DecidingEngine):
     def _rejoin(self) -> None:
         """Restore unfinalised blocks, resend the last signed messages and count them locally."""
         for block in sorted(self.restored, key=lambda block: (block.number, block.hash)):
+            # `restored` holds the blocks read from disk. Listing one in `bodies` lets `forget_bodies` delete it later.
             self.bodies[block.hash] = self.round_of(block.header)
             self.is_sound(block)  # called to put the block back into the chain
         self.restored.clear()
@@ -538,6 +545,7 @@ class Replica(Learner, DecidingEngine):
         # The host counts voters, not seats, so each replica must have exactly one seat (`equal`).
         if not isinstance(message, Word) or isinstance(message, BlockWord) or not committee.equal:
             return None
+        # A vote has several claims if it contains other signed words or quorums.
         if not message.once or type(message) in self._handlers or len(message.claims()) > 1:
             return None
         if not message.needs_quorum and self.parameters.faults_and_quorum(committee.seats) is not None:

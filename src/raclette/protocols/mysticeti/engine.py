@@ -5,8 +5,9 @@ replica signs one *vertex* per round, with transactions and references to the pr
 and a leader's vertex is committed after three hops. Its history is ordered, executed and becomes a block.
 
 That block is final at once. Replicas then *seal* it: a quorum of signed SEALs is its *certificate* for other nodes.
-A *slot* is one leader's position in a round, and *seats* are voting weights. Rounds up to the *horizon* are too old to
-be ordered. A *term* is the period of one validator set; its last block, the *border*, has a *mark* in its header.
+A *slot* is one leader's position in a round, and *seats* are voting weights. Rounds up to `order.expired_round` are too
+old to be ordered, and those up to the *horizon* are no longer needed at all. A *term* is the period of one validator
+set; its last block has a *mark* in its header, recognised by a non-zero `nonce`.
 
 The base class `Replica`, of the protocol *kit*, calls `on_<message>` and then `advance`. It provides:
 
@@ -70,7 +71,7 @@ _decoded_vertices: dict[tuple[int, tuple[bytes, ...], bytes], Vertex] = {}
 
 
 class MysticetiEngine(Replica):
-    """One replica, or an observer that follows certificates. The kit implements MYS-1, MYS-2 and MYS-3."""
+    """One replica, or an observer that follows certificates. The kit counts and signs (MYS-1, MYS-2, MYS-3)."""
 
     name = "mysticeti"
     messages = (Vertex, Seal, Want)
@@ -79,6 +80,7 @@ class MysticetiEngine(Replica):
 
     def __init__(self, setup: EngineSetup) -> None:
         self.graph = Graph()
+        # The vertices that wait for missing parents. A `Ref` names a vertex by round, author and digest.
         self.arrivals = Arrivals(self.graph)
         # The vertices to which no other refers yet, as an ordered set.
         self.unreferenced: dict[Ref, None] = {}
@@ -258,7 +260,7 @@ class MysticetiEngine(Replica):
             if self.now < resend_at:
                 continue
             in_flight.discard(wanted)
-            # Passing `peer` also adds the ancestors from before `since` that this replica seems to lack.
+            # Passing `peer` also adds the ancestors from before `since` that the peer seems to lack.
             for ref in self.graph.history(wanted, min(want.since, wanted.round), in_flight, peer):
                 if self._recent_sends[peer] < HANDED_MAX:
                     self._recent_sends[peer] += 1
@@ -346,7 +348,7 @@ class MysticetiEngine(Replica):
     def _propose(self) -> None:
         """Propose one vertex per round, on a quorum of the previous round, if there is work (MYS-12, MYS-16)."""
         last_proposed, quorum_round = self.last_proposed_round(), self.quorum_round
-        if not self.pace.is_busy():
+        if not self.pace.is_busy():  # no work waits, and no SEALs are overdue
             return
         # Wait until a quorum has proposed in the round of our last vertex, and in that of the last decided slot. The
         # latter matters to a replica that has synced blocks and still lacks the graph.
@@ -366,6 +368,7 @@ class MysticetiEngine(Replica):
         raws = contents.transactions(self, round) if takes_work else ()
         # MYS-36: `frame`, the enclosing engine, returns a non-zero mark if it wants the term to end.
         mark = self.frame.mark(self.final, self.now)
+        # A vertex carries its transactions in a `Block` that never joins the chain, and whose number is the round.
         header = Header(
             parent_hash=ZERO_HASH,
             number=round,
@@ -397,14 +400,14 @@ class MysticetiEngine(Replica):
         if horizon == self.graph.horizon:
             return
         for ref in self.graph.forget(horizon):
-            self.forget(VERTEX + ref.digest)
+            self.forget(VERTEX + ref.digest)  # deletes the stored record
             for sent in self._resend_state.values():
                 sent.pop(ref, None)
-        freed = self.arrivals.forget(horizon)
+        unblocked = self.arrivals.forget(horizon)
         self.committer.forget()
         self.unreferenced = {ref: None for ref in self.unreferenced if ref.round > horizon}
         self.vertex_requests.forget(horizon)
-        for vertex in freed:
+        for vertex in unblocked:
             self._admit(vertex)
 
     # --- finality -------------------------------------------------------------------------------------------------
@@ -426,6 +429,7 @@ class MysticetiEngine(Replica):
             return
         # An ancestor's certificate is the quorum plus the headers up to the sealed block. Store the lowest first, so
         # that a crash skips no block: after a restart, only blocks above the last certified one are certified.
+        # An ancestor that would need more than `descendants_max` headers gets no certificate of its own.
         for depth in reversed(range(min(len(path), self.descendants_max + 1))):
             certificate = self.codec.finality.encode(DecodedCertificate(quorum, tuple(reversed(path[:depth]))))
             self.emit(Certify(path[depth].hash, certificate))
@@ -509,8 +513,8 @@ class MysticetiEngine(Replica):
 
     def contradicts(self, first: Word, second: Word) -> bool:
         """Extend equivocation to sealing two blocks with the same number (MYS-50)."""
-        both = isinstance(first, Seal) and isinstance(second, Seal) and first.number == second.number
-        return (both and first.claim.digest != second.claim.digest) or super().contradicts(first, second)
+        same_height = isinstance(first, Seal) and isinstance(second, Seal) and first.number == second.number
+        return (same_height and first.claim.digest != second.claim.digest) or super().contradicts(first, second)
 
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
         """Check that the header names a slot after its parent's and its leader (MYS-31). Raises InvalidHeader."""

@@ -104,8 +104,9 @@ class Recovery(StatusResponder[Status]):
         """Return own votes; the vote for an own block is sent as its proposal."""
         core = self.core
         answers: list[SimplexMessage] = []
-        for vote in own_votes(core.slots, me, iterations):
+        for vote in own_votes(core.slots, me, iterations):  # `slots` holds each iteration's votes
             proposal = None
+            # A vote's phase names the certificate that it counts towards, so NOTARIZED is a vote for a block.
             if vote.phase is Phase.NOTARIZED and vote.iteration == core.iteration and core.is_leader:
                 proposal = self.voting.own_proposal(vote)
             answers.append(vote if proposal is None else proposal)
@@ -129,7 +130,7 @@ class Recovery(StatusResponder[Status]):
             finality = core.codec.decode_finality(core.final, proof)
             # A proposal on the final block carries `final_proof`, so that must name the block and not a descendant.
             core.final_proof = finality.certificate if not finality.descendants else None
-        core.forget_old()
+        core.forget_old()  # drops the votes, certificates and stored blocks of final iterations
         # Drop each block that was stored for a vote which the crash then prevented.
         for block_hash in [stored for stored, iteration in core.bodies.items() if iteration >= core.iteration]:
             if block_hash != core.promises.voted:

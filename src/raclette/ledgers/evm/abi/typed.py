@@ -34,6 +34,7 @@ def parse_signature(text: str) -> Entry:
     """
     signature = " ".join(bare(text).split())  # `bare` strips surrounding spaces and invisible characters
     match = _FUNCTION.fullmatch(signature)
+    # After the name come "(inputs)", optional modifiers such as "view returns", and optional "(outputs)".
     inputs, rest = _split_group(match[2]) if match else ("", "")
     modifiers, parenthesis, tail = rest.partition("(")
     outputs, rest = _split_group(parenthesis + tail) if parenthesis else ("", "")
