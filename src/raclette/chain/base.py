@@ -216,6 +216,5 @@ class Base:
             _, undo = record
             merged.update(undo)
             cursor = self._archive.need_header(cursor.parent_hash)
-        return (
-            HistoricalState(StateLayer(self.flat, (), preserved=merged), merged) if cursor.hash == header.hash else None
-        )
+        # The layer has no changes of newer blocks, only the old values that hide those of the base.
+        return HistoricalState(StateLayer(self.flat, (), merged), merged) if cursor.hash == header.hash else None
