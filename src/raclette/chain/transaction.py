@@ -196,7 +196,7 @@ def decode_authored(
     kind = LEGACY if first >= 0xC0 else first
     if (kind == LEGACY and first == 0) or kind not in types:
         raise Refused("type-not-supported", "transaction type not supported")
-    start = 1 if kind else 0
+    start = 1 if kind else 0  # skips the type byte; LEGACY is 0 and has none
     # `header_at` reads an RLP prefix; `body` and `end` are the offsets of the item's payload.
     is_list, body, end = header_at(raw, start, size)
     if not is_list or end != size:
@@ -252,7 +252,7 @@ def _split_fields(raw: bytes, position: int, end: int, kind: int) -> tuple[list[
                 fields.append(raw[position : position + 1])
                 position += 1
                 continue
-            stop = position + prefix - 0x7F
+            stop = position + prefix - 0x7F  # past the prefix byte and `prefix - 0x80` bytes
             if prefix < 0xB8 and stop <= end and (prefix != 0x81 or raw[position + 1] >= 0x80):
                 fields.append(raw[position + 1 : stop])
                 position = stop
@@ -274,13 +274,13 @@ def _interpret(
     suffix, access_list = b"", ()
     extra_fields = _take_extra_fields(fields, kind) if kind > DYNAMIC_FEE else None
     if kind == LEGACY:
-        nonce, tip, gas, to, value, data, v, r, s = fields
+        nonce, gas_price, gas, to, value, data, v, r, s = fields
         signed_for, parity = _read_v(_decode_integer(v, 8), chain_id, allow_unprotected)
         suffix = b"" if signed_for is None else _chain_suffix(chain_id)
-        priority_fee = fee_cap = _decode_integer(tip, 32)
+        priority_fee = fee_cap = _decode_integer(gas_price, 32)
     elif kind == ACCESS_LIST:
-        chain, nonce, tip, gas, to, value, data, access_list, v, r, s = fields
-        priority_fee = fee_cap = _decode_integer(tip, 32)
+        chain, nonce, gas_price, gas, to, value, data, access_list, v, r, s = fields
+        priority_fee = fee_cap = _decode_integer(gas_price, 32)
     else:
         chain, nonce, tip, max_fee, gas, to, value, data, access_list, v, r, s = fields
         priority_fee, fee_cap = _decode_integer(tip, 32), _decode_integer(max_fee, 32)
@@ -369,6 +369,7 @@ def enough_gas(data: bytes, access_list: AccessList = (), *, is_creation: bool =
     """Return a gas limit that suffices on any ledger if no contract runs, including the EIP-7623 floor."""
     gas = intrinsic_gas(data, access_list, is_creation=is_creation)
     zeros = data.count(0)
+    # The floor counts four tokens for each byte, but only one for a zero byte.
     return max(gas, GAS_PER_TRANSACTION + GAS_FLOOR_PER_TOKEN * (4 * len(data) - 3 * zeros)) if data else gas
 
 
@@ -449,7 +450,7 @@ def _sign_and_wrap(key: AccountKey, kind: int, chain_id: int | None, body: bytes
     suffix = _chain_suffix(chain_id) if kind == LEGACY and chain_id is not None else b""
     length = rlp.encode_length(len(body) + len(suffix), 0xC0)
     signature = key.sign_compact(keccak256(prefix + length + body + suffix))
-    v = signature[64]
+    v = signature[64]  # the parity, which follows r and s
     if kind == LEGACY:
         v += 27 if chain_id is None else 35 + 2 * chain_id
     r, s = signature[:32].lstrip(b"\x00"), signature[32:64].lstrip(b"\x00")

@@ -24,7 +24,7 @@ from raclette.primitives.rlp import encode_bytes
 from raclette.store.contract import Table
 
 _EMPTY_CODE_HASH = keccak256(b"")
-# The end of the record of an account without code and storage.
+# An account's RLP record ends with its storage root and code hash. This is that end without storage and code.
 _PLAIN_ACCOUNT_END = EMPTY_ROOT + encode_bytes(_EMPTY_CODE_HASH)
 # The (block number, changes) that stands for an exhausted history.
 _HISTORY_END = (-1, Changes())
@@ -45,6 +45,7 @@ def verify_chain(
     pruning must keep. `plan` has the caller's hooks, such as `progress(stage, done, total or None)`.
     """
     # `kept.block` and `kept.header` are the lowest numbers whose bodies and headers have not been pruned.
+    # Pruning must leave `headers_below` headers below the first body, for the EVM's BLOCKHASH.
     kept, headers_below = read_kept(archive.store), windows.headers_below
     if kept.block > base.number or kept.header > max(0, kept.block - headers_below):
         yield problem(Table.META, FIRST_BLOCK_KEY, "blocks or headers that are still needed are marked as pruned")
@@ -69,12 +70,12 @@ def _verify_base(
         actual_root = root_of_nodes(nodes).hex()
         yield f"table {Table.STATE.value}: its root is {actual_root}, but block {base.number} has another state root"
         return
-    expected = dict(nodes)
+    unseen_nodes = dict(nodes)
     for path, encoded in archive.store.scan(Table.TRIE):
-        if expected.pop(path, None) != encoded:
+        if unseen_nodes.pop(path, None) != encoded:
             yield problem(Table.TRIE, path, "this trie node does not match the stored state")
-    has_all_nodes = not expected
-    for path in expected:
+    has_all_nodes = not unseen_nodes
+    for path in unseen_nodes:
         yield problem(Table.TRIE, path, "missing")
     if has_all_nodes:
         yield from _verify_past(archive, genesis, base, reward_of, plan)
@@ -84,6 +85,7 @@ def verify_beyond_root(state: Mapping[bytes, bytes]) -> Iterator[str]:
     """Yield the problems of a flat state that its root does not reveal: those of code, slots and empty values.
 
     In a flat state, an account with storage must have the placeholder `HAS_STORAGE` as its root (a *stub* root).
+    An account's key is its address. Keys of code and slots begin with a tag byte, then the hash or the address.
     """
     for key, value in state.items():
         if not value:
@@ -107,18 +109,19 @@ def _verify_past(
     # Both are walked from the base downwards; the history skips blocks that changed nothing.
     header, trie, history_from = base.header, base.trie, base.history.first
     history = iter(()) if history_from is None else changes_by_block(archive.store, history_from)
-    rows_number, next_rows = next(history, _HISTORY_END)
-    while rows_number > base.number:
+    next_rows_block, next_rows = next(history, _HISTORY_END)
+    while next_rows_block > base.number:
         for key in next_rows:
-            yield problem(Table.UNDO, history_row(key, rows_number), f"newer than the state (block {base.number})")
-        rows_number, next_rows = next(history, _HISTORY_END)
+            yield problem(Table.UNDO, history_row(key, next_rows_block), f"newer than the state (block {base.number})")
+        next_rows_block, next_rows = next(history, _HISTORY_END)
+    # Undo one block at a time, down to the oldest that has either source. Its undo record is used if it has one.
     oldest = max(base.undo_from if history_from is None else min(base.undo_from, history_from), genesis.number + 1)
     while header.number >= oldest:
         plan.progress("older states", base.number - header.number, base.number + 1 - oldest)
         rows = Changes()
-        if rows_number == header.number:
+        if next_rows_block == header.number:
             rows = next_rows
-            rows_number, next_rows = next(history, _HISTORY_END)
+            next_rows_block, next_rows = next(history, _HISTORY_END)
         try:
             if header.number >= base.undo_from:
                 reward, overwritten = base.need_undo(header)
@@ -148,7 +151,7 @@ def _verify_past(
 
 
 def _compare_history(header: Header, undo: Changes, rows: Changes) -> Iterator[str]:
-    """Compare a block's history rows with its undo record."""
+    """Compare a block's history rows with its undo record, in which an empty value counts as None (absent)."""
     for key in {**undo, **rows}:
         if key not in undo or key not in rows or (undo[key] or None) != rows[key]:
             row = history_row(key, header.number)

@@ -182,12 +182,14 @@ def name_argument(argument: Any) -> bytes:
 
 def balance(arguments: Sequence[Any], state: StateReader) -> int:
     """Return the balance of an address."""
-    return decode_account(state.get(address_argument(arguments[0])))[1]
+    _, amount = decode_account(state.get(address_argument(arguments[0])))
+    return amount
 
 
 def nonce(arguments: Sequence[Any], state: StateReader) -> int:
     """Return the next nonce of an address."""
-    return decode_account(state.get(address_argument(arguments[0])))[0]
+    next_nonce, _ = decode_account(state.get(address_argument(arguments[0])))
+    return next_nonce
 
 
 def public_key(arguments: Sequence[Any], state: StateReader) -> str | None:

@@ -62,6 +62,7 @@ def parse_peer(text: str) -> PeerAddress:
         key = bytes.fromhex(digits)
     except ValueError:
         key = b""
+    # Both lengths are checked because `fromhex` skips white space.
     if not at or len(key) != NODE_ID_BYTES or len(digits) != 2 * NODE_ID_BYTES:
         raise ConfigError(f"{text!r}: accepted: <node id, 64 hexadecimal digits>@host:port")
     host, port = parse_host_port(host_port)
@@ -99,7 +100,7 @@ def is_local(client: str) -> bool:
 def network_of(ip: str) -> str:
     """Return the IPv4 /24 or IPv6 /64 network of `ip`. A loopback address or other text is a network of its own."""
     try:
-        address = ipaddress.ip_address(ip.partition("%")[0])
+        address = ipaddress.ip_address(ip.partition("%")[0])  # drops an IPv6 zone, as in fe80::1%eth0
     except ValueError:
         return ip
     if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped is not None:

@@ -63,7 +63,7 @@ Opened: TypeAlias = Parcel | PeerFault
 
 @dataclass(slots=True, eq=False)
 class _Backlog:
-    """One peer's queued frames by lane. `busy` lanes wait for a thread or the signature process."""
+    """One peer's queued frames by lane. `busy` lanes wait for a thread, slow checks or the signature process."""
 
     peer: bytes
     network: str  # the IP network that pays for the peer's CPU time; empty for a validator, which is exempt
@@ -141,6 +141,7 @@ class FrameScheduler:
         backlog = self._backlogs.get(peer)
         if backlog is None:
             backlog = self._backlogs[peer] = _Backlog(peer, network="")
+        # Look up a new peer's network, and check from time to time that an exempt peer is still a validator.
         if not backlog.network and (now := time.monotonic()) - backlog.looked_up >= EXEMPTION_SECONDS:
             backlog.network, backlog.looked_up = self._peers.network(peer), now
         queue = backlog.lanes[lane]
@@ -150,6 +151,7 @@ class FrameScheduler:
             if backlog.network:  # not a validator, so its time is measured and charged
                 self._open_and_deliver(backlog, lane, [frame])
             elif isinstance(item := self._open(peer, frame), PeerFault) or (self._slow and self._slow.txs_in(item)):
+                # A validator's frame that is faulty, or has transactions that may need slow checks.
                 self._check_and_deliver(backlog, lane, [item], seconds=0.0)
             else:  # the usual case, a validator's vote, needs neither slow checks nor a time measurement
                 self._deliver(peer, item)
@@ -160,6 +162,7 @@ class FrameScheduler:
         if not backlog.paused and (backlog.size > BACKLOG_BYTES_MAX or backlog.count > BACKLOG_FRAMES_MAX):
             backlog.paused = True
             self._transport.pause(peer)
+        # Only an idle lane needs scheduling. Any other gets its turn when its earlier frames are done.
         if len(queue) == 1 and not backlog.busy[lane] and not backlog.in_background:
             self._schedule_lane(backlog, lane)
             self._dispatch()
@@ -186,7 +189,7 @@ class FrameScheduler:
                 waiting.remove(backlog)
 
     def hold(self, held: bool) -> None:
-        """Suspend or resume delivery, as back-pressure from the effect queue."""
+        """Suspend or resume delivery, as back-pressure from the queue of the node's pending output (effects)."""
         self._suspended = held
         if not held:
             self._dispatch()
@@ -329,7 +332,7 @@ class FrameScheduler:
             self._deliver_and_charge(backlog, opened, seconds)
             return
         backlog.busy[lane] = True
-        backlog.count += len(opened)
+        backlog.count += len(opened)  # `_on_slow_checks_done` deducts them again
         task.add_done_callback(partial(self._on_slow_checks_done, backlog, lane, opened, seconds))
 
     def _on_slow_checks_done(
@@ -422,7 +425,7 @@ class FrameScheduler:
                 self._background[network] = waiting  # moves the network to the end of the round
                 self._serve_next_peer(waiting)
             seconds = time.perf_counter() - started
-        share = self._budget.limits.background_share
+        share = self._budget.limits.background_share  # the fraction of wall time that the background may take
         self._schedule_background(min(seconds, BACKGROUND_SECONDS_MAX) * (1 - share) / share)
         self._dispatch()
 

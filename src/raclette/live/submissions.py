@@ -67,7 +67,7 @@ class Submissions:
         loop = asyncio.get_running_loop()
         answer: asyncio.Future[bytes | Refused] = loop.create_future()
         self._arrived.append((raw, answer))
-        if len(self._arrived) == 1:
+        if len(self._arrived) == 1:  # otherwise the call is already scheduled
             loop.call_soon(self._submit_arrived)
         result = await answer
         if isinstance(result, Refused):

@@ -276,6 +276,7 @@ def is_like_address(text: str) -> bool:
 
 def _from_icap(text: str) -> bytes:
     """Return the address in an ICAP account, after the IBAN check modulo 97. Raises DecodeError."""
+    # The check moves the first four characters to the end, and writes the letters A to Z as 10 to 35.
     if int("".join(str(int(character, 36)) for character in text[4:] + text[:4])) % 97 != 1:
         raise DecodeError("address", f"{text!r} fails the check digits of ICAP")
     number = int(text[4:], 36)

@@ -17,6 +17,7 @@ the published variants of `nakamoto` on the kit `mining`. A user's own protocol 
 A *kit* is a set of base classes for writing protocols: `kit` for voting protocols, and `mining` for *mining rules*,
 variants of proof of work. The *exam* is a protocol's conformance test, and the *hunt* is randomised testing with faults
 and *liars* (Byzantine nodes). An *enrolled* node is registered on the chain to vote with an account's stake.
+`terms` wraps a committee protocol so that its validators can change.
 """
 
 from collections.abc import Callable, Mapping

@@ -63,7 +63,8 @@ def tolerance(parameters: ProtocolParameters, stakes: Sequence[int]) -> Toleranc
             # The mean number of blocks until the halt; each takes `block_ms` milliseconds.
             blocks = 0 if chance == 1 else 1 / chance
             seconds = round(blocks * parameters.block_ms / MS_PER_S)
-            return Tolerance(len(stakes), offline - 1, seconds, parameters.faults_and_quorum(len(stakes)) is not None)
+            has_own_thresholds = parameters.faults_and_quorum(len(stakes)) is not None
+            return Tolerance(len(stakes), offline - 1, seconds, has_own_thresholds)
     return Tolerance(nodes=len(stakes), offline=max(0, len(stakes) - 1), halts_after_s=None)
 
 

@@ -130,6 +130,7 @@ def imported_by(file: Path) -> Iterator[str]:
 def _source(top: str, place: Path, file: Path) -> Source:
     """Describe a file of the top-level module `top`, which lies at `place`."""
     name = file.relative_to(place.parent)
+    # "agora/votes.py" becomes "agora.votes", and "agora/__init__.py" becomes "agora".
     module = ".".join((top, *name.with_suffix("").parts[1:])).removesuffix(".__init__")
     digest, loaded = digest_of(file), sys.modules.get(module)
     if loaded is not None:

@@ -77,5 +77,5 @@ def cpu_seconds_of(pid: int) -> float | None:
         import psutil
 
         with suppress(psutil.Error):
-            return float(sum(psutil.Process(pid).cpu_times()[:2]))
+            return float(sum(psutil.Process(pid).cpu_times()[:2]))  # user and system time
     return None

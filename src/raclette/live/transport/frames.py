@@ -72,7 +72,7 @@ class FrameReader:
             length = int.from_bytes(data[offset : offset + _LENGTH_BYTES], "big")
             if length == 0:
                 raise PeerFault("frame-empty")
-            if length - 1 > self.payload_max:
+            if length - 1 > self.payload_max:  # the length includes the tag byte
                 raise PeerFault("frame-too-large", f"{length - 1} bytes announced, at most {self.payload_max}")
             frame_end = offset + _LENGTH_BYTES + length
             if frame_end > end:

@@ -74,7 +74,10 @@ class BlockBatching:
         self._max_delay_ns = max_delay_ns
 
     def holds(self, chain: ChainReads, parent: Header) -> bool:
-        """Return whether a block on `parent` should wait for more transactions."""
+        """Return whether a block on `parent` should wait for more transactions.
+
+        The first call for a parent starts its delay, and a result of False ends that delay for good.
+        """
         if not self._max_delay_ns:
             return False
         now, delay = self._out.now, self._delays.get(parent.hash)
@@ -94,6 +97,7 @@ class BlockBatching:
         self._mempool_version = self._mempool.version
         self._out.set_timer(OWNER, TIMER, POLL_INTERVAL)
         now = self._out.now
+        # Wait no longer than the previous block has taken since its proposal was allowed.
         usual = now + min(self._max_delay_ns, now - self._released_at)
         return _Delay(usual=usual, latest=now + BACKLOG_DELAY_FACTOR * self._max_delay_ns, until=usual)
 
@@ -108,12 +112,13 @@ class BlockBatching:
 
     def fired(self, _: str) -> None:
         """Extend or end each delay; after an end, report the pending transactions to the engine."""
-        has_changed, self._mempool_version = self._mempool.version != self._mempool_version, self._mempool.version
+        pool_changed, self._mempool_version = self._mempool.version != self._mempool_version, self._mempool.version
         for delay in self._delays.values():
             if not delay.until:
                 continue
-            # `unheard` holds the peers whose frames are queued at the gate.
-            delay.until = delay.latest if self._links.unheard else delay.usual if has_changed else 0
+            # `unheard` holds the peers whose frames are queued at the gate. Without any, the delay goes on only if
+            # the mempool has changed since the last check.
+            delay.until = delay.latest if self._links.unheard else delay.usual if pool_changed else 0
             if self._out.now >= delay.until:
                 delay.until = 0
                 self._notify_engine()

@@ -53,7 +53,7 @@ class _Box:
         self.since = since  # when that vote was counted (ns)
         # All boxes of this place by their statement, including this one.
         self.place = place
-        self.kind = ""  # the votes' message kind; empty until a plain vote has been counted
+        self.kind = ""  # the votes' message kind; empty until a message that is only a vote has been counted
         self.delivered: set[bytes] = set()  # authors whose votes the engine has
         self.deferred: dict[bytes, bytes] = {}  # peer -> its deferred, unverified frame
 
@@ -97,7 +97,7 @@ class Votes:
         self._gate, self._verifier = gate, verifier
         # By the frame prefix that their votes share.
         self._boxes: dict[bytes, _Box] = {}
-        # Boxes that received a vote since the engine's last timer.
+        # Boxes that may hold deferred votes, for `release` to look at.
         self._recent: list[_Box] = []
         # place -> statement -> box.
         self._places: dict[Hashable, dict[bytes, _Box]] = {}
@@ -112,6 +112,7 @@ class Votes:
     def put_aside(self, peer: bytes, frame: bytes) -> str:
         """Defer the frame and return its vote kind; return "" if it must be verified now."""
         box = self._boxes.get(frame[:-OWN_BYTES])
+        # Defer only a vote for a known statement, from a linked peer (a key of `statuses`) that is not counted yet.
         if box is None or peer in box.delivered or peer not in self._links.statuses:
             return ""
         # If validators have reported missing links, this vote may have to be relayed.
@@ -126,7 +127,7 @@ class Votes:
                 self._recent.append(box)
             box.deferred[peer] = frame
             self._links.heard[peer] = self._out.now  # the time of the peer's last message
-        elif earlier_frame != frame:
+        elif earlier_frame != frame:  # only one frame per peer is kept; an exact repeat is ignored
             return ""
         return box.kind
 
@@ -184,6 +185,7 @@ class Votes:
             # Learn the prefix by which `put_aside` recognises further votes for this statement.
             box.kind = message.kind
             frame = frame or self._blocks.frame(message, public=False)
+            # The prefix is shared only if the encoding puts the author's signature last.
             if frame.endswith(message.claims()[0].signature):
                 self._boxes[frame[:-OWN_BYTES]] = box
         box.delivered.add(author)
@@ -191,7 +193,7 @@ class Votes:
         return self._verify_deferred(box, tuple(box.deferred)) if box.deferred and box.is_due() else ()
 
     def _may_open(self, author: bytes, place: Hashable) -> bool:
-        """Return whether the author may open another place; forget obsolete ones if it is at its limit."""
+        """Count a new place against the author's limit, or return False. At the limit, forget obsolete places first."""
         if self._uncounted and any(place in places for places in self._uncounted.values()):
             return False
         final = self._chain.finalized.number

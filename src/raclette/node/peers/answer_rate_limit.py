@@ -15,7 +15,7 @@ from typing import Any
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE, MILLISECOND, SECOND
 
-# The prefix of the node's timer for postponed requests.
+# The prefix of the name of the node's timer for postponed requests.
 OWNER = "service"
 # Answer bytes per peer: the rate per second, and the burst, which is twice a syncing peer's buffer (64 MiB).
 SERVED_BYTES_PER_SECOND = 8 * MEBIBYTE

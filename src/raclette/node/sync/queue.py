@@ -129,7 +129,7 @@ class BlockQueue:
         wanted = self._wanted.get(block_hash)
         if wanted is not None and certificate and not wanted.certificate:
             wanted.certificate = certificate
-            self.decided += not wanted.proven
+            self.decided += not wanted.proven  # a proven block is counted already
 
     def prove(self, block_hash: bytes) -> None:
         """Mark this block and its wanted ancestors as decided."""

@@ -3,6 +3,7 @@
 A proof-of-work *snail chain* elects a committee for each *day* (term of office), which orders the blocks of the *log*
 with an *inner* BFT engine. An *election* is the hash of the electing snail block. `messages` describes each message.
 Decoding verifies no signatures: it lists them as `Claim`s (author, digest, signature) for the node to verify.
+A *fruit* is an easier proof of work, which snail blocks include and which can earn its miner a seat (a vote).
 
 Decoding is not pure here: an inner engine's message needs that day's committee, so the codec asks `inner` for the
 running engine. Inner messages of other days stay undecoded. HYB-n are rules of spec/hybrid.md.

@@ -26,7 +26,7 @@ def days_in_status(schedule: Schedule, parameters: Parameters, in_charge: int) -
 
     For each day, `seats` has indexes into `miners`, separated by spaces; `elected` is a snail height, and `end` the
     number of the last block that it ordered. One extra day is included, whose end tells where the oldest reported day
-    began.
+    began. `threshold` is the number of seats whose signatures prove a block.
     """
     days = list(islice(_days_in_memory(schedule), DAYS_MAX + 1))[::-1]
     miners = dict.fromkeys(node for day, _ in days for node in day.members)
@@ -44,6 +44,7 @@ def days_in_status(schedule: Schedule, parameters: Parameters, in_charge: int) -
             }
             for day, end in days
         ],
+        # `freshness` is the lifetime of a fruit in snail blocks.
         "fruit_segment": SEGMENT_WINDOWS * parameters.freshness if parameters.fruits else 0,
         "change_due": _next_change_height(schedule, parameters, in_charge),
     }
@@ -68,9 +69,10 @@ def _next_change_height(schedule: Schedule, parameters: Parameters, in_charge: i
     `schedule.number` is the head's height, and `schedule.since` the height from which the newest day's length counts.
     """
     if schedule.day.number > in_charge:
+        # The hand-over waits until the electing block is deep enough to count as stable.
         return schedule.day.elected + parameters.stable_depth
     interval = parameters.election_interval
-    if not interval:
+    if not interval:  # without fixed election heights, a day lasts one snail block for each seat
         return max(schedule.number + 1, schedule.since + parameters.committee_size)
     # Without fruits an election needs one block for each seat.
     earliest = max(schedule.number + 1, schedule.since, 0 if parameters.fruits else parameters.committee_size)
@@ -81,20 +83,21 @@ def read_rotation(history: History) -> Rotation:
     """Return the latest committees of the snail chain's heaviest branch."""
     status = history.consensus()  # the engine's status, which includes the fields of `days_in_status`
     miners = [bytes.fromhex(node[2:]) for node in status["miners"]]
+    in_charge = status["day"]
     segment, days, previous_end = status["fruit_segment"], [], 0
     for day in status["days"]:
         owners = [miners[int(index)] for index in day["seats"].split()]
         # The snail heights whose blocks or fruits earned the seats.
         mined = range(max(0, day["elected"] - (segment or len(owners))) + 1, day["elected"] + 1)
         last = _last_block(history, day["number"]) if day["end"] is None else day["end"]
-        blocks, state = range(previous_end + 1, last + 1), _state(day, status["day"])
+        blocks, state = range(previous_end + 1, last + 1), _state(day, in_charge)
         by_fruits = bool(segment and mined)  # `mined` is empty for the genesis committee
         days.append(ElectedDay(day["number"], owners, day["threshold"], mined, by_fruits, blocks, state))
         previous_end = last
     if days[0].number > 1:  # Without the end of the day before it, the oldest day's first block is unknown.
         del days[0]
     leader = bytes.fromhex((status["leader"] or "0x")[2:])
-    return Rotation(days[-DAYS_MAX:], status["day"], leader, status["snail"]["number"], status["change_due"])
+    return Rotation(days[-DAYS_MAX:], in_charge, leader, status["snail"]["number"], status["change_due"])
 
 
 def _state(day: Mapping[str, Any], in_charge: int) -> DayState:
@@ -111,4 +114,5 @@ def _last_block(history: History, day: int) -> int:
     if day_of(head) <= day:
         return head.number
     unpruned = range(history.first, head.number)
+    # Search by the day that ordered each block. A missing header counts as the head's, and so as of a later day.
     return history.first - 1 + bisect_right(unpruned, day, key=lambda number: day_of(history.canonical(number) or head))

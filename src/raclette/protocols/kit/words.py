@@ -6,7 +6,8 @@ as the signatures in it.
 
 A `Claim` is (author, digest, signature). The *host*, which runs the protocol's engine, has all `claims()` of a message
 verified before the engine sees it. The functions below walk through nested messages; their argument `thing` is a
-message, a quorum, a tuple or any other field value.
+message, a quorum, a tuple or any other field value. An argument `kind` is a message class, whereas the attribute
+`kind` is the name of that class's messages.
 """
 
 import re
@@ -39,6 +40,7 @@ def message(kind: type[T]) -> type[T]:
     if not issubclass(kind, Word | Note):
         raise Misuse(f"{kind.__name__}: a class with @message must inherit from Word, BlockWord or Note")
     for name, annotation in get_annotations(kind).items():
+        # A subclass may declare only two inherited things again: `round: int`, and class variables such as `once`.
         redeclares_round = name == "round" and annotation in (int, "int")
         if hasattr(kind.__base__, name) and not redeclares_round and "ClassVar" not in str(annotation):
             raise Misuse(f"{kind.__name__}.{name}: the name {name!r} is used by the base class; choose another")
@@ -108,7 +110,7 @@ class Quorum(Generic[WordT]):
 
 
 def quorums_in(thing: Any) -> Iterator[Quorum[Any]]:
-    """Yield all quorums in a message, at any depth."""
+    """Yield all quorums in a message, at any depth, but without searching a quorum's own word."""
     if isinstance(thing, Quorum):
         yield thing
     elif isinstance(thing, tuple):
@@ -149,7 +151,10 @@ def words_in(thing: Any) -> Iterator[Word]:
 
 
 def carried_by(thing: Any) -> Iterator[Word]:
-    """Yield the words in a message's fields, at any depth; for a quorum, its unsigned word."""
+    """Yield the words in a message's fields, at any depth; for a quorum, its unsigned word.
+
+    Unlike `words_in`, this leaves out the message itself, and yields a quorum's word once rather than for each signer.
+    """
     if isinstance(thing, Note | Word):
         thing = inner_values(thing)
     for item in thing if isinstance(thing, tuple) else ():
@@ -173,8 +178,8 @@ def _nested_fields(kind: Any) -> tuple[str, ...]:
 
 def have_equal_fields(first: Word, second: Word) -> bool:
     """Return whether two words have the same class and equal signed fields."""
-    values = _field_reader(cast(Hashable, type(first)))
-    return type(first) is type(second) and values(first) == values(second)
+    read_fields = _field_reader(cast(Hashable, type(first)))
+    return type(first) is type(second) and read_fields(first) == read_fields(second)
 
 
 @cache

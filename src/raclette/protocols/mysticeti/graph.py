@@ -84,6 +84,7 @@ class Graph:
 
         This suggests that the replica `requester` has passed the round of `ref` without receiving that vertex.
         """
+        # The requester's vertices in each of the following rounds, the next round first.
         by_requester = [self.authors(ref.round + 1 + delay).get(requester, ()) for delay in range(LATE_MAX)]
         seen = any(self.link(child, ref.round, ref.author) == ref for refs in by_requester for child in refs)
         return ref.author != requester and bool(by_requester[0]) and not seen

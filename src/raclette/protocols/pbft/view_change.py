@@ -42,6 +42,7 @@ class ViewChanging:
     def on_view_change(self, change: ViewChange) -> None:
         """Record a valid VIEW-CHANGE if it is its author's latest, and follow f+1 others."""
         core = self.core
+        # Ignore our own message, and one for a view that we have left or already entered.
         if change.sender == core.me or change.view < core.view or (change.view == core.view and core.active):
             return
         previous = core.view_changes.get(change.sender)

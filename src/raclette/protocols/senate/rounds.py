@@ -149,7 +149,7 @@ class Rounds:
         work.proposal = None
         work.justification = None
         work.is_proposal_refused = False
-        # Each round has its own window for lottery entries.
+        # Each round has its own period in which holders announce their lottery tickets for building the block.
         work.window_over = False
 
     # --- checking justifications ----------------------------------------------------------------------------------

@@ -96,7 +96,7 @@ class Timers:
         given_up = iteration in core.dummies or (iteration == core.iteration and core.promises.dummied)
         if not given_up or vote.phase is not Phase.NOTARIZED:
             return
-        slot = core.slots.get(iteration)
+        slot = core.slots.get(iteration)  # holds the votes received for that iteration
         if slot is None or vote.sender not in slot.votes[Phase.NOTARIZED]:
             # Such reports about f+1 leaders, while Delta is at its cap, raise the cap.
             self.patience.on_lost(iteration, core.committee.leader(iteration))

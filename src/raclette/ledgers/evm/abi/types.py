@@ -223,7 +223,8 @@ def parse_type(name: str, nesting: int = 0) -> Type:
     if nesting > _NESTING_MAX:
         raise Misuse(f"an ABI type cannot be nested within more than {_NESTING_MAX} arrays or tuples")
     if array := _ARRAY.fullmatch(name):
-        return _Array(parse_type(array[1], nesting + 1), int(array[2]) if array[2] else None)
+        item_name, length = array.groups()
+        return _Array(parse_type(item_name, nesting + 1), int(length) if length else None)
     if name.startswith("(") and name.endswith(")"):
         return Tuple([parse_type(part, nesting + 1) for part in split_types(name[1:-1])])
     match = _ELEMENTARY.fullmatch(name)

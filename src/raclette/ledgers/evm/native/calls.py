@@ -3,6 +3,7 @@
 These functions are compiled to machine code (`raclette.primitives.kernel`). A record such as `Account` is a pointer, so
 `not u64(account)` tests for null. Stack items have 32 bytes, and the top one is at `frame.top - 32`. A revert undoes
 journalled stores. `access_account` warms an account and returns the extra gas if it was cold (EIP-2929).
+Loads and stores are little-endian; `swap_bytes` converts to and from Ethereum's big-endian order.
 
 Most functions return a code of `layout`: CONTINUE, an *ending* (how the frame ended), or a request (ASK_*) to the
 *host*, the Python side, for state or for *room* in a buffer. The instruction is then repeated, so a request must
@@ -389,12 +390,13 @@ def _create(machine: Machine, frame: Frame, operation: u64) -> u64:
         return CREATION_NOT_PERMITTED
     fork = machine.fork
     value, offset, length_operand = load256(frame.top - 32), load256(frame.top - 64), load256(frame.top - 96)
-    gas = frame.gas - (load_rule(machine, operation) & 0xFFFFFFFF)
+    gas = frame.gas - (load_rule(machine, operation) & 0xFFFFFFFF)  # deduct the opcode's fixed gas
     memory_size, gas = expand_memory(machine, frame.memory, frame.memory_size, range_end(offset, length_operand), gas)
     length = u64(length_operand)
     # Gas per word of init code: 6 for hashing it (EIP-1014), and 2 by EIP-3860.
     gas_cost = (6 if operation == Op.CREATE2 else 0) + (2 if fork >= Fork.SHANGHAI else 0)
     gas_cost *= words_of(length)
+    # The last test is for space: `begin_creation` copies the init code to the end of this frame's memory.
     if gas == NO_GAS or gas < gas_cost or frame.memory + memory_size + code_record_bytes(length) > machine.memory_end:
         return OUT_OF_GAS
     if fork >= Fork.SHANGHAI and length > INIT_BYTES_MAX:
@@ -434,7 +436,10 @@ def _create(machine: Machine, frame: Frame, operation: u64) -> u64:
 
 
 def begin_creation(machine: Machine, creator: Account, source: u64, length: u64) -> u64:
-    """Transfer `value` and set up the init code, which lies before the frame's memory and is freed with it."""
+    """Start the new frame as a creation with the init code at `source`, and transfer `frame.value`.
+
+    The code is copied in front of the frame's memory, and so is freed with it.
+    """
     frame = machine.frame
     frame.creates = 1
     frame.code = build_code_at(frame.memory, source, length)
@@ -486,7 +491,7 @@ def address_by_salt(creator: u256, salt: u256, source: u64, length: u64) -> u256
 
 def store_code(machine: Machine, source: u64, length: u64) -> Code:
     """Copy and hash code that lasts until the end of the block. The caller has checked for room."""
-    code = build_code_at(machine.codes, source, length)
+    code = build_code_at(machine.codes, source, length)  # `codes` is the next free address for new code
     machine.codes += code_record_bytes(length)
     digest = scratch(32)
     keccak(source, length, digest)
@@ -527,9 +532,9 @@ def analyse(code: Code) -> None:
     code.delegates = 0
     if code.length == 23:  # EIP-7702: a delegation is 0xef0100 followed by an address
         head = swap_bytes(load256(code.text))
-        if head >> 232 == 0xEF0100:
+        if head >> 232 == 0xEF0100:  # the first 3 of the 32 bytes
             code.delegates = 1
-            code.target = (head >> 72) & ADDRESS_MASK
+            code.target = (head >> 72) & ADDRESS_MASK  # the next 20 bytes
 
 
 # Destruction

@@ -70,6 +70,7 @@ def _enter(context: TransactionContext, call: Call) -> Frame:
         return _NotStarted(context, call)
     frame = (_Precompiled if call.code_address in context.precompiles else Frame)(context, call)
     world = context.world
+    # Depth 0 is the transaction's own call, which gets no `Move`.
     if call.depth and (call.creates or (call.kind == "CALL" and call.value)):
         world.moves.append(Move(_MOVE_KINDS[call.kind], call.sender, call.address, call.value))
     if call.paid:  # false for DELEGATECALL, whose code sees a value that is not transferred again

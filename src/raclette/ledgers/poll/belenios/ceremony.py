@@ -13,7 +13,8 @@ knowledge ("pok") of its secret. Otherwise they run the "Pedersen" protocol, in 
 3. `voutput`: each trustee adds up the shares that it received, and publishes the public key of that sum.
 
 From `group`: `base_times(x)` is x * G, `times(x, P)` is x * P, and `total` adds points. `text_of` and `point_of`
-convert a point to and from hex, `compact` serialises JSON, and `invalid` builds a Refused.
+convert a point to and from hex, `compact` serialises JSON, and `invalid` builds a Refused. From `proofs`:
+`proof_json` and `proof_of` convert a proof or signature to and from JSON, and `check_message` verifies a signature.
 """
 
 import re

@@ -117,18 +117,19 @@ def square_of_norm_one(a: Fp12) -> Fp12:
     The element is read as A + B * w + C * w**2, with A, B and C of the form u + v * w**3 (the field Fp4). Each
     coefficient of the result is 3 times one of A**2, B**2 or C**2 * w**3, plus or minus 2 times the old coefficient.
     """
-    first, second, third = _square_fp4(a[0], a[3]), _square_fp4(a[1], a[4]), _square_fp4(a[2], a[5])
+    a_squared, b_squared, c_squared = _square_fp4(a[0], a[3]), _square_fp4(a[1], a[4]), _square_fp4(a[2], a[5])
     # Multiply C**2 by w**3, whose square is 9 + i.
-    third = ((9 * third[1][0] - third[1][1], 9 * third[1][1] + third[1][0]), third[0])
+    u, (v_real, v_imaginary) = c_squared
+    c_squared_w3 = ((9 * v_real - v_imaginary, 9 * v_imaginary + v_real), u)
     return tuple(
         ((3 * square[0] + sign * old[0]) % PRIME, (3 * square[1] + sign * old[1]) % PRIME)
         for square, sign, old in (
-            (first[0], -2, a[0]),
-            (third[0], 2, a[1]),
-            (second[0], -2, a[2]),
-            (first[1], 2, a[3]),
-            (third[1], -2, a[4]),
-            (second[1], 2, a[5]),
+            (a_squared[0], -2, a[0]),
+            (c_squared_w3[0], 2, a[1]),
+            (b_squared[0], -2, a[2]),
+            (a_squared[1], 2, a[3]),
+            (c_squared_w3[1], -2, a[4]),
+            (b_squared[1], 2, a[5]),
         )
     )
 
