@@ -40,6 +40,7 @@ def read_transfer(raw: u64, size: u64, out: u64) -> u64:
         fields_start, length = _HEAD_MAX, length << 8 | load8(raw + 3)
     elif load8(raw + 1) != 0xF8:
         return 0
+    # Fewer than 56 bytes need no length byte, and fewer than 256 only one.
     if length < 56 or (fields_start == _HEAD_MAX and length < 256) or fields_start + length != size:
         return 0
     # Zero the result, which pads the numbers. The last argument of `_copy_number` is the field's width in bytes.

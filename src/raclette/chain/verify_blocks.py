@@ -172,6 +172,7 @@ class BlockCheck:
                     yield problem(Table.INDEX, keccak256(raw), f"should name block {header.number}, position {index}")
             receipts = archive.receipts(header.hash)
             row_counts[Table.RECEIPTS] += receipts is not None
+            # `ordered_root` is a list's trie root; `repeat` only caches the leaves that recur across blocks.
             if receipts is None:
                 yield problem(Table.RECEIPTS, header.hash, "missing")
             elif ordered_root([receipt.encode() for receipt in receipts], repeat=True) != header.receipts_root:

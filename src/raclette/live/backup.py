@@ -118,7 +118,7 @@ def _backup_rows(store: RocksStore, progress: Progress) -> Iterator[Row]:
     total = sum(table.keys or 0 for table in table_stats(store))
     rows = ((table, key, value) for table in Table for key, value in store.scan(table) if belongs(table, key))
     # If no header is pruned, the chain's total fork-choice weight follows from the headers, so its row is omitted.
-    if not read_kept(store).header:
+    if not read_kept(store).header:  # the number of the lowest unpruned header
         rows = (row for row in rows if row[:2] != (Table.META, WEIGHT_KEY))
     for count, row in enumerate(rows):
         if not count % _STEP_ROWS:

@@ -7,6 +7,8 @@ transport's reason why a peer has no link. The *tracker* is the directory server
 
 The same periodic check updates the data folder's metadata (see `folder_metadata`). That includes the database's
 *stamp*, a count of syncs by which the next start detects an old copy.
+
+`host.effects` is the queue in which the node's outputs, such as votes, wait until the database is synced to disk.
 """
 
 import asyncio
@@ -70,7 +72,7 @@ class HealthMonitor:
         self._host = host
         self._view = view
         self.conditions = Conditions(RULES)
-        self.facts = Facts()
+        self.facts = Facts()  # its `now` is the time (ns) of the snapshot, and 0 before the first one
         self._chain_lag = LagWatch()  # tracks how far the node is behind the chain
         self._stalled_ns = 0  # total stall time of the event loop
         # The transport's reason for the end of the last link, such as "silent"; empty if no link has ended.
@@ -78,7 +80,7 @@ class HealthMonitor:
         # Leaders that consensus has abandoned for lack of progress since the start.
         self.view_changes = 0
         self._stamper: Stamper | None = None
-        self._initial_metadata: FolderMetadata | None = None
+        self._initial_metadata: FolderMetadata | None = None  # as of this run's start; None until it is loaded
         self._names: dict[bytes, str] = {}  # the last reported names of validators and of peers on a fork
         self._has_joined_tracker = False  # whether the tracker has ever accepted this node
         self._saved_metadata: FolderMetadata | None = None  # what the file has now
@@ -144,10 +146,10 @@ class HealthMonitor:
         return explain_isolation(self._gather(self._host.now()))
 
     def _run_checks(self, now: int) -> None:
-        """Gather facts, update conditions, and do the periodic writes. `Facts.now` is 0 before the first call."""
+        """Gather facts, update conditions, and do the periodic writes."""
         before, self.facts = self.facts, self._gather(now)
         if before.now:
-            self._count_view_changes(before.turn, self.facts.turn)  # `turn` is a `LeaderChanges`
+            self._count_view_changes(before.turn, self.facts.turn)
         self._update_conditions()
         self.horizon()  # updates `_chain_lag`, also while no client asks
         self.save_metadata()
@@ -182,7 +184,8 @@ class HealthMonitor:
         metadata = self._initial_metadata or read_metadata(folder, view.genesis.hash)
         if metadata is None:
             return
-        # Remember an earlier key while it is still a validator's, or while no facts have been gathered.
+        # `former_id` is this node's id before its key changed. Keep it while it is among the validators (`voters`), or
+        # while those are unknown because no facts have been gathered.
         former = metadata.former_id if metadata.former_id in facts.voters or not facts.now else b""
         stamp = metadata.stamp if self._stamper is None else self._stamper.stamp_after(self._host.effects.syncs)
         # If the database has lost final blocks, the file keeps the height that the folder once had.
@@ -230,7 +233,7 @@ class HealthMonitor:
             obstacles, clones = host.transport.obstacles(facts.unlinked), host.transport.clones
             facts = replace(
                 facts,
-                # Twins and clones are processes that share one key: this node's, or a peer's.
+                # A twin is another process with this node's key. A cloned peer runs more than once with its key.
                 twins=clones.met,
                 twin_witnesses=clones.witnesses(),
                 cloned=clones.cloned(),
@@ -246,6 +249,7 @@ class HealthMonitor:
             facts,
             now=now,
             peers_expected=facts.peers + missing,
+            # Without a current obstacle, missing peers are explained by the end of the last link.
             refusals=_most_frequent(obstacles.values()) or _most_frequent([self.disconnect_reason] if missing else []),
             tracker=self._tracker_problem(obstacles),
             names=self._names_of(facts, obstacles),
@@ -261,7 +265,7 @@ class HealthMonitor:
         )
 
     def _count_sent_votes(self, cast: int) -> int:
-        """Return how many of the votes that the engine has `cast` have left the node: others wait for the disk."""
+        """Return how many of the engine's `cast` votes have been sent. The rest still wait for a sync to disk."""
 
         def on_sent(future: "asyncio.Future[None]") -> None:
             if not future.cancelled():
@@ -313,6 +317,7 @@ class HealthMonitor:
         These are peers on a fork, and validators that are unlinked, do not sign, run twice or have a busy link.
         """
         forked = () if facts.fork is None else facts.fork.peers
+        # A hello is a peer's handshake message. `_names` keeps its name for the time after its link has ended.
         hellos = (link.hello for link in self._host.transport.links())
         known = self._names | {hello.node_id: hello.name for hello in hellos if hello.name}
         self._names = {peer: known[peer] for peer in (*facts.voters, *forked) if peer in known}
@@ -326,6 +331,7 @@ class HealthMonitor:
 
 
 def _as_text(reason: str) -> str:
+    # A reason is "code" or "code: detail". Show a known code's text, and of a failed dial only the system's message.
     return _TEXTS.get(reason.partition(":")[0], reason.removeprefix("dial-OSError: ").removeprefix("dial-gaierror: "))
 
 

@@ -160,7 +160,7 @@ class PeerExchange:
         for peer in linked:
             if peer in self._learned:
                 self._learned[peer] = now
-        wanted = {address.node_id for address in self._transport.wanted}
+        wanted = {address.node_id for address in self._transport.wanted}  # the transport already dials these
         dialled = sum(link.dialled and link.hello.role is Role.NODE for link in self._transport.links())
         dialled += len(self._learned.keys() - set(linked))  # dials in progress count too
         for node_id, record in _RANDOM.sample(list(self._records.items()), len(self._records)):

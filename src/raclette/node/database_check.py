@@ -132,7 +132,7 @@ class _Inspector:
         """Check that each certificate proves its final block; those of other blocks may be incomplete."""
         if self._engine is None or not self._engine.needs_certificate:
             return
-        signed = []
+        signed = []  # (header, its certificate's signatures), which `check_certificate` leaves unverified
         certificates = self._store.get_many(Table.CERTIFICATES, [header.hash for header in headers])
         for header, certificate in zip(headers, certificates, strict=True):
             # Earlier releases stored an empty row for a block that was too far below a certified one to get a

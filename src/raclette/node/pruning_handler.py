@@ -78,6 +78,7 @@ class PruningHandler:
         pruned, so a node that prunes gives up reorganisations deeper than `keep`.
         """
         chain = self._chain
+        # `optional_members` reads the attributes that an engine may omit, with defaults.
         if optional_members(self._port.engine).finalises:
             return False
         number = min(

@@ -92,6 +92,7 @@ def decrypt_key(keystore: Mapping[str, Any], passphrase: str) -> AccountKey:
     # A keystore may hold the secret without its leading zeros, or with extra ones.
     secret = _decrypt_secret(parsed, derived).lstrip(b"\0").rjust(SECRET_BYTES, b"\0")
     key = AccountKey(secret)
+    # The address is optional. `bare` strips surrounding white space and invisible characters.
     stated_address = bare(str(_field(keystore, "address") or "")).lower().removeprefix("0x")
     if stated_address and stated_address.zfill(2 * ADDRESS_BYTES) != key.address.hex():
         raise Misuse(

@@ -40,13 +40,15 @@ def by_blocks(share: Fraction, blocks: int, wanted: int) -> Fraction:
     for stock in range(wanted):
         level = blocks - wanted + 1 + stock
         # The probability that the walk first reaches `level` with its `up`-th honest block, summed over `up`. The terms
-        # are integers over the common denominator that is applied below.
+        # are integers over the common denominator that is applied below. Such a path has `up - level` attacker blocks,
+        # and so `2 * up - level` steps.
         reached = sum(
             level * comb(2 * up - level, up) // (2 * up - level)
             * honest**up * attacker ** (up - level) * total ** (2 * (blocks - up))
             for up in range(level, blocks + 1)
         )  # fmt: skip
-        # The probability that the attacker starts with `stock` withheld blocks.
+        # The probability that the attacker starts with `stock` withheld blocks. The queue has length k with probability
+        # (1 - ratio) * ratio**k, and `stock` is max(0, k - 1).
         stock_chance = 1 - ratio**2 if stock == 0 else (1 - ratio) * ratio ** (stock + 1)
         failure += stock_chance * Fraction(reached, total ** (2 * blocks - level))
     return 1 - failure
@@ -91,7 +93,8 @@ def by_private_branch(
     # lead[k] is the probability that the attacker starts with k blocks: a geometric lead plus those that it mined
     # during the partition.
     lead = [(1 - ratio) * sum(mined[j] * ratio ** (ahead - j) for j in range(ahead + 1)) for ahead in range(cutoff)]
-    # A start with `cutoff` or more blocks, of either side, counts as a win.
+    # A start with `cutoff` or more blocks, of either side, counts as a win. `lead_beyond` is that probability for the
+    # attacker: the geometric tail of `lead`, plus the chance of mining so many blocks during the partition alone.
     lead_beyond = ratio * (lead[-1] / (1 - ratio)) + poisson_tail(share * unheard, cutoff)
     # One race for each number of honest blocks from the partition, which both branches share.
     races = [
@@ -102,7 +105,11 @@ def by_private_branch(
 
 
 def _race(share: float, works: list[float], lead: list[float], own: int, replaced: int) -> float:
-    """Return the probability of a win, summed over the attacker's `lead` at the first honest block."""
+    """Return the probability of a win, summed over the attacker's `lead` at the first honest block.
+
+    The attacker wins once its branch has `own` blocks, and as much work as both the honest branch and `replaced` honest
+    blocks. `works` has the work of each of its blocks, in units of an honest block.
+    """
     # These lists are indexed by the length of the attacker's branch: its work, the probability that the attacker finds
     # the next block, and the probability that the race is still open at that length.
     total_work = [0.0, *accumulate(works)]

@@ -30,6 +30,7 @@ _MONTH = (
     "|(oct|okt)(ober)?|nov(ember)?|de[cz](ember)?"
 )
 _FIGURES = r"[\d\s.,:/%()$€£+-]*"
+# Figures, then perhaps a month, an exponent's "e" or an ISO time's "T12:", then perhaps "am" or "pm".
 _NUMERIC = rf"{_FIGURES}(({_MONTH}|e|t\d\d:){_FIGURES})?([ap]m{_FIGURES})?"
 _AUTO_CONVERTED = re.compile(rf"true|false|wahr|falsch|(?=\D*\d){_NUMERIC}", re.IGNORECASE)
 # The label of the blank votes among a question's answers.
@@ -134,7 +135,7 @@ def tally_csv(tally: Mapping[str, Any], notes: Sequence[str] = ()) -> bytes:
 def secret_counts(status: Mapping[str, Any]) -> Iterator[tuple[str, list[tuple[str, int | None]]]]:
     """Yield each question of the query `secret_election` with its answers and counts, None before the result."""
     for index, question in enumerate(status["questions"]):
-        has_blank = question.get("blank", False)
+        has_blank = question.get("blank", False)  # used below as a count, 0 or 1
         answers = [BLANK] * has_blank + question["answers"]
         # `result` has the decrypted counts of each question; `results` has the winners and shares derived from them.
         counts = status["result"][index] if status["result"] else [None] * len(answers)

@@ -12,6 +12,7 @@ It follows Ethereum's rules for transfers (Yellow Paper, section 6; EIP-1559, EI
 
 A *memo* is an encrypted message. The *directory* maps accounts to names and public keys. The validator registry, or
 *roll*, maps validators' nodes to the accounts whose stake they vote with. `alloc` is genesis' table of accounts.
+The state maps an address to its account, which `decode_account` returns as (nonce, balance).
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence

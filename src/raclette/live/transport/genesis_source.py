@@ -49,8 +49,8 @@ LINK_BYTES_PER_BYTE = 3
 # this many bytes for each opening bracket and for each comma, less an allowance in bytes. Real files pass, since the
 # shortest account has 46 bytes, and a storage slot 12.
 _BYTES_PER_BRACKET, _BYTES_PER_COMMA, _ALLOWANCE = 32, 8, 1 << 20
-# The largest answer: a part, up to 73 addresses (64 peers, 8 nodes and a tracker) of at most 330 bytes, and the chain's
-# *resets*, which are changes of validators that operators have ordered without a vote.
+# The largest answer: a part, 32 KiB for up to 73 addresses (64 peers, 8 nodes and a tracker) of at most 330 bytes, and
+# the chain's *resets*, which are changes of validators that operators have ordered without a vote.
 _FRAME_BYTES_MAX = GENESIS_PART_BYTES_MAX + 32 * KIBIBYTE + RESETS_BYTES_MAX
 _READ_BYTES = 64 * KIBIBYTE
 

@@ -64,7 +64,7 @@ Items: TypeAlias = tuple[tuple[int, Transaction], ...]
 
 
 class Waiting(NamedTuple):
-    """A message that waits for its block, with its sender and whether it came by gossip."""
+    """A message that waits for its block, with its sender and whether it came by gossip (`public`)."""
 
     peer: bytes
     message: CarriesBlock
@@ -93,6 +93,7 @@ class Ready(NamedTuple):
     waiting: tuple[Waiting, ...]
 
 
+# None means that the caller has nothing to do.
 Step: TypeAlias = Ask | Wait | Ready | None
 
 
@@ -168,6 +169,7 @@ class Assemblies:
         pending = self._pending.get(block_hash)
         if pending is None or not self._is_validator(pending.owner):
             return False
+        # Before the first request, a block outlasts its timer (`waits`) only if it waits for announced transactions.
         return any(peer in moving for peer in pending.asked) if pending.attempts else pending.waits > 0
 
     def add(self, waiting: Waiting, reassembly: Reassembly) -> Step:
@@ -182,10 +184,10 @@ class Assemblies:
         if pending is None:
             pending = self._pending[block_hash] = _Pending(peer)
             self._make_room(peer)
-            if block_hash not in self._pending:
+            if block_hash not in self._pending:  # the new block itself was evicted
                 return None
         elif pending.messages_of(peer) >= (WAITING_PER_PEER_MAX if len(pending.waiting) < WAITING_PER_BLOCK_MAX else 1):
-            return None
+            return None  # the peer has used its quota, which is one message once the block's queue is full
         pending.waiting.append(waiting)
         if peer in pending.offers:
             return None
@@ -198,7 +200,7 @@ class Assemblies:
         ready = self._take_if_complete(block_hash, pending, peer, offer)
         if ready is not None:
             return ready
-        if was_pending:
+        if was_pending:  # the first offer has already started a wait or a request
             return None
         return Wait(block_hash, GOSSIP_GRACE) if offer.missing else self.ask(block_hash)
 
@@ -235,6 +237,7 @@ class Assemblies:
             self._withdraw(block_hash, pending, peer)
             raise
         ready = self._take_if_complete(block_hash, pending, peer, offer)
+        # If the block is still incomplete, ask again, unless a later request is already open.
         return ready if ready is not None or is_late else self.ask(block_hash)
 
     def timed_out(self, block_hash: bytes, unheard: Container[bytes] = (), moving: Container[bytes] = ()) -> Step:
@@ -248,6 +251,7 @@ class Assemblies:
         if pending.asked:
             peer = next(reversed(pending.asked))
             pending.timeouts += 1
+            # Wait longer if there is nobody better to ask: every sender has an open request and a busy link.
             limit = MOVING_MAX if all(one in moving and one in pending.asked for one in pending.offers) else UNHEARD_MAX
             if (peer in unheard or peer in moving) and pending.timeouts <= limit:
                 return Wait(block_hash, ANSWER_TIMEOUT)
@@ -269,6 +273,7 @@ class Assemblies:
         steps: list[Step] = []
         for block_hash, pending in self._pending.items():
             if pending.awaited and not pending.attempts:
+                # One expected transaction is reason enough to wait. If none is left, look for newly announced ones.
                 while pending.awaited and not expects(pending.awaited[-1]):
                     pending.awaited.pop()
                 pending.awaited = pending.awaited or self._hurry(pending.offers[pending.owner].missing)
@@ -305,10 +310,10 @@ class Assemblies:
             # Give this peer an empty body of its own to fill, so that a wrong root can be blamed on its answers alone.
             offer = pending.offers[peer] = _Offer(offer.reassembly.anew())
         for other in pending.offers.values():
-            other.missing = {}
-        timeout = min(ANSWER_TIMEOUT << pending.attempts // len(peers), ANSWER_TIMEOUT_MAX)
+            other.missing = {}  # gossip no longer fills any offer
+        timeout = min(ANSWER_TIMEOUT << (pending.attempts // len(peers)), ANSWER_TIMEOUT_MAX)
         pending.attempts += 1
-        pending.asked.pop(peer, None)
+        pending.asked.pop(peer, None)  # so that the peer is inserted last
         pending.asked[peer] = None
         return Ask(peer, GetBlockTransactions(block_hash, offer.reassembly.missing()), timeout)
 

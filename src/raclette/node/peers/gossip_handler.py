@@ -8,8 +8,8 @@ lazy. A node sends less than plain Plumtree in three ways, and works beside olde
   receiver requests them at its own pace (`pulls.py`).
 - Transactions that have left the pool are not announced, since a request for them could not be answered.
 - A validator whose peers all vote counts a block as seen once votes have certified it (`learned`). The leader's
-  announcement is then a duplicate, and the link becomes lazy. It is grafted for a block that the validator misses or a
-  non-voting node needs.
+  announcement is then a duplicate, and the link becomes lazy. The validator grafts the link again when it misses a
+  block, or when a non-voting node needs one.
 
 A *lane* is a link's send queue; BLOCKS has priority over TRANSACTIONS. REP-n are rules of spec/repetition.md.
 """
@@ -81,8 +81,8 @@ class GossipHandler:
     ) -> None:
         """Register a topic's payload source.
 
-        Items that it `holds` are never requested; items reported through `lacks` are requested again while it
-        `has_room`.
+        `holds(id)` says whether this node has an item, which is then never requested. While `has_room()` is true, items
+        that arrived but were dropped (see `lacks`) are requested again.
         """
         self._payloads[topic] = payloads
         self._holds[topic] = holds
@@ -139,10 +139,12 @@ class GossipHandler:
         # large, and WINDOW_BYTES bounds what one call pushes.
         for group, is_busy in self._links.by_load(peers):
             offered = _offers(self.sizes(ids), 0 if is_busy else WINDOW_BYTES, WINDOW_BYTES if again else LARGE_BYTES)
+            # `offered` has the size of each item that must be offered, and 0 for each that is sent whole.
             pairs = list(zip(ids, offered, strict=True))
             self._send_whole(group, topic, [item for item, size in pairs if not size])
             offers = [(item, size) for item, size in pairs if size]
             for start in range(0, len(offers), IDS_PER_FRAME_MAX):
+                # `zip` splits one frame's pairs into the arguments `ids` and `sizes`.
                 self._transmit(group, Verb.IHAVE, topic, *zip(*offers[start : start + IDS_PER_FRAME_MAX], strict=True))
 
     def _send_whole(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes]) -> None:
@@ -153,7 +155,7 @@ class GossipHandler:
         """Send the requested items, and refuse the transactions that this node no longer has (REP-14)."""
         frames, gone = self.answer(ids) if topic is Topic.TRANSACTIONS else (self._payloads[topic](ids), [])
         if gone:
-            self._out.transmit(peers, Lane.BLOCKS, encode_gone(topic, gone), "gone")
+            self._out.transmit(peers, Lane.BLOCKS, encode_gone(topic, gone), "gone")  # overtakes queued transactions
         for frame, kind in frames:
             self._out.transmit(peers, _LANES[topic], frame, kind)
 
@@ -163,13 +165,14 @@ class GossipHandler:
             self._transmit(peers, verb, topic, ids)
             return
         for group, is_busy in self._links.by_load(peers):
+            # On an idle link the budget covers all small transactions, so only the large ones become offers.
             offered = _offers(self.sizes(ids), push_bytes=0 if is_busy else len(ids) * LARGE_BYTES)
             self._transmit(group, verb, topic, ids, offered if any(offered) else ())
 
     def _transmit(
         self, peers: tuple[bytes, ...], verb: Verb, topic: Topic, ids: Sequence[bytes], sizes: Sequence[int] = ()
     ) -> None:
-        """Send a control frame. All but plain announcements overtake the queued transactions."""
+        """Send a control frame. Except for an IHAVE without sizes, it takes the BLOCKS lane for its priority."""
         lane = _LANES[topic] if verb is Verb.IHAVE and not sizes else Lane.BLOCKS
         self._out.transmit(peers, lane, encode_announcement(verb, topic, ids, sizes), verb.name.lower())
 
@@ -182,6 +185,7 @@ class GossipHandler:
                 # Items that this node has seen but dropped become unseen again, so that they are requested.
                 self._gossip.forget_lacking(topic, message.ids)
             unseen = dict.fromkeys(self._gossip.unseen(topic, message.ids))  # usually none remain
+            # A plain announcement has no sizes, so this dictionary is then empty.
             sizes = dict(zip(message.ids, message.sizes, strict=False)) if topic is Topic.TRANSACTIONS else {}
             missing = [item for item in unseen if not holds(item)]
             # An id with a size is an offer, and goes to `pulls`. The others go to Plumtree.
@@ -196,13 +200,13 @@ class GossipHandler:
 
     def fired(self, name: str) -> None:
         """Handle a gossip timer."""
-        # The peers with a transfer under way, or with received frames that are not decoded yet.
-        busy = self._links.moving | self._links.unheard
+        # The peers with a transfer under way (`moving`), or with frames that we have not decoded yet (`unheard`).
+        delayed_peers = self._links.moving | self._links.unheard
         if name != PULL_TIMER:
             self._feed(TimerFired(self._out.now, name, self._links.moving))
             return
         # After a request has timed out, other peers' offers of that item become ordinary announcements.
-        for peer, ids in self.pulls.tick(busy):
+        for peer, ids in self.pulls.tick(delayed_peers):
             self._feed(GotIHave(self._out.now, peer, Topic.TRANSACTIONS, ids))
         self._is_ticking = False
         self._schedule_tick()

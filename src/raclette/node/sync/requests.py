@@ -1,7 +1,7 @@
 """Open requests of block synchronisation, for headers or bodies, and their deadlines.
 
-Each request entitles the peer to one answer, however late; others are penalised, since decoding costs far more than
-sending. Late answers are still used.
+Each request entitles the peer to one answer, however late: the peer *owes* it. An answer that is not owed is
+penalised, since decoding costs far more than sending. Late answers are still used.
 
 Deadlines count timer *ticks*, not clock time, so a suspension of this process is one tick however long it lasts.
 Within limits, no tick counts against a peer that is:
@@ -100,11 +100,12 @@ class Requests:
         self._next_number += 1
         state = self.peers[peer]
         ticks = self._limits.deadline // self._limits.tick
-        # The deadline gets one extra tick, since the current one is already partly over.
+        # The deadline is the normal number of `ticks` times the peer's `patience`, plus one, since the current tick is
+        # already partly over. The last argument is the allowance of ignored ticks.
         self._open[number] = Request(
             peer, download, hashes, locator, now, state.patience, state.patience * ticks + 1, self._limits.unheard_ticks
         )
-        state.requests += 1
+        state.requests += 1  # counts only open requests, while `owed` also counts closed but unanswered ones
         state.owed += 1
         self._schedule_tick()
         return number
@@ -125,6 +126,7 @@ class Requests:
     def answered(self, number: int, peer: bytes, *, bodies: bool) -> Request | None:
         """Close and return the peer's request with this number; None if it is forgotten or of another kind."""
         request = self._open.get(number) or self._late.get(number)
+        # `bodies` says that the answer has bodies, not headers. Only a request without a `download` asks for bodies.
         if request is None or request.peer != peer or (request.download is None) is not bodies:
             return None
         if request.late:
@@ -157,6 +159,7 @@ class Requests:
         expired: list[Request] = []
         for number, request in list(self._open.items()):
             is_moving = request.peer in moving
+            # Ignore this tick altogether while the request's allowance, `request.unheard`, lasts.
             if (is_moving or request.peer in unheard) and request.unheard:
                 request.unheard -= 1
                 continue
@@ -176,12 +179,12 @@ class Requests:
         """Close and return the requests that have waited `overtake_ticks` and that a faster peer could answer.
 
         The caller sends them again; a late answer is still used. Every peer that has kept a request waiting so long
-        counts as slow for a while.
+        counts as slow for `slow_rest` nanoseconds, in which it is asked only if no faster peer is available.
         """
-        waiting = [item for item in self._open.items() if item[1].waited >= self._limits.overtake_ticks]
+        waiting = [(number, sent) for number, sent in self._open.items() if sent.waited >= self._limits.overtake_ticks]
         for _, request in waiting:
             self.peers[request.peer].slow_until = now + self._limits.slow_rest
-        overtaken = [item for item in waiting if has_faster(item[1])]
+        overtaken = [(number, request) for number, request in waiting if has_faster(request)]
         for number, request in overtaken:
             self.close(number)
             request.overtaken = True

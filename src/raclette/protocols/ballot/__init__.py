@@ -53,15 +53,17 @@ DECLARATION = Declaration(
     research=True,
     seals=True,
     enrolls=True,
-    # Version 1 weighs voters by their rank in stake. None means that weights are proportional to stake.
+    # `given` has the protocol's parameters and `members` the enrolled nodes, whose weights `register_of` computes.
+    # Voting version 1 weighs voters by their rank in stake. None means that weights are proportional to stake.
     vote_weights=lambda given, members: register_of(members).weights if given["voting_version"] == 1 else None,
     # The tolerated Byzantine share is one ninth; the strings are phrases for messages.
     claim=at_most_one_in(9, "voters", "a ninth of the weight", "with a quorum of two thirds (raclette docs ballot)"),
     proposer=_miner,
     election=_votes,
+    # The weights in one block's election. `state` is the consensus state that the node reports.
     election_weights=lambda state, members: register_of(members, by_stake=state["by_stake"]).weights,
     election_rules=election_rules,
-    # A comparison run takes 3 CPU seconds for ten nodes, and grows with the cube of their number.
+    # `raclette lab compare` takes 3 CPU seconds for ten nodes, and grows with the cube of their number.
     effort=(3.0, 3),
     # Parameters for the conformance tests (`exam`) and for `raclette lab explore`.
     exam=[{"quorum": "2/3", "window_ms": 300, "claim_bound_ms": 100, "round_ms": 200}],

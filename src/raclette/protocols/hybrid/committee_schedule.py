@@ -59,7 +59,7 @@ class Entry(NamedTuple):
     """
 
     day: int
-    number: int
+    number: int  # the log block's height
     block_hash: bytes
     ends: bool
     election: bytes
@@ -69,7 +69,7 @@ class End(NamedTuple):
     """End of a day: its last log block, whether it was closed by force, and the snail height `at` which it ended."""
 
     day: int
-    number: int
+    number: int  # the log block's height
     block_hash: bytes
     forced: bool
     at: int
@@ -120,7 +120,7 @@ class EndedDay:
         return self._jump if self.stored is None else self.stored.load(self.stored.jump)
 
     def unlink(self, stored: StoredLinks) -> None:
-        """Replace the references to earlier days by their names, so that they can leave memory."""
+        """Replace the references to earlier days by their archive keys, so that they can leave memory."""
         self.stored = stored
         self._before = self._jump = None
 
@@ -263,6 +263,7 @@ class Rules:
             raise InvalidBlock("complaint-twice", f"{node_id.hex()[:16]} about day {day}")
 
     # --- parts of `step` ------------------------------------------------------------------------------------------
+    # `after` is the schedule under construction. It already has the new snail block's number.
 
     def _apply_entry(self, after: Schedule, records: ScheduleRecords) -> Schedule:
         entry = records.entry
@@ -281,19 +282,20 @@ class Rules:
 
     def _end_previous_day(self, after: Schedule) -> Schedule:
         """End the previous day if its last block is recorded, or by force once its deadline is reached (HYB-14)."""
-        before, entry = after.before, after.entry_before
-        if before is None:
+        previous_day, entry = after.before, after.entry_before
+        if previous_day is None:
             return after
         if entry is not None and entry.ends:
-            end, since = End(before.number, entry.number, entry.block_hash, forced=False, at=after.number), after.since
+            end = End(previous_day.number, entry.number, entry.block_hash, forced=False, at=after.number)
+            since = after.since
         elif after.number >= self.closing_height(after.day):
             number, block_hash = self._last_recorded(after)
-            end = End(before.number, number, block_hash, forced=True, at=after.number)
+            end = End(previous_day.number, number, block_hash, forced=True, at=after.number)
             # The new committee cannot begin before this closing is stable, so its day's length counts from then.
             since = after.number + self.stable_depth
         else:
             return after
-        return after._replace(before=None, entry_before=None, since=since, past=EndedDay(before, end, after.past))
+        return after._replace(before=None, entry_before=None, since=since, past=EndedDay(previous_day, end, after.past))
 
     def _last_recorded(self, after: Schedule) -> tuple[int, bytes]:
         """Return number and hash of the last log block that the snail chain has recorded."""
@@ -315,13 +317,14 @@ class Rules:
         """Add a new day if an election is due and the chain has enough blocks or fruits for its seats (HYB-10)."""
         if after.before is not None or not self._is_election_due(after):
             return after  # HYB-16: one hand-over at a time
-        elected = seats()
+        winners = seats()
         # A young chain may not fill all seats. Without a fixed interval, the current committee's size is enough.
-        if len(elected) < (self.committee_size if self.interval else min(self.committee_size, len(after.day.seats))):
+        seats_min = self.committee_size if self.interval else min(self.committee_size, len(after.day.seats))
+        if len(winners) < seats_min:
             return after  # an attacker could easily capture so small a committee
         return Schedule(
             number=after.number,
-            day=Day(after.day.number + 1, after.number, snail_hash, elected),
+            day=Day(after.day.number + 1, elected=after.number, snail_hash=snail_hash, seats=winners),
             before=after.day,
             entry=None,
             entry_before=after.entry,
@@ -337,10 +340,11 @@ def in_charge(schedule: Schedule, final: tuple[int, bytes], named_day: Day) -> D
     That is normally `named_day`, which the header of `final` names. If that day was closed at `final`, a later one is
     in charge. Returns None if the day ended below `final`, or with a rival block of the same number.
     """
+    final_number, _ = final
     day = named_day
     while True:
         end = schedule.end_of(day.number)
-        if end is None or final[0] < end.number:
+        if end is None or final_number < end.number:
             return day
         if (end.number, end.block_hash) != final:
             return None

@@ -50,7 +50,12 @@ class Snail:
     def __init__(
         self, core: Core, rules: Rules, seal: SealCheck, proof_for: Callable[[Schedule], Proof | None]
     ) -> None:
-        """Create the chain and its engine. `proof_for` returns the log proof to record next."""
+        """Create the chain and its engine.
+
+        `core` is the state shared with the hybrid engine; its `chain` is the one with the transactions. `rules` derive
+        the `Schedule` of committees from snail blocks. `seal` verifies proofs of work. `proof_for` returns the proof
+        that the next snail block should record.
+        """
         parameters, setup = core.parameters, core.setup
         self._core = core
         self._rules = rules
@@ -59,6 +64,7 @@ class Snail:
         genesis = snail_genesis(core.chain.genesis, parameters.initial_difficulty)
         self.archive = Archive(setup)
         self.chain = SnailChain(core.chain.chain_id, genesis, rules, self.fruit_rules, self._make_records, self.archive)
+        # The inner engine gets no stored state, since `start` replays the blocks to it.
         self._engine = nakamoto.make_engine(
             setup._replace(parameters=parameters.snail, chain=self.chain, records={}, archive=None),
             seal_check=self.fruit_rules.block_seal,
@@ -101,7 +107,8 @@ class Snail:
         core = self._core
         match effect:
             case Adopt(block_hash):
-                self.deepest_reorg = max(self.deepest_reorg, self.chain.adopt(block_hash))
+                reverted_count = self.chain.adopt(block_hash)
+                self.deepest_reorg = max(self.deepest_reorg, reverted_count)
                 self.head_moved = True
                 # A day is identified by its election, the hash of the snail block that elected it.
                 newest = self.chain.schedule().day.snail_hash
@@ -147,7 +154,7 @@ class Snail:
         """Process a header that our miner has solved: a block or, with fruits, a fruit and perhaps a block (HYB-40)."""
         core = self._core
         self._growth.note(header, core.clock)
-        if not self.fruit_rules.expected:  # This chain has no fruits.
+        if not self.fruit_rules.expected:  # No fruits are expected per block: this chain has none.
             self.feed(Sealed(core.now, header), relay=True)
             return
         records = self._candidates.get(header.transactions_root)
@@ -157,7 +164,7 @@ class Snail:
         if is_block(header, self.fruit_rules.expected):
             self.feed(Sealed(core.now, header), relay=True)
         self.on_fruit(fruit)
-        # The search goes on; a new candidate has a new counter, so it finds another nonce.
+        # Fire the engine's refresh timer to go on mining. The new candidate has a new counter, and so other solutions.
         self.feed(TimerFired(core.now, REFRESH))
 
     def renew_candidate(self) -> None:
@@ -184,7 +191,7 @@ class Snail:
         return records
 
     def _pointer(self, parent: Header) -> Header:
-        """Return the stable block that a new fruit points to."""
+        """Return the block that a new fruit points to: `stable_depth` below `parent`, or its oldest known ancestor."""
         for _ in range(self._core.parameters.stable_depth):
             ancestor = self.chain.header(parent.parent_hash) if parent.number else None
             parent = ancestor or parent
@@ -251,10 +258,12 @@ class Snail:
             if fork is None or fork.number < self.chain.lowest_parent:
                 return False
             branch = Branch(fork, self.chain.work(fork.hash))
-        if self._branches.add(peer, block, branch) is None:
+        if self._branches.add(peer, block, branch) is None:  # evicted, as the lightest of too many branches
             return False
         # `take` releases blocks only once the branch has proved to have more work than our head.
         released = branch.take(self.chain.work(self.chain.head.hash))
+        # A branch too long to buffer is fetched a second time and released in parts. `expected_span_ends` lists the
+        # parts still to come; without any, staging is over.
         if released and not branch.expected_span_ends:
             self._branches.forget(peer)
         for staged_block in released or ():
@@ -286,7 +295,7 @@ class Snail:
         return parent is not None
 
     def _is_well_formed(self, peer: bytes, block: Block) -> bool:
-        """Return whether the block is well-formed, before it may wait as an orphan; accuses the peer if not."""
+        """Return whether the block is well-formed, which needs no known parent; accuses the peer if not."""
         try:
             check_shape(block)
         except InvalidBlock as fault:
@@ -297,6 +306,7 @@ class Snail:
     def request_blocks(self, peer: bytes, target: bytes, above: Header | None = None) -> None:
         """Request the blocks up to `target` (empty: the peer's head), after `above` or the staged branch (HYB-7)."""
         core = self._core
+        # A peer is asked again only after it has answered or its request has timed out.
         if peer == core.me or not self._questions.may_ask(core.now, peer):
             return
         is_next_page, branch = above is not None, self._branches.get(peer)
@@ -308,10 +318,10 @@ class Snail:
 
     def on_question(self, peer: bytes, question: SnailQuestion) -> None:
         """Answer a block request with one bounded page (HYB-7)."""
-        if not self._core.may_answer(peer):
+        if not self._core.may_answer(peer):  # counts the request against the peer's rate limit
             return
         blocks: list[Block] = []
-        signatures: list[Claim] = []
+        signatures: list[Claim] = []  # a `Claim` is a signature to verify, unrelated to a miner's claim
         size, more = 0, False
         for block in self.chain.blocks_after(question.locator, question.target):
             size += block_bytes(block)

@@ -140,7 +140,8 @@ class Order:
         if self.ordered is None:
             raise InvariantBroken("cannot execute the graph before the ordered vertices are known")
         core, vertices = self._core, self._graph.vertices
-        unordered = self._graph.history(leader, max(1, leader.round - self._depth + 1), self.ordered)
+        lowest_round = max(1, leader.round - self._depth + 1)
+        unordered = self._graph.history(leader, lowest_round, self.ordered)
         self.ordered.update(unordered)
         bodies = [(ref.author, vertices[ref.digest].block) for ref in unordered]
         proposed = [(raw, author) for author, body in bodies if body is not None for raw in body.transactions]

@@ -44,7 +44,7 @@ class Voting:
         self.finality = finality
         # Takes (header, parent, time in ns) and raises InvalidHeader.
         self.check_header = check_header
-        # (iteration, sender) of equivocations already reported.
+        # (iteration, sender) of equivocations already reported, oldest first.
         self.accused: dict[tuple[int, int], None] = {}
 
     # --- receiving ------------------------------------------------------------------------------------------------
@@ -54,6 +54,7 @@ class Voting:
         core = self.core
         for certificate in message.certificates:
             self.learn(certificate)
+        # Votes and proposals are kept only for a window of iterations around the current one.
         if message.sender == core.me or not core.in_window(message.iteration):
             return
         self.on_vote(message.vote)
@@ -139,7 +140,7 @@ class Voting:
             finalized_iteration=certificate.iteration if finalizes else record.finalized_iteration,
             finalized_hash=certificate.block_hash if finalizes else record.finalized_hash,
         )
-        core.forget_old()
+        core.forget_old()  # drops what lies below the window or the last final block
         # SIM-42: persist the new iteration before sending anything.
         core.persist_promises()
         core.broadcast(core.codec.make_notarized(certificate))
@@ -162,6 +163,7 @@ class Voting:
         core = self.core
         if core.me is None:
             return
+        # Our own vote may complete a quorum and so begin the next iteration. Repeat until no vote can be cast.
         while True:
             while core.touched:
                 iteration, phase = min(core.touched)
@@ -176,14 +178,15 @@ class Voting:
         committee = self.core.committee
         slot = self.core.slots.get(iteration)
         votes = slot.votes[phase] if slot is not None else {}
-        if committee.weigh(votes) < committee.quorum or (
-            phase is not Phase.FINALIZED and self._has_notarization(iteration, phase)
-        ):
+        if committee.weigh(votes) < committee.quorum:
+            return
+        if phase is not Phase.FINALIZED and self._has_notarization(iteration, phase):
             return
         for block_hash in dict.fromkeys(vote.block_hash for vote in votes.values()):
             signatures = signatures_for(votes, block_hash)
             if committee.weigh_votes(signatures) >= committee.quorum:
-                self.learn(Certificate(phase, iteration, block_hash, committee.fewest_votes(signatures)))
+                minimal_quorum = committee.fewest_votes(signatures)
+                self.learn(Certificate(phase, iteration, block_hash, minimal_quorum))
                 return
 
     def _has_notarization(self, iteration: int, phase: Phase) -> bool:
@@ -203,6 +206,7 @@ class Voting:
         core = self.core
         slot = core.slots.get(core.iteration)
         # SIM-11: never vote for two blocks in one iteration, even across a restart.
+        # `voted` is the hash that we voted for, or empty. `refused` means that the leader proposed an invalid block.
         if slot is None or slot.proposal is None or slot.refused or core.promises.voted:
             return False
         header, block = slot.proposal.header, slot.proposal.block
@@ -226,9 +230,10 @@ class Voting:
         return True
 
     def _fetch_parent(self, header: Header, leader: int) -> None:
-        """Fetch a proposal's notarized parent, which need not be the highest notarized block."""
+        """Fetch the notarized parent of the proposed `header`, which need not be the highest notarized block."""
         core = self.core
         if any(known.block_hash == header.parent_hash for known in core.notarized.values()):
+            # Ask the leader. The request is dropped once the previous iteration is final.
             core.want_until(header.parent_hash, core.committee.ids[leader], core.iteration - 1)
 
     def extends_notarized(self, parent: Header, iteration: int) -> bool:
@@ -237,6 +242,7 @@ class Voting:
         parent_iteration = core.iteration_of(parent)
         if parent.hash != core.final.hash:
             notarization = core.notarized.get(parent_iteration)
+            # `path_from_final` is None unless known headers link `parent` to the last final block.
             if notarization is None or notarization.block_hash != parent.hash or core.path_from_final(parent) is None:
                 return False
         return all(between in core.dummies for between in range(parent_iteration + 1, iteration))
@@ -305,10 +311,10 @@ class Voting:
             return
         # SIM-18, SIM-72: `build_block` sets the timestamp and the header fields of an enclosing engine.
         block = build_block(core, parent, extra_data(core.node_id, core.iteration))
-        # On a final parent, an empty block finalises nothing; `is_worth` allows it only if `core.frame` does.
+        # On a final parent, an empty block finalises nothing; `is_worth` rejects it unless `core.frame` allows it.
         if parent.number == core.final.number and not core.is_worth(block):
             return
-        core.chain.check(block)
+        core.chain.check(block)  # also adds the block to the block tree
         vote = self._record_block_vote(core.me, block)
         self.announce(block, parent, vote)
         self.advance()

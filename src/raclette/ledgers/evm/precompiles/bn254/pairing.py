@@ -40,6 +40,7 @@ def _signed_digits(number: int) -> list[int]:
     """Return the non-adjacent form without its leading digit, most significant first."""
     digits = []
     while number > 1:
+        # An odd number gets the digit, 1 or -1, that leaves a multiple of 4, so the next digit is 0.
         digit = 2 - number % 4 if number & 1 else 0
         digits.append(digit)
         number = (number - digit) // 2
