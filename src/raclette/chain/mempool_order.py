@@ -2,7 +2,7 @@
 
 A *lane* holds one sender's transactions. Those without a nonce gap before them are *pending*, the others *queued*. Its
 *head* is the first pending transaction, and its *tail* the one with the highest nonce. Blocks take heads, best first; a
-full pool evicts tails, worst first.
+full pool evicts tails, worst first. A transaction whose nonce is None has a lane of its own, and counts as nonce 0.
 
 Stale heap items are skipped, and a heap is rebuilt when most of it is stale: amortised constant work. Tails are
 maintained only while the pool is full. To read a heap in order without popping it, the code walks it as a binary tree,
@@ -68,7 +68,7 @@ class Lane:
     __slots__ = ("bytes", "cost", "end", "entries", "key", "next", "nonces")
 
     def __init__(self, key: bytes, next_nonce: int) -> None:
-        self.key = key
+        self.key = key  # the sender, or the hash of a transaction without a nonce
         self.next = next_nonce
         self.end = next_nonce
         # The entries by nonce, their sorted nonces, and their total size and cost.
@@ -81,6 +81,7 @@ class Lane:
         """Recompute the floors from `nonce` on, after that entry or its predecessor has changed."""
         if (entry := self.entries.get(nonce)) is not None:
             entry.floor = entry.compute_floor()
+        # Stop at a gap or at the first floor that stays the same, since the change cannot affect later ones.
         while (entry := self.entries.get(nonce := nonce + 1)) is not None and entry.floor != entry.compute_floor():
             entry.floor = entry.compute_floor()
 
@@ -125,7 +126,7 @@ class Ranking:
         # a successor within a lane, which is not in `heads`.
         frontier: list[tuple[int, int, int, Entry]] = []
         if heads:
-            frontier.append((heads[0][0], heads[0][1], 0, heads[0][2]))
+            frontier.append((heads[0][0], heads[0][1], 0, heads[0][2]))  # the root's item, with its index inserted
         while frontier:
             negated_fee, turn, index, entry = heappop(frontier)
             if -negated_fee < min_fee:
@@ -136,13 +137,14 @@ class Ranking:
             if index >= 0:
                 for child in (2 * index + 1, 2 * index + 2):
                     if child < len(heads):
-                        child_negated_fee, next_turn, child_entry = heads[child]
-                        heappush(frontier, (child_negated_fee, next_turn, child, child_entry))
+                        child_negated_fee, child_turn, child_entry = heads[child]
+                        heappush(frontier, (child_negated_fee, child_turn, child, child_entry))
                 if entry.gone or nonce != lane.next:  # a stale item: no longer the head of its lane
                     continue
             successor = lane.entries.get(nonce + 1)
             if successor is not None:
                 if self._takes_turns:
+                    # Add this transaction's gas to the gas ahead, which is kept in the high bits of the turn.
                     next_turn = turn + (transaction.gas or 1) * _TURNS_END
                     heappush(frontier, (-min(successor.fee, 0), next_turn, -1, successor))
                 else:
@@ -165,6 +167,7 @@ class Ranking:
             heappush(self._heads, self._make_head_item(entry))
 
     def _make_head_item(self, entry: Entry) -> _HeadItem:
+        """Mark the entry as present in the heads, and return the item that the caller must add to them."""
         entry.in_heads = True
         return -(min(entry.fee, 0) if self._takes_turns else entry.fee), entry.turn, entry
 
@@ -215,6 +218,7 @@ class Ranking:
         while self._tails:
             item = self._tails[0]
             entry = item[-1]
+            # An item is stale if its entry has left the pool, has a newer item, or is no longer its lane's tail.
             if not entry.gone and entry.tail_item is item and entry.lane.nonces[-1] == (entry.transaction.nonce or 0):
                 return entry
             heappop(self._tails)
@@ -239,10 +243,11 @@ class Ranking:
                 for child in (2 * index + 1, 2 * index + 2):
                     if child < len(tails):
                         heappush(frontier, (tails[child], child))
-                if entry.gone or entry.tail_item is not item or lane.nonces[-1] != nonce:
+                if entry.gone or entry.tail_item is not item or lane.nonces[-1] != nonce:  # stale, as in `worst`
                     continue
             if index:  # index 0 is `first`, which was yielded above
                 yield entry
+            # Evicting this entry would make the one before it the lane's tail.
             position = bisect_left(lane.nonces, nonce)
             if position:
                 previous = lane.entries[lane.nonces[position - 1]]

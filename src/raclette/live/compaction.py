@@ -60,19 +60,22 @@ class Compaction:
             await self._task
 
     async def _follow_pruning(self) -> None:
-        # `view.first` is the lowest block that is not pruned; `measured_at` was its value at the last measurement.
-        view, measured_at, retained_before = self._host.view, 0, None
+        # `view.first` is the lowest block that is not pruned; `first_measured` is its value at the last measurement.
+        view, first_measured, retained_before = self._host.view, 0, None
         # The tables to compact, each with its live bytes. A table stays here until its pass is complete.
         due: dict[Table, int] = {}
         while await self._sleep_unless_stopped(CHECK_INTERVAL_S) and self._host.failure is None:
             first = view.first
             retained = view.finalized.number - first
             # While the number of retained blocks falls, pruning is catching up, and a pass would come too early.
+            # The first check has nothing to compare with, so it is never steady.
             is_steady, retained_before = retained_before is not None and retained >= retained_before, retained
             try:
-                # Measure as soon as anything is pruned, and then whenever pruning has advanced far enough.
-                if is_steady and first > (measured_at + retained // MEASURES_PER_WINDOW if measured_at else 0):
-                    due, measured_at = await asyncio.to_thread(self._tables_to_compact), first
+                # Measure as soon as anything is pruned, and then each time pruning has advanced by 1 /
+                # MEASURES_PER_WINDOW of the retained blocks.
+                if is_steady and first > (first_measured + retained // MEASURES_PER_WINDOW if first_measured else 0):
+                    due, first_measured = await asyncio.to_thread(self._tables_to_compact), first
+                # Run the passes. Only the tables whose pass was cut short remain due.
                 due = {table: live for table, live in due.items() if not await self._compact(table, live)}
             except (RacletteError, OSError) as error:
                 _log.error("compaction-stopped", error=str(error))

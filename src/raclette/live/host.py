@@ -5,8 +5,8 @@
                                   timers, links, nonces, clients
 
 Externally visible effects (frames, drops, notices) wait behind every earlier `Flush`. Timers and nonce searches take
-effect at once, a few milliseconds early: otherwise a cancelled timer could fire during a sync, and a slow disk would
-look like a dead leader.
+effect at once, a few milliseconds early: otherwise a cancelled timer could fire during an fsync, and a slow disk
+would look like a dead leader.
 
 After any exception in the node other than a refusal, its state cannot be trusted: the host stops and sets `failure`.
 Engine errors caused by a peer's message are handled by the node (`node.consensus.engine_restart`).
@@ -14,7 +14,8 @@ Engine errors caused by a peer's message are handled by the node (`node.consensu
 The node is a state machine without I/O; `node/host.py` defines its events and effects. Its *gate* decodes and verifies
 a peer's frame, which makes it a *parcel*. A *lane* is a frame's priority class. `Flush` waits for the database's fsync.
 *Notices* are effects for subscribers, such as a new head. *Sealing* is the nonce search of proof of work. The *tracker*
-is a directory server of peers, and a *term* is the period of one validator set. REP-n are rules of spec/repetition.md.
+is a directory server of peers, and a *term* is the period of one validator set. A *drop* disconnects a peer, and
+`Noted` is a log event. REP-n are rules of spec/repetition.md.
 """
 
 import asyncio
@@ -89,7 +90,7 @@ _log = Logger("host")
 
 # If more effects than this wait for the disk, received frames are held back. Full load produces them in about a second.
 EFFECTS_WAITING_MAX = 20_000
-# CPU time credited for a new transaction that a block can take: several times the cost of checking one.
+# CPU time refunded to a peer's budget for each new transaction that a block can take: several times its check's cost.
 TRANSACTION_CREDIT_S = 0.0005
 # Maximum of peers, linked or not, whose useful frames are counted.
 RATED_PEERS_MAX = 4_096
@@ -99,7 +100,7 @@ LAG_SECONDS_NOTABLE = 0.5
 # A node that is far behind logs only every n-th head. Logging each would take a quarter as much disk space as the
 # blocks themselves, if they are empty.
 FETCHED_HEADS_PER_LINE = 1_000
-# How long a stopping host waits for effects that are still behind a sync.
+# How long a stopping host waits for effects that are still behind an fsync.
 DRAIN_SECONDS_MAX = 10.0
 
 
@@ -109,7 +110,7 @@ class HostSettings:
 
     `gate_threads` verify signatures off the loop, which helps only with idle cores: four nodes on two cores showed no
     gain beyond noise. With 0, a body of 1,000 unknown transactions blocks the loop for about 70 ms, and
-    `signature_process` lets a child process verify the Ed25519 certificates of a long sync.
+    `signature_process` lets a child process verify the Ed25519 certificates of a long block download.
     """
 
     name: str = ""
@@ -209,7 +210,8 @@ class LiveHost:
         """Host `node`; the caller closes the store. `view` serves RPC. `make_searcher` creates the miner, if any."""
         self.node = node
         self.transport = transport
-        # Returns the peers whose link is busy with a slow transfer; none if the transport cannot tell.
+        # A function that returns the peers whose link is busy with a slow transfer. If the transport cannot tell, the
+        # type `frozenset` stands in, since calling it gives an empty set.
         self._busy_links = transport.moving if isinstance(transport, ReportsProgress) else frozenset[bytes]
         self.store = store
         self.settings = settings or HostSettings()
@@ -224,6 +226,7 @@ class LiveHost:
         self.accepted = 0
         self.loop_lag_seconds = 0.0
         self.started_at = 0  # ns since 1970
+        # Optional services, which are attached after construction.
         self.tracker_handler: TrackerHandler | None = None
         self.finder: FinderHandler | None = None
         self.faucet: FaucetHandler | None = None
@@ -248,7 +251,7 @@ class LiveHost:
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self._sealer = Sealer(make_searcher, self._on_sealed) if make_searcher is not None else None
         self._ended = asyncio.Event()
-        self._alive = False
+        self._alive = False  # True from the start until the host stops or fails
         self._frames_suspended = False  # frames are held back because too many effects wait
         self._has_stopped = False
         self._lag_task: asyncio.Task[None] | None = None
@@ -257,6 +260,7 @@ class LiveHost:
         self._slow_checks: SlowChecks | None = None
         if view is not None and isinstance(view.ledger, ChecksSlowly):
             self._slow_checks = SlowChecks(view.ledger, view, decode)
+        # Queues received frames, and passes them through the gate within each peer's CPU budget.
         self.scheduler = FrameScheduler(
             node.gate,
             verifier or Ed25519Verifier(),
@@ -269,6 +273,7 @@ class LiveHost:
             slow=self._slow_checks,
             signatures=SignatureProcess(_warn_of_signature_process) if self.settings.signature_process else None,
         )
+        # Decodes clients' transactions, passes them to `_submit`, and answers once they are durable.
         self._submissions = Submissions(
             decode,
             self._submit,
@@ -337,7 +342,7 @@ class LiveHost:
         try:
             if self.failure is None:
                 await self._drain()
-                self.watch.save_metadata()
+                self.watch.save_metadata()  # records the final height in the data folder, for the next start
         finally:
             await self.transport.stop()
             self.notices.close()
@@ -455,7 +460,7 @@ class LiveHost:
             if self.tracker_handler is None or not self.tracker_handler.on_tracker_up(hello):
                 self.transport.drop(hello.node_id, "not-our-tracker", 0)  # 0: without a ban
             return
-        if self._outdated.admits(hello):
+        if self._outdated.admits(hello):  # closes the link if the peer's release is too old to follow the chain
             self._handle_event(Connected(self.now(), hello.node_id))
 
     def on_down(self, peer: bytes, reason: str) -> None:
@@ -522,10 +527,10 @@ class LiveHost:
             return
         queued = []
         # `Accepted` makes up nearly all effects of a busy node. Without a subscriber, it is counted and not queued.
-        counted_only = None if self.notices.has_subscriber(Accepted) else Accepted
+        unqueued_type = None if self.notices.has_subscriber(Accepted) else Accepted
         for effect in effects:
             kind = type(effect)
-            if kind is counted_only:
+            if kind is unqueued_type:
                 self.accepted += 1
             elif (handler := self._immediate_handlers.get(kind)) is None:
                 queued.append(effect)
@@ -572,6 +577,7 @@ class LiveHost:
 
     def _try_defer(self, peer: bytes, frame: bytes) -> bool:
         """Offer a consensus frame to the node; return True if it keeps the frame, and defers its verification."""
+        # The node returns the message's kind if it keeps the frame, and otherwise an empty string.
         kind = self._defer_vote(peer, frame) if self._defer_vote is not None else ""
         if kind:
             self._count_received(kind, len(frame))
@@ -617,7 +623,7 @@ class LiveHost:
         if self._rater is None or self._rater.is_needed(peer):
             return ""
         located = self.transport.network(peer) if isinstance(self.transport, LocatesPeers) else ""
-        return located or peer.hex()
+        return located or peer.hex()  # a peer with an unknown address counts as a network of its own
 
     def refuses(self, peer: bytes, frame: bytes) -> str:
         """Return why a frame is refused unread, or an empty string."""
@@ -630,11 +636,11 @@ class LiveHost:
 
     @property
     def _disk_hangs(self) -> bool:
-        """Whether the running sync is overdue.
+        """Whether the database's running fsync is overdue.
 
         The node then takes no transactions, since a sole validator would finalise them by votes that are not on disk.
         """
-        return self.effects.sync_age * SECOND >= SYNC_HANGS
+        return self.effects.sync_age * SECOND >= SYNC_HANGS  # the age is in seconds, and the limit in ns
 
     def _submit(self, transactions: Sequence[Transaction]) -> list[Refused | None]:
         if not self._alive:
@@ -675,6 +681,7 @@ class LiveHost:
         self._queued_handlers[type(effect)](effect)
 
     def _transmit(self, effect: Transmit) -> None:
+        # `receivers` leaves out the peers whose release cannot read this frame, and may close their links.
         self.transport.send(self._outdated.receivers(effect), effect.lane, effect.frame, effect.kind)
 
     def _drop(self, effect: Drop) -> None:

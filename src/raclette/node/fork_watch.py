@@ -27,7 +27,7 @@ from raclette.node.trusted_block import FIRST_REQUEST
 from raclette.primitives.units import HOUR, SECOND
 
 # The request ids reserved for comparisons. In their answers, `gate.py` verifies the first certificate and drops the
-# headers after it.
+# headers after it. The ids from FIRST_REQUEST on belong to `trusted_block`.
 FORK_REQUESTS = range(FIRST_REQUEST // 2, FIRST_REQUEST)
 # FORK-6: the most comparisons that one call of `look` starts, the most requests in one comparison, and the least time
 # between two comparisons with the same peer.
@@ -79,6 +79,7 @@ class ForkWatch:
     """The comparisons of one node, and their last finding for each peer."""
 
     def __init__(self, port: EnginePort, chain: Chain, out: Outbound, links: Links, penalties: PeerPenalties) -> None:
+        # `port` gives access to the consensus engine. `out` sends frames, logs events (`note`) and has the time.
         self._port, self._chain, self._out, self._links, self._penalties = port, chain, out, links, penalties
         self._has_finality = certifies_finality(port.engine)
         self._last_request_id = FORK_REQUESTS.start
@@ -105,8 +106,8 @@ class ForkWatch:
     def look(self) -> None:
         """Start comparisons with the peers whose heads are off this node's branch (FORK-1).
 
-        A head may just not have arrived yet, so the head that the peer reported at the previous call must be off it
-        too.
+        A peer's newest block may still be on its way here. So a peer is suspect only if its head at the previous call
+        is off our branch too. The suspects that have been due longest go first.
         """
         if not self._has_finality:
             return
@@ -115,26 +116,26 @@ class ForkWatch:
             self._left_at.pop(peer, None)
             if (status := self._links.status(peer)) is None:
                 continue
-            link = self._watched.setdefault(peer, _PeerState(self._out.now))
-            if (shared := self._on_branch(status.head_hash) or self._on_branch(link.head)) is not None:
-                link.comparison = None
+            state = self._watched.setdefault(peer, _PeerState(self._out.now))
+            if (shared := self._on_branch(status.head_hash) or self._on_branch(state.head)) is not None:
+                state.comparison = None
                 self._record_agreement(peer, shared.number)
-            elif link.head and link.due <= self._out.now:
-                suspects.append((link.due, peer, status))
-            link.head = status.head_hash
+            elif state.head and state.due <= self._out.now:
+                suspects.append((state.due, peer, status))
+            state.head = status.head_hash
         for _, peer, status in sorted(suspects)[:COMPARISONS_MAX]:
             self._start_comparison(peer, status)
         self._forget_absent()
 
     def answered(self, peer: bytes, answer: Headers) -> None:
         """Take an answer that the peer owes. One that proves nothing ends the comparison, without a penalty."""
-        link = self._watched[peer]
-        link.owed -= 1
-        comparison = link.comparison
+        state = self._watched[peer]
+        state.owed -= 1
+        comparison = state.comparison
         if comparison is None or comparison.request != answer.request:
             return
         # The comparison ends here, unless `_request_headers` stores it again with a further request.
-        link.comparison = None
+        state.comparison = None
         if not answer.items:
             return
         # Each item is (header, certificate). If `_narrow_search` finds the fork, the same answer begins phase two.
@@ -158,6 +159,7 @@ class ForkWatch:
         """Ask for the peer's header after the last shared one among samples from `low` to below `high` (FORK-2)."""
         if low >= high:
             return
+        # Evenly spaced heights, which include `low` and `high - 1`.
         heights = {low + (high - 1 - low) * step // (SAMPLES - 1) for step in range(SAMPLES)}
         comparison.samples = tuple(sorted(heights, reverse=True))
         headers = map(self._chain.canonical, comparison.samples)
@@ -165,6 +167,7 @@ class ForkWatch:
 
     def _narrow_search(self, peer: bytes, comparison: _Comparison, theirs: Header) -> None:
         """Use the peer's header to record the first block that differs, record agreement, or search a smaller range."""
+        # A valid answer is the child of one of the samples. Any other ends the comparison.
         own = self._chain.canonical(theirs.number) if theirs.number - 1 in comparison.samples else None
         if own is None:
             return
@@ -174,6 +177,7 @@ class ForkWatch:
             self._record_agreement(peer, own.number)
         else:
             # The peer shares `own` but not the next higher sample, so the fork lies between the two.
+            # Without a higher sample the peer contradicts its earlier answer, and the empty range ends the search.
             unshared = (height for height in comparison.samples if height >= own.number)
             self._search(peer, comparison, own.number, min(unshared, default=0))
 
@@ -194,9 +198,9 @@ class ForkWatch:
         self._last_request_id += 1
         comparison.request = self._last_request_id
         comparison.requests += 1
-        link = self._watched[peer]
-        link.comparison = comparison
-        link.owed += 1
+        state = self._watched[peer]
+        state.comparison = comparison
+        state.owed += 1
         request = GetHeaders(self._last_request_id, locator, count, comparison.target)
         self._out.transmit((peer,), Lane.BLOCKS, wire.encode_get_headers(request), "get-headers")
 
@@ -215,8 +219,9 @@ class ForkWatch:
     def _forget_absent(self) -> None:
         """Drop the findings of disconnected non-validators after a time, or if there are too many."""
         validators = set(self._port.engine.validators()) if self._left_at else set()
-        others = [peer for peer in reversed(self._left_at) if peer not in validators]
-        for index, peer in enumerate(others):
+        latest_first = [peer for peer in reversed(self._left_at) if peer not in validators]
+        for index, peer in enumerate(latest_first):
+            # A banned peer cannot reconnect, so its finding does not expire during the ban.
             has_expired = self._out.now - self._left_at[peer] > ABSENCE_MAX and not self._penalties.banned_for(peer)
             if has_expired or index >= ABSENT_PEERS_MAX:
                 del self._left_at[peer], self._findings[peer]

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 # Where nothing is ever final, a block this deep counts as safe: Nakamoto's six confirmations.
 SAFE_DEPTH = 6
-# Blocks per partial sum of rewards, which takes a tenth of a millisecond.
+# `issued` caches a running total of rewards every so many blocks. Adding up that many takes a tenth of a millisecond.
 REWARDS_PER_SUM = 1_000
 # Most evidence records shown at once.
 EVIDENCE_SHOWN_MAX = 100
@@ -128,6 +128,7 @@ class NodeReads(BlockReads):
         if optional_members(self._node.engine).payments is not None:
             return self._paid_up_to(number)
         sums, reward = self._sums_by_height, self._node.engine.reward
+        # Extend the cached totals as far as `number` allows, then add the blocks after the nearest one.
         for start in range((len(sums) - 1) * REWARDS_PER_SUM, number - REWARDS_PER_SUM + 1, REWARDS_PER_SUM):
             sums.append(sums[-1] + sum(map(reward, range(start + 1, start + 1 + REWARDS_PER_SUM))))
         nearest = number // REWARDS_PER_SUM
@@ -140,6 +141,7 @@ class NodeReads(BlockReads):
     def _paid_up_to(self, number: int) -> int:
         """Add up the payments of the head's branch, from the nearest partial sum that is still on it."""
         sums, chain = self._sums_on_branch, self._chain
+        # Each of `sums` is (header, total up to it). Drop those that a reorganisation has taken off the branch.
         while sums and not chain.is_canonical(sums[-1][0]):
             sums.pop()
         sum_count = min(number // REWARDS_PER_SUM, len(sums))
@@ -151,7 +153,7 @@ class NodeReads(BlockReads):
         return total
 
     def entries(self) -> Iterator[tuple[bytes, bytes]]:
-        """Iterate over a snapshot of the head's state."""
+        """Iterate over the (key, value) pairs of a snapshot of the head's state."""
         return self._chain.entries()
 
     def next_nonce(self, sender: bytes) -> int:
@@ -165,12 +167,12 @@ class NodeReads(BlockReads):
 
     @property
     def version(self) -> object:
-        """Changes with the head and the pool."""
+        """An opaque value that changes whenever the head or the mempool does."""
         return self.head.hash, self._node.mempool.version
 
     def next_context(self) -> BlockContext:
         """Return the context of a block that this node would make now."""
-        now_s = time_of_day(self._chain, self.clock()) // SECOND
+        now_s = time_of_day(self._chain, self.clock()) // SECOND  # wall-clock time, which can go back
         return expected_context(self.ledger, self.head, now_s, self._node.config.beneficiary)
 
     def mempool(self) -> dict[str, Any]:
@@ -188,14 +190,15 @@ class NodeReads(BlockReads):
         infos = []
         for peer in links:
             status = links.status(peer)
-            height, first = (status.height, status.first) if status else (0, 0)
-            infos.append(PeerInfo(peer, height, penalties.score(peer), peer in validators, first))
+            height, lowest_unpruned = (status.height, status.first) if status else (0, 0)
+            infos.append(PeerInfo(peer, height, penalties.score(peer), peer in validators, lowest_unpruned))
         return infos
 
     def consensus(self) -> dict[str, Any]:
         """Return the engine's status, with the protocol's name, validators and head."""
         engine, status = self._node.engine, self._node.engine.status()
         if self._node.config.mines_on_request and "mining" in status:
+            # Such a node runs the engine's nonce search only from a client's request until the head moves (`mines`).
             status |= {"mining": status["mining"] and self._node.mines, "mines_on_request": True}
         return {
             "protocol": self._node.config.genesis.protocol,
@@ -220,6 +223,7 @@ class NodeReads(BlockReads):
 
     def syncing(self) -> SyncProgress | None:
         """Return the sync progress; None if the node is not known to be behind."""
+        # `credible_height` is the greatest height that the node has evidence for, discounting peers that may lie.
         progress, current, highest = self._node.sync.progress(), self.head.number, credible_height(self._node)
         # Even without a download, the node is behind if peers are far ahead, or if it lacks `awaited`, the block that
         # its operator has named as trusted.

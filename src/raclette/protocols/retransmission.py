@@ -41,7 +41,7 @@ class StatusBackoff:
     @property
     def pause(self) -> int:
         """Ticks between statuses while stalled. Doubles every four statuses, to spare slow links and processors."""
-        return min(1 << self._sent // 4, STALLED_TICKS_MAX)
+        return min(1 << (self._sent // 4), STALLED_TICKS_MAX)
 
     def tick(self, *, stalled: bool) -> bool:
         """Count a tick and return whether a status is due."""

@@ -82,7 +82,7 @@ def read_identity(reader: Reader, path: str | Path) -> Identity | None:
     """Return the stored identity, or None for an empty database. Raises StoreRefused, StoreDamaged."""
     version, chain_id, genesis_hash = reader.get_many(Table.META, [FORMAT_KEY, CHAIN_ID_KEY, GENESIS_KEY])
     if version is None:
-        if any(next(iter(reader.scan(table)), None) for table in Table):
+        if any(next(iter(reader.scan(table)), None) for table in Table):  # any table has a row
             raise StoreRefused(f"{path}: not a Raclette database (no format version in it)")
         return None
     stored_format = int.from_bytes(version, "big")

@@ -67,7 +67,7 @@ class TableCheck:
 
 def table_stats(store: RocksStore, *, quick: bool = False) -> list[TableStats]:
     """Return the statistics of every table. `quick` omits `raw_bytes`, for which RocksDB opens every file."""
-    counted = store.counted()
+    counted = store.counted()  # the counters of reads and writes; None if unknown
     # A read-only store was not given the writer's options, so it reads them from RocksDB's options file.
     compression = compression_in(store.path) if store.is_read_only else store.options.compression
     return [
@@ -101,7 +101,7 @@ def live_share(store: RocksStore, table: Table, *, has_hashed_keys: bool = True)
             live_rows = max(live_rows, rows)
             if not has_hashed_keys:
                 return live_rows / max(entries, live_rows)
-            size = size * live_rows // rows
+            size = size * live_rows // rows  # extrapolated from the sample to all live rows
             break
     stored_bytes = _raw_bytes(properties)
     return size / stored_bytes if size < stored_bytes else 1.0
@@ -154,6 +154,7 @@ def _stats_of(
 def _estimate_keys(store: RocksStore, table: Table, disk_bytes: int, quick: bool) -> int | None:
     """Return RocksDB's key estimate. Deletions can reduce it to 0; a small table is then counted unless `quick`."""
     estimate = _int_or_zero(store.property(table, "rocksdb.estimate-num-keys"))
+    # An estimate of 0 is trusted only if the table has neither files nor buffered rows.
     if estimate or not (disk_bytes or _has_buffered(store, table)):
         return estimate
     if quick:

@@ -47,7 +47,7 @@ def compiled(function: F) -> F:
     # The compiled wrapper (`arrays.entry`) for the latest argument types. It signals a type mismatch by returning the
     # argument tuple itself. This placeholder always does so, which makes the first call compile.
     wrapper: Callable[[Any, Any], Any] = lambda arguments, _: arguments  # noqa: E731
-    ndarray = np.ndarray
+    ndarray = np.ndarray  # the wrapper needs this type for its `isinstance` checks
 
     @wraps(function)
     def call(*arguments: Any) -> Any:
@@ -78,8 +78,8 @@ def kind_of(value: Any) -> Kind:
     # numpy's codes "i", "u" and "b" are signed integers, unsigned integers and Booleans.
     is_supported = isinstance(value, np.ndarray) and (value.dtype.kind in "iub" or value.dtype == np.float64)
     if is_supported and value.dtype.isnative and _has_contiguous_rows(value):
-        item = "double" if value.dtype.kind == "f" else f"i{8 * value.itemsize}"
-        return Array(item, is_signed=value.dtype.kind == "i", format=value.data.format, dimensions=value.ndim)
+        llvm_type = "double" if value.dtype.kind == "f" else f"i{8 * value.itemsize}"
+        return Array(llvm_type, is_signed=value.dtype.kind == "i", format=value.data.format, dimensions=value.ndim)
     if isinstance(value, tuple) and hasattr(value, "_fields"):
         return Record(tuple(zip(value._fields, map(kind_of, value), strict=True)))
     if isinstance(value, (int, np.integer)):

@@ -9,6 +9,8 @@ is verified by its own signature: a tracker can hide peers but not forge their r
 the others dial listed peers that stay unlinked, since only one of two peers may be able to reach the other.
 
 `Neighbours` keeps the set of dialled peers: most are *chosen* at random, and *reserved* ones are dialled in any case.
+Each takes a *place*, of which the transport has a limited number. *Configured* peers come from the node's settings,
+and are dialled without this client.
 """
 
 import asyncio
@@ -71,7 +73,7 @@ _POLICY_KEY = b"policy"
 _SEQUENCE_KEY = b"sequence"
 # The largest sequence number.
 SEQUENCE_MAX = 2**64 - 1
-# How a tracker names, in the details of "stale", the number that ours must exceed.
+# Extracts from the text of a "stale" refusal the sequence number that our next record must exceed.
 _KNOWN_SEQUENCE = re.compile(r"known is ([0-9]{1,20})$")
 # After UNPACED_RECORDS, the list is read with a pause of PAGE_SECONDS after each page. Trackers allow a burst of 100
 # requests and then 20 a second, and their earlier versions cut the link of a peer that asks more.
@@ -162,7 +164,7 @@ class TrackerClient:
             if node_id in useful or self._is_fellow_validator(node_id):
                 self._reserve(self._book.record(node_id))
         former = [address for address in self._addresses() if not neighbours or address.node_id in neighbours]
-        # If they do not all fit, fill only half of the places, and leave the rest to the tracker's choice.
+        # If the former neighbours do not all fit, fill only half of the places, and leave the rest to the tracker.
         places = self._neighbours.places_max
         count = places if len(former) <= places else places // 2
         self._neighbours.choose(former, count=min(count, self._dials_max))
@@ -233,6 +235,7 @@ class TrackerClient:
         """Read the tracker's whole list into the directory, from a random node id on; return the number of records."""
         begin, self._has_whole_list = os.urandom(NODE_ID_BYTES), True
         count = await self._read_list(begin, b"\xff" * NODE_ID_BYTES, DIRECTORY_MAX)
+        # Wrap around to the ids up to `begin`.
         return count + await self._read_list(b"", begin, DIRECTORY_MAX - count)
 
     async def _read_list(self, after: bytes, last: bytes, count_max: int) -> int:
@@ -272,6 +275,7 @@ class TrackerClient:
         peers = [node_id for node_id in self._book.listed() if self.joined and node_id not in self._unconfirmed]
         labels = []
         for record in map(self._book.record, peers[:count_max]):
+            # A loopback address in a record means the tracker's machine, so `addresses` needs the tracker's host.
             addresses = record.addresses(self.membership.tracker.host)
             where = f"at {host_and_port(addresses[0].host, addresses[0].port)}" if addresses else "without an address"
             labels.append(f"{record.name} {where}")
@@ -313,10 +317,10 @@ class TrackerClient:
         except PeerFault as fault:
             _log.warning("tracker-fault", reason=fault.reason, detail=fault.detail)
 
-    # -- inside
+    # -- joining, dialling and upkeep of the directory
 
     def _next_sequence(self) -> int:
-        """Return the time, or our last sequence number plus one if a clock that was ahead made it higher."""
+        """Return the time in ns as a sequence number, but at least our last one plus 1, in case the clock went back."""
         return min(max(time.time_ns(), self._sequence + 1), SEQUENCE_MAX)
 
     def _join(self) -> None:
@@ -344,11 +348,11 @@ class TrackerClient:
 
     def _on_joined(self, msg: wire.Joined) -> None:
         """Handle the answer to a join: retry after a refusal, or else dial the neighbours and read the list."""
-        # The chained comparison holds for the first "stale" in a row.
-        if msg.refused == "stale" != self.refusal and (known := _KNOWN_SEQUENCE.search(msg.detail)) is not None:
+        # `self.refusal` is still the previous answer's, so the chained comparison holds for the first "stale" in a row.
+        if msg.refused == "stale" != self.refusal and (match := _KNOWN_SEQUENCE.search(msg.detail)) is not None:
             # An earlier record of ours came from a clock that was ahead. Retry once immediately, then as after any
             # refusal.
-            self.refusal, self._sequence = msg.refused, max(self._sequence, min(int(known[1]), SEQUENCE_MAX))
+            self.refusal, self._sequence = msg.refused, max(self._sequence, min(int(match[1]), SEQUENCE_MAX))
             self._join()
             return
         if msg.refused == "name-taken" and self.name == self.membership.name:
@@ -389,7 +393,8 @@ class TrackerClient:
                 self._reserve(record)
             elif record.address is not None and record.node_id not in self._configured:
                 assigned.append(_address_for_draw(record))
-        # If the tracker names more peers than can be dialled, it does not get to choose them all.
+        # If the tracker names more peers than can be dialled, it does not get to choose them all: `choose` then draws
+        # alternately from the assigned peers and from those that we knew before.
         sources = [assigned, known] if len(assigned) > self._neighbours.places_max else [assigned]
         # After the first join, cap the total by the policy: each restart of the tracker would otherwise add links.
         self._neighbours.choose(*sources, count=self._dials_max if self._has_joined else None)
@@ -410,6 +415,7 @@ class TrackerClient:
                 return
 
     def _link_with_validators(self) -> None:
+        """Reserve randomly drawn validators until VALIDATORS_MIN of them are neighbours."""
         validators = [address for address in self._addresses() if self._is_validator(address.node_id)]
         lacking = VALIDATORS_MIN - sum(address.node_id in self._neighbours for address in validators)
         for address in in_random_order(validators, SystemRandom()):
@@ -423,7 +429,7 @@ class TrackerClient:
         return [_address_for_draw(record) for record in records if record.address is not None]
 
     def _locate(self, address: PeerAddress) -> tuple[PeerAddress, ...]:
-        """Return all addresses of a listed peer, as they are valid from here."""
+        """Return the addresses at which this machine can dial the peer; only `address` if the directory has none."""
         entry = self._book.entry(address.node_id)
         return (entry is not None and entry.record.addresses(self.membership.tracker.host)) or (address,)
 
@@ -447,11 +453,11 @@ class TrackerClient:
         for entry in map(self._book.entry, neighbours.abandoned()):
             if entry is not None and entry.record.address is not None:
                 neighbours.redial_at(entry.record.address)
-        neighbours.review(self._addresses, self._is_beside_tracker)
+        neighbours.review(self._addresses, is_reachable=self._is_beside_tracker)
         if self._policy is not None:
-            neighbours.fill(self._addresses, self._dials_max, is_all=self._policy.kind == "all")
+            neighbours.fill(self._addresses, links=self._dials_max, is_all=self._policy.kind == "all")
         elif not neighbours.linked():  # an older tracker does not name its policy
-            neighbours.fill(self._addresses, THIRD_MIN)  # three peers, the minimum of the policy "third"
+            neighbours.fill(self._addresses, links=THIRD_MIN)  # three peers, the minimum of the policy "third"
         if loop.time() - self._useful_stored_at >= STORE_USEFUL_SECONDS:
             self._useful_stored_at = loop.time()
             self._store_useful_peers()
@@ -500,12 +506,12 @@ class TrackerClient:
         entry = self._book.entry(record.node_id)
         if entry is not None and entry.listed and entry.record == record:
             return record
-        refusal = self._book.refusal_for(record)
+        refusal = self._book.refusal_for(record)  # if the record is stale, its name is taken, or the book is full
         if refusal is not None and refusal.reason != "name-taken":
             return None
         batch = Batch()
-        # The tracker decides who holds a name. If we know another holder, the tracker has forgotten that peer, as one
-        # without a data folder does at each start. So remove it here too.
+        # The tracker decides who holds a name. If we know another holder, the tracker has forgotten that peer, so
+        # remove it here too. A tracker without a data folder forgets all peers at each start.
         if (former := self._book.release_name(record, batch)) is not None:
             self._stop_dialling(former)
         self._book.enter(record, time.time_ns(), batch)

@@ -7,6 +7,8 @@ A message is either direct (`straight`) or *public*: spread to all nodes by Plum
 an announced item. A *statement* is a public message without a block, such as a vote. A block is gossiped on only after
 the engine has accepted it, and a statement only if the engine publishes it again. *Sync* is the separate download of
 missed blocks. REP-n are rules of spec/repetition.md.
+
+`port` holds the engine and its event queue. `out` sends frames (encoded messages), sets timers and has the time.
 """
 
 from collections import OrderedDict
@@ -47,7 +49,7 @@ from raclette.node.wire import (
 from raclette.primitives.errors import InvalidHeader, NotYet, PeerFault
 from raclette.primitives.hashing import keccak256
 
-# The most gossiped blocks whose frames are kept to answer a GRAFT. That comes within seconds; sync serves older blocks.
+# The most gossiped blocks whose frames are kept to answer a GRAFT. GRAFTs come within seconds; sync serves the rest.
 PUBLIC_FRAMES_MAX = 64
 # The same limit for statements: enough for the votes of a few heights among the largest sets of voters.
 STATEMENTS_MAX = 4_096
@@ -80,7 +82,8 @@ class ConsensusRelay:
         """Register with gossip. `fetch(peer, block_hash)` asks sync for a block and its missing ancestors."""
         self._port, self._chain, self._mempool, self._out, self._links = port, chain, mempool, out, links
         self._penalties, self._gossip, self._fetch = penalties, gossip, fetch
-        # `gossip.pulls` requests the transactions that peers have only announced. `hurry` puts a block's own first.
+        # `gossip.pulls` requests the transactions that peers have only announced. `hurry` moves those that a block
+        # needs to the front of its queue.
         self._assemblies = Assemblies(lambda peer: peer in port.engine.validators(), gossip.pulls.hurry)
         gossip.pulls.validators = lambda: port.engine.validators()
         # Gossiped blocks: block hash -> (frame, message kind).
@@ -100,8 +103,9 @@ class ConsensusRelay:
         # The last completed blocks. The engine may not take one, if its view is over or its parent is missing. Sync
         # then takes the body from here instead of downloading it.
         self.assembled: OrderedDict[bytes, Block] = OrderedDict()
-        # Whether a block was completed since sync last looked at these.
+        # Whether a block was completed since sync last looked at `assembled`.
         self.has_assembled = False
+        # Gossip deals only in ids. These callbacks give it their frames, and say which ids need not be requested.
         gossip.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._block_frames or item in self._statements)
 
     @property
@@ -147,7 +151,7 @@ class ConsensusRelay:
             item = keccak256(payload)
             _cache(self._statements, item, (encode_engine(payload, None, public=True), message.kind), STATEMENTS_MAX)
             _cache(self._statements_to_repeat, item, None, STATEMENTS_MAX)
-            self._gossip.publish(Topic.BLOCKS, (item,), self._statement_senders.pop(item, None))
+            self._gossip.publish(Topic.BLOCKS, (item,), origin=self._statement_senders.pop(item, None))
             return
         block_hash = message.header.hash
         self._cache_block_frame(block_hash, self.frame(message, public=True), message.kind)
@@ -205,7 +209,7 @@ class ConsensusRelay:
         must_check_header = parsed.public or not self._port.engine.needs_certificate
         if must_check_header and not self._should_reassemble(peer, message.header):
             return
-        if parsed.short_ids is None:
+        if parsed.short_ids is None:  # a header without a body
             self._port.enqueue(Received(self._out.now, peer, message), straight=not parsed.public)
             return
         lookup = self._by_short_id if self._included else self._mempool.by_short_id
@@ -267,7 +271,7 @@ class ConsensusRelay:
             if self._chain.is_canonical(cursor):
                 return cursor.number + max_depth < self._chain.head.number
             cursor = self._chain.header(cursor.parent_hash)
-        return True
+        return True  # the side branch alone is longer than `max_depth`
 
     def answered(self, peer: bytes, answer: BlockTransactions) -> None:
         """Handle requested transactions; if they are wrong, ask the next peer at once.
@@ -290,7 +294,7 @@ class ConsensusRelay:
             self._gossip.pulls.refused(peer, refusal.ids)
             self.resume()
         else:
-            self._execute_step(self._assemblies.refused(peer, refusal.ids[0]))
+            self._execute_step(self._assemblies.refused(peer, refusal.ids[0]))  # the id is the block's hash
 
     def resume(self) -> None:
         """Request what blocks still lack if gossip will not bring it. Call when gossip's requests end or fail."""
@@ -329,7 +333,7 @@ class ConsensusRelay:
             raise PeerFault("bad-index", f"block {block.number} has {count} transactions")
         items: list[tuple[int, bytes]] = []
         bytes_left = ANSWER_BYTES_MAX
-        for index in ask.indexes or range(count):
+        for index in ask.indexes or range(count):  # a request without indexes asks for the whole body
             raw = block.transactions[index]
             bytes_left -= len(raw)
             if bytes_left < 0:
@@ -347,9 +351,9 @@ class ConsensusRelay:
         """Gossip the public blocks that the engine accepted. Call after it has handled all queued events."""
         judged, self.judging = self.judging, {}
         for block_hash, (peer, frame, kind) in judged.items():
-            if self._chain.header(block_hash) is not None:
+            if self._chain.header(block_hash) is not None:  # an accepted block is in the chain by now
                 self._cache_block_frame(block_hash, frame, kind)
-                self._gossip.publish(Topic.BLOCKS, (block_hash,), peer)
+                self._gossip.publish(Topic.BLOCKS, (block_hash,), origin=peer)
 
     def drop(self, block_hash: bytes) -> None:
         """Do not gossip a public block that raised an error in the engine."""
@@ -361,6 +365,7 @@ class ConsensusRelay:
             self._execute_step(step)
 
     def _execute_step(self, step: Step) -> None:
+        """Do what `Assemblies` has decided for a block: wait, ask a peer for transactions, or deliver it."""
         if isinstance(step, Wait):
             self._out.set_timer(ASSEMBLY, step.block_hash.hex(), step.delay)
         elif isinstance(step, Ask):

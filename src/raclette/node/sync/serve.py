@@ -35,7 +35,7 @@ ITEM_OVERHEAD = 48
 
 
 def make_locator(chain: ChainView, *first: bytes) -> tuple[bytes, ...]:
-    """Return `first`, then canonical hashes from the head: ten in a row, doubling steps, and genesis."""
+    """Return the hashes `first`, then canonical ones from the head down: ten in a row, doubling steps, and genesis."""
     hashes = list(first)
     number, step = chain.head.number, 1
     while number > 0 and len(hashes) < LOCATOR_MAX - 1:
@@ -63,7 +63,7 @@ def serve_headers(chain: ChainView, ask: GetHeaders, read: ReadHeaders | None = 
     # The answer is the canonical blocks from `start` to `last`, and then the side branch. `anchor` is the block below
     # the side branch, or else the target. If the client has it, no canonical block is needed.
     anchor = side[-1].parent_hash if side else target.hash
-    start, last = 0, -1
+    start, last = 0, -1  # an empty range
     if anchor not in client_hashes:
         # Send the canonical blocks after the last common one (`fork`), up to the anchor.
         base = chain.header(anchor)

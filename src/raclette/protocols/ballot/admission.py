@@ -2,8 +2,8 @@
 
 A *candidate* is a mined block that stands for election, and a *certificate* holds the votes that elected one.
 Candidates are cheap to make, but executing one may need an old state, and storing one may evict another side block. So
-`Polls` asks `Admission.choose_budget` which budget admits a candidate, and calls `charge` if the candidate proves
-valid.
+`Polls`, which collects candidates and votes, asks `Admission.choose_budget` which budget admits a candidate, and calls
+`charge` if the candidate proves valid. The genesis file selects *voting version* 1 or 2 (`core.by_stake`).
 
 Beyond the fixed budgets, voters *pay* for the candidates that they voted for: at each height a voter has an allowance
 equal to its voting weight. No money moves. BAL-n are rules of spec/ballot.md.
@@ -58,7 +58,8 @@ class Admission:
         self._side_heights: list[int] = []
         # height -> voter -> weight that it has paid for candidates.
         self._paid: dict[int, dict[bytes, int]] = {}
-        # Hashes of the latest unknown candidates that this node wanted to vote for. On the head they need no budget.
+        # Hashes of the latest candidates that `Polls` has requested in order to vote for them. They need no budget if
+        # their parent is the head.
         self.required: deque[bytes] = deque(maxlen=ROUNDS_KEPT)
 
     def choose_budget(
@@ -73,9 +74,9 @@ class Admission:
             return None
         if is_on_head and new.block_hash in self.required:
             return Budget.FREE
-        # In voting version 2 (`by_stake`), a candidate that is worse than the best of many can enter only through
-        # votes.
-        if not (self._core.by_stake and len(siblings) >= OUTDONE_MAX and min(siblings) < new):  # BAL-54
+        # BAL-54: in version 2, a candidate that is worse than the best of many can enter only through votes.
+        is_outdone = self._core.by_stake and len(siblings) >= OUTDONE_MAX and min(siblings) < new
+        if not is_outdone:
             if is_on_head and len(siblings) < CANDIDATES_MAX:
                 return Budget.FREE
             if not is_on_head and not self._is_decided(parent) and len(self._side_heights) < BESIDE_MAX:
@@ -115,11 +116,12 @@ class Admission:
         if register is None:
             return {}
         paid, shares = self._paid.get(height, {}), dict[bytes, int]()
-        due = -(-register.total // VOTED_MAX)  # rounded up
+        unpaid = -(-register.total // VOTED_MAX)  # rounded up
+        # Each distinct voter in turn pays as much as is left of its allowance.
         for voter in dict.fromkeys(voters):
-            shares[voter] = min(due, max(0, register.weights.get(voter, 0) - paid.get(voter, 0)))
-            due -= shares[voter]
-        return {} if due else shares
+            shares[voter] = min(unpaid, max(0, register.weights.get(voter, 0) - paid.get(voter, 0)))
+            unpaid -= shares[voter]
+        return {} if unpaid else shares
 
     def forget(self, below: int) -> None:
         """Release the budgets of lower heights, where no candidate is admitted any more."""

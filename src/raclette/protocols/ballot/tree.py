@@ -112,7 +112,7 @@ class BallotTree:
 
     def _update_totals(self, entry: Entry) -> None:
         """Recompute the totals of `entry` and its descendants, and update the head (BAL-28)."""
-        changed = [entry]
+        changed = [entry]  # grows during the loop, which thus visits parents before their children
         for current in changed:
             parent_total = current.parent.total if current.parent is not None else None
             current.total = parent_total + current.weight if parent_total is not None and current.weight else None
@@ -185,7 +185,7 @@ class BallotTree:
         root = self._head
         while root.number > new_root_height and root.parent is not None:
             root = root.parent
-        forgotten = [self._root]
+        forgotten = [self._root]  # grows during the loop to all entries outside the new root's subtree
         for entry in forgotten:
             del self._entries[entry.hash]
             forgotten += [child for child in entry.children if child is not root]
@@ -194,5 +194,5 @@ class BallotTree:
 
 
 def _rank(entry: Entry) -> tuple[int, bytes]:
-    """Return the sort key: greater total first, then lower hash."""
+    """Return a key that is greater for the better head: the greater total, or on a tie the lower hash."""
     return entry.total or 0, bytes(255 - byte for byte in entry.hash)

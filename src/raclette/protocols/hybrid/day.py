@@ -2,11 +2,12 @@
 
 A *day* is the term of one committee. Its *election* is the block of the proof-of-work *snail chain* that chose the
 members, and is *stable* once it is `stable_depth` deep. The *log* is the chain that the committees order. HYB-n are
-rules of spec/hybrid.md.
+rules of spec/hybrid.md. A `Day` has the hash of its election in `snail_hash`, and the election's height in `elected`.
 
 The inner engine runs unchanged. Its genesis is the day's *base*, the last log block before the day. It signs in its own
-domain (`chain_id`) and has the members as validators. It calls a *frame* (`engine.nesting`) to set and check each
-header's *mark*: the nonce is the ordering day, and `mix_hash` is the election of the day in charge of the next block.
+domain (`chain_id`) and has the members as validators. It leaves two header fields, the *mark*, to a set of hooks
+called its *frame* (`engine.nesting`). `nonce` is the number of the day that orders this block, and `mix_hash` *names*
+the election of the day that orders the next block.
 
 A block that names another election *ends* the day. Blocks that the inner engine needs on top of it to finalise it are
 not part of the log (HYB-33); the next committee builds on the end.
@@ -84,6 +85,7 @@ def day_named_by(snail: SnailChain, header: Header) -> Day | None:
 def ordering_day(snail: SnailChain, header: Header) -> Day | None:
     """Return the day that ordered `header`, on the branch of the election that it names; None if unknown (HYB-31)."""
     named = day_named_by(snail, header)
+    # The last block of a day names the next day. Its other blocks name the day itself.
     return named if named is None or named.number == day_of(header) else snail.elected_before(named)
 
 
@@ -174,6 +176,7 @@ class DayFrame:
 
     def has_ended(self, parent: Header) -> bool:
         """Return whether `parent` or an ancestor ends this day."""
+        # Descendants of the end repeat its `mix_hash`, so no walk is needed. The base is not a block of this day.
         return parent.hash != self._base.hash and parent.mix_hash != self._day.snail_hash
 
     def stable_successor(self) -> Day | None:
@@ -202,6 +205,7 @@ class DayFrame:
             if header.mix_hash != parent.mix_hash:
                 raise InvalidHeader("header-mark", "the day has ended with another mark")
         elif header.mix_hash != self._day.snail_hash:
+            # This block ends the day. The proposer's snail chain may be slightly ahead of ours.
             check_handover(self._snail, self._day, header.mix_hash, self._stable_depth - HEAD_LAG_BLOCKS)
         elif self._is_overdue():
             raise NotYet("header-mark", f"day {self._day.number} is overdue, and block {header.number} does not end it")
@@ -249,7 +253,10 @@ class DayRun:
         decided: Callable[[Header], None],
         records: Mapping[bytes, bytes],
     ) -> None:
-        """Create the inner engine from this day's `records`, which use its own keys."""
+        """Create the inner engine from this day's persisted `records`, whose keys lack the day's prefix.
+
+        `core` is the hybrid engine's shared state, and `core.inner` the BFT protocol that its committees run.
+        """
         self._core = core
         self.day = day
         self.base = base
@@ -260,7 +267,7 @@ class DayRun:
         self.frame = DayFrame(day, base, snail, core.parameters.stable_depth, core.setup.frame)
         self._timer_prefix = f"{TIMER}{day.number}/"
         self._view = DayView(self, core.chain)
-        self._view.keep_certificate(certified[:HASH_BYTES], certified[HASH_BYTES:])
+        self._view.keep_certificate(block_hash=certified[:HASH_BYTES], certificate=certified[HASH_BYTES:])
         self.engine = self._make_engine()
 
     def _make_engine(self) -> Engine:
@@ -308,6 +315,7 @@ class DayRun:
         return record_prefix(self.day) + key
 
     def _translate_effect(self, effect: Effect) -> None:
+        """Turn an effect of the inner engine into one of the hybrid engine, tagged with the day where needed."""
         core = self._core
         match effect:
             case Persist(key, value):

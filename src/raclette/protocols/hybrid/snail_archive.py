@@ -2,14 +2,15 @@
 
 Snail blocks form the proof-of-work chain that elects a committee for each *day* (term of office). A block *settles* a
 day's *end* when it fixes the last block that this committee ordered. `committee_schedule` defines the stored types. The
-*archive* is key-value storage that is read on demand. HYB-n are rules of spec/hybrid.md.
+*archive* is key-value storage that is read on demand; putting None deletes a key. The *log* is the chain that the
+committees order, and an *entry* is a log block as its committee signs it. HYB-n are rules of spec/hybrid.md.
 
-Records of blocks, days and ends never change, and refer only to records that were written before them. The index
-always holds one branch from block 1 on, without gaps. So the archive is consistent after any number of its writes.
+Records of blocks, days and ends never change, and refer only to records that were written before them. The *index*
+(the keys number/) always holds one branch without gaps. So a crash between any two writes leaves a consistent archive.
 
 | key            | value (RLP, except in the index)                                                       |
 |----------------|----------------------------------------------------------------------------------------|
-| block/HASH     | block, work, and its schedule: day, day before, two entries, complaints, since, end    |
+| block/HASH     | block, total work, and the fields of the `Schedule` after it, except `number`          |
 | day/HASH       | the day that this block elected: number, the block's number, seats                     |
 | end/HASH       | the end that this block settled: the day, `End`, `same_since` and links of `EndedDay`  |
 | number/NUMBER  | hash of the block on the head's branch                                                 |
@@ -98,12 +99,14 @@ class SnailArchive:
 
         Deletion lags by one call, so the next call completes one that a crash has interrupted.
         """
+        # Both values are concatenated block hashes; the index's has only one.
         keys = (SIDE + (self.first - 1).to_bytes(8, "big"), _number_key(self.first - 1))
         for key in keys:
             hashes = self._records.get(key) or b""
             for offset in range(0, len(hashes), HASH_BYTES):
-                self._records.put(BLOCK + hashes[offset : offset + HASH_BYTES], None)
-                self._tree_blocks.pop(hashes[offset : offset + HASH_BYTES], None)
+                block_hash = hashes[offset : offset + HASH_BYTES]
+                self._records.put(BLOCK + block_hash, None)
+                self._tree_blocks.pop(block_hash, None)
             if hashes:
                 self._records.put(key, None)
         self.first += 1
@@ -125,7 +128,7 @@ class SnailArchive:
         return block_hash in self._tree_blocks or self._records.get(BLOCK + block_hash) is not None
 
     def block(self, block_hash: bytes) -> Block | None:
-        """Return an archived block without decoding its records and schedule."""
+        """Return an archived block without decoding its body and schedule."""
         if block_hash in self._tree_blocks:
             return self._tree_blocks[block_hash].block
         if block_hash not in self:
@@ -168,6 +171,7 @@ class SnailArchive:
 
     def _load(self, cache: dict[bytes, T], prefix: bytes, name: bytes, decode: Callable[[bytes, bytes], T]) -> T:
         """Return a decoded record through its cache, which drops the least recently used."""
+        # Popping and reinserting moves the record to the dict's end.
         record = cache[name] = cache.pop(name, None) or self._read(prefix + name, lambda value: decode(name, value))
         if len(cache) > CACHED_MAX:
             del cache[next(iter(cache))]
@@ -182,6 +186,9 @@ class SnailArchive:
         return self._load(self._ends, END, name, self._decode_end) if name else None
 
     def _decode_tree_block(self, block_hash: bytes, value: bytes) -> TreeBlock:
+        # `day` is the newest elected day, and `before` its predecessor unless that has ended. The entries are their
+        # highest recorded ones. `complaints` are the members who say that `day` orders nothing, `since` is the height
+        # from which its length counts, and `past` is the latest ended day.
         encoded, work, day, before, entry, entry_before, complaints, since, past = rlp.decode_list(value, 9)
         block = _decode_block(block_hash, encoded)
         schedule = Schedule(
@@ -194,14 +201,15 @@ class SnailArchive:
             since=bytes_to_int(since),
             past=self._load_ended_day(as_bytes(past)),
         )
+        # A snail block carries its body's items in place of transactions.
         body = decode_records(self._chain_id, block.transactions)
         return TreeBlock(block, body, schedule, bytes_to_int(work, size_max=WORK_BYTES_MAX))
 
     def _decode_end(self, name: bytes, value: bytes) -> EndedDay:
-        election, number, block_hash, forced, at, same_since, before, jump = rlp.decode_list(value, 8)
+        election, log_number, block_hash, forced, settled_at, same_since, before, jump = rlp.decode_list(value, 8)
         day = self._load_day(as_bytes(election))
         past = EndedDay(
-            day, End(day.number, bytes_to_int(number), as_bytes(block_hash), bool(forced), bytes_to_int(at))
+            day, End(day.number, bytes_to_int(log_number), as_bytes(block_hash), bool(forced), bytes_to_int(settled_at))
         )
         # The first of the consecutive days that ended with this same log block.
         past.same_since = bytes_to_int(same_since)

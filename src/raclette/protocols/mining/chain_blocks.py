@@ -104,7 +104,7 @@ class ChainBlock:
 
 
 class NewBlock(ChainBlock):
-    """A block whose payments are being decided. Its miner does that before it knows the hash."""
+    """A block whose rewards are being computed, which its miner must do before it knows the hash."""
 
     __slots__ = ()
 
@@ -138,6 +138,7 @@ class StaleBlock(ChainBlock):
         block: ChainBlock | None = self._tip
         while block is not None and block.height >= self.height:
             block = block.parent
+        # `parent_hash` refers to the full header's hash, not to that of its sealed form.
         return block if block is not None and block.header.hash == self.header.parent_hash else None
 
     @property

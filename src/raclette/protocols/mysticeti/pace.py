@@ -1,8 +1,9 @@
 """Pacing for Mysticeti: when a replica proposes its next vertex, and in which round.
 
-Each replica signs one *vertex* per round. Its references to the previous round are votes that decide each leader's
-*slot*, `WAVE` rounds later. A vertex sent too early lacks those references, and a skipped round lacks the replica's
-vote. In both cases Byzantine replicas that are always first could keep every slot undecided.
+Each replica signs one *vertex* per round. Each leader of a round has a *slot*, in which its vertex is committed or
+skipped. A vertex's references (`Ref`) to the previous round are votes, which can decide a slot `WAVE` rounds after it.
+A vertex sent too early lacks some references, and a skipped round lacks the replica's vote. In both cases Byzantine
+replicas that are always first could keep every slot undecided.
 
 `core` is the replica's engine. `core.quorum_round` is the highest round with vertices of a quorum,
 `core.pending_vertices` has the vertices with unordered transactions, and `core.proven` is the last block that a quorum
@@ -39,6 +40,7 @@ class Pace:
     def is_busy(self) -> bool:
         """Return whether a vertex is needed (MYS-16): work waits, or others lag behind our last block."""
         core = self._core
+        # If no quorum seals our last block, the others may lack vertices that only our next vertex would lead them to.
         seals_overdue = core.proven.number < core.final.number and core.over(
             "seals", core.proven.number, core.parameters.patience_ms
         )
@@ -56,7 +58,7 @@ class Pace:
             return bool(core.pending_vertices)
         if self._unexecutable[0] != core.final.hash:
             self._unexecutable = core.final.hash, set()
-        unexecutable = self._unexecutable[1]
+        _, unexecutable = self._unexecutable
         for ref, vertex in core.pending_vertices.items():
             if ref not in unexecutable:
                 if self._is_executable(vertex):
@@ -66,7 +68,8 @@ class Pace:
 
     def _is_executable(self, vertex: Vertex) -> bool:
         """Return whether any transaction of this vertex can execute on the last final block."""
-        core, transactions = self._core, () if vertex.block is None else vertex.block.transactions
+        core = self._core
+        transactions = () if vertex.block is None else vertex.block.transactions
         # `build` leaves out what it cannot execute. If the first transaction succeeds, the rest need not be tried.
         drafts = (Draft(core.final.timestamp, transactions=some) for some in (transactions[:1], transactions[1:]))
         return any(draft.transactions and core.chain.build(core.final, draft).transactions for draft in drafts)
@@ -80,11 +83,13 @@ class Pace:
         # `decided` is the last decided slot; its `rank` is its index among the round's leaders.
         parent_round, decided = core.quorum_round, core.order.last
         is_round_decided = decided.rank + 1 >= len(core.leaders(decided.round))
-        # The round whose vertices can certify the first undecided slot.
-        needed = decided.round + is_round_decided + WAVE
+        first_undecided_round = decided.round + 1 if is_round_decided else decided.round
+        # The earliest round that needs our vertex: to certify the first undecided slot, or because we lead it.
+        needed = first_undecided_round + WAVE
         if core.me in core.leaders(parent_round):
             needed = min(needed, parent_round)
-        return min(parent_round + 1, max(last_proposed + 1, needed))
+        current_round = parent_round + 1
+        return min(current_round, max(last_proposed + 1, needed))
 
     def allows(self, round: int) -> bool:
         """Return whether a vertex for `round` may be sent now. Rounds that have a quorum already need no waiting."""
@@ -107,7 +112,7 @@ class Pace:
         if len(self.proposal_times) < BURST:
             return True
         remaining_ns = self.proposal_times[0] + core.parameters.pace_ms * MILLISECOND - core.now
-        return remaining_ns <= 0 or core.over("pace", round, -(-remaining_ns // MILLISECOND))
+        return remaining_ns <= 0 or core.over("pace", round, -(-remaining_ns // MILLISECOND))  # rounded up
 
     def _awaits_vertices(self, parent_round: int) -> bool:
         """Return whether this round's leaders, or votes for the previous ones, are still awaited (MYS-18)."""
@@ -138,6 +143,7 @@ class Pace:
         In round 1, future-dated vertices are left out if the others still form a quorum (MYS-19).
         """
         committee = self._core.committee
+        # `authors` maps each author to its vertices in the round; only an equivocator has several.
         first_refs = [refs[0] for refs in self._core.graph.authors(parent_round).values()]
         if parent_round > 1:
             return first_refs
@@ -151,6 +157,7 @@ class Pace:
         """
         core = self._core
         vertex = core.graph.vertices[ref.digest]
+        # `vertex.block` holds the vertex's transactions. If it is absent, assume that there are some.
         has_work = vertex.due or vertex.block is None or bool(vertex.block.transactions)
         makes_block = has_work and ref.author in core.leaders(1)
         return makes_block and vertex.header.timestamp > core.clock // SECOND + core.parameters.clock_drift_s

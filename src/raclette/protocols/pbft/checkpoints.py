@@ -4,7 +4,7 @@ Castro & Liskov 1999, 4.3. The header holds the state root, so the block hash se
 
 K is `checkpoint_interval`. A replica votes on heights above the low watermark `core.low`, up to the high watermark
 `core.high`; a stable checkpoint advances both. `core.me` is this replica's number, or None if the node has no vote.
-PBFT-n are rules of spec/pbft.md.
+The *log* holds the protocol's messages for those heights. PBFT-n are rules of spec/pbft.md.
 """
 
 from collections.abc import Iterable
@@ -25,7 +25,7 @@ class Checkpoints:
         self.interval = core.parameters.checkpoint_interval
         # Replica number -> height -> vote. Only the `kept_max` highest votes of each replica are retained.
         self.votes: dict[int, dict[int, CheckpointVote]] = {}
-        self.kept_max = core.parameters.window // self.interval + 1
+        self.kept_max = core.parameters.window // self.interval + 1  # `window` is the distance of the watermarks
         # The highest known stable checkpoint above the last final block. It is applied once its block is final.
         self.pending_stable: Certificate | None = None
 
@@ -56,6 +56,7 @@ class Checkpoints:
         me, low, interval = core.me, core.low, self.interval
         new_votes: dict[tuple[int, bytes], CheckpointVote] = {}
         for vote in votes:
+            # Record only other replicas' votes, for multiples of K above the low watermark.
             if vote.sender != me and vote.height > low and not vote.height % interval and self._record_vote(vote):
                 new_votes[vote.height, vote.block_hash] = vote
         for vote in new_votes.values():
@@ -104,6 +105,7 @@ class Checkpoints:
         if self.pending_stable is not None and self.pending_stable.height <= core.low:
             self.pending_stable = None
         low = core.low
+        # Delete the votes below the watermark. They are listed first, since a dict must not change during iteration.
         for votes, stale_height in [(held, height) for held in self.votes.values() for height in held if height < low]:
             del votes[stale_height]
 

@@ -101,7 +101,7 @@ class Statements(Immutable):
         return digest_of("raclette/senate/" + phase, self.chain_id, height, round_number, block_hash)
 
     def timeout_digest(self, height: int, round_number: int, lock_rank: int, lock_hash: bytes) -> bytes:
-        """Return the digest of a TIMEOUT; `lock_rank` is its lock's round plus 1, or 0 for none."""
+        """Return the digest of a TIMEOUT; `lock_rank` is 1 + the round of the signer's locked block, or 0 for none."""
         return digest_of("raclette/senate/timeout", self.chain_id, height, round_number, lock_rank, lock_hash)
 
     def claims(self, digest: bytes, votes: Sequence[tuple[bytes, bytes]]) -> tuple[Claim, ...]:

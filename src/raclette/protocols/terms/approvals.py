@@ -5,6 +5,10 @@ expiring signature for it. Approvals are *complete* if they include a quorum of 
 proposed set and every *newcomer* (a validator only in the latter). A leader may then propose the *border*, the block
 that ends the term. A *withdrawal* cancels its signer's earlier approvals. An approval is *dated ahead* if its time of
 issue is over `DRIFT_S` in the future. TERM-n are rules of spec/terms.md.
+
+An `Approvals` *message* has one record and, in `signed`, approvals of it. A withdrawal is an `Approval` with an expiry
+of 0, so `unexpired` drops it. `term.committee.numbers` has the current validators' ids as keys, and `seats_of` returns
+the voting weight that some signers have among them.
 """
 
 from collections import deque
@@ -107,7 +111,7 @@ class ApprovalBook:
                 raise Refused("approval-parameters", str(error)) from None
 
     def add(self, approvals: Approvals, now: int) -> Approvals | None:
-        """Record verified approvals by calling `keep`, and return its result.
+        """Filter verified approvals by date and `keep` them; return the record's complete approvals if they are new.
 
         A validator's approval that is dated ahead is left out, because it would outlast a withdrawal (TERM-12).
         A complete message is kept whatever its dates, since a leader may propose its border (TERM-21).
@@ -115,7 +119,7 @@ class ApprovalBook:
         return self.keep(approvals if self._is_complete(approvals) else self._timely(approvals, now), now)
 
     def _timely(self, approvals: Approvals, now: int) -> Approvals:
-        """Return the message without the validators' approvals that are dated ahead."""
+        """Return the message without current validators' approvals that are dated ahead; withdrawals stay."""
         early = {sig for sig in approvals.signed if _is_dated_ahead(sig, now) and not sig.is_withdrawal}
         timely = (sig for sig in approvals.signed if sig not in early or sig.signer not in self.term.committee.numbers)
         return Approvals(approvals.record, tuple(timely))
@@ -136,7 +140,7 @@ class ApprovalBook:
         approvals = Approvals(record, tuple(valid))
         # Forget the newcomers' approvals of records that no validator's latest approval names any more.
         self._joining = {known.hash: self._joining.get(known.hash, {}) for known, _ in self._latest.values()}
-        by_newcomer = self._joining.get(record.hash)
+        by_newcomer = self._joining.get(record.hash)  # None if no validator backs the record
         for approval in approvals.signed:
             if by_newcomer is not None and approval.signer not in term.committee.numbers:
                 earlier = by_newcomer.get(approval.signer)
@@ -144,6 +148,7 @@ class ApprovalBook:
                     by_newcomer[approval.signer] = approval
                     self.version += 1
         # Approvals that are complete in one message count even if a signer has since approved another record.
+        # Otherwise, try all approvals that have been collected for the record.
         return self._store_complete(approvals, now) or self._store_complete(self._held(record).unexpired(now), now)
 
     def _add_from_validator(self, record: TermRecord, approval: Approval, now: int) -> None:
@@ -208,6 +213,7 @@ class ApprovalBook:
 
     def _is_complete(self, approvals: Approvals) -> bool:
         """Return whether the signers make the approvals complete, regardless of dates and withdrawals."""
+        # `shortfall` describes the missing approvals, and is empty if none are missing.
         return not self.term.shortfall(approvals.record, approvals.signers)
 
     def _held(self, record: TermRecord) -> Approvals:
@@ -242,12 +248,14 @@ class ApprovalBook:
 
     def proposals(self, now: int) -> list[Proposal]:
         """Return the records that have an unexpired approval of a validator, ordered by hash."""
+        # The records for which some validator's latest approval is neither expired nor withdrawn.
         backed = (known for known, one in self._latest.values() if self._standing(Approvals(known, (one,)), now).signed)
         by_hash = {record.hash: self._held(record) for record in backed}
         # Merge in the complete approvals: they count even if a signer has since approved another record.
         for key in self.approved(now):
             record = self.complete[key].record
             both = (*self._standing(self.complete[key], now).signed, *self._standing(self._held(record), now).signed)
+            # Keep one approval per signer; the one from `_held` wins.
             by_hash[key] = Approvals(record, tuple(sorted({one.signer: one for one in both}.values())))
         held = (self._standing(by_hash[key], now) for key in sorted(by_hash))
         return [Proposal(approvals, self.term.shortfall(approvals.record, approvals.signers)) for approvals in held]

@@ -1,7 +1,8 @@
 """Opcode loop of the compiled EVM, for one call frame. Source: Ethereum Yellow Paper, section 9.4 and appendix H.
 
-These functions are compiled to machine code (`raclette.primitives.kernel`). Integers wrap around. Records are pointers,
-so `not u64(account)` tests for null. Stack items are little-endian and EVM memory is big-endian, hence `swap_bytes`.
+These functions are compiled to machine code (`raclette.primitives.kernel`). Integers wrap around. A frame,
+machine, account or slot is a pointer to a struct (`layout`), so `not u64(account)` tests for null. `loadN` and
+`storeN` access N bits at an address. Stack items are little-endian and EVM memory big-endian, hence `swap_bytes`.
 
 If an account, code, slot or block hash is not loaded, or a buffer is nearly full, the loop returns a
 request (ASK_*) to the *host*, the Python side. The instruction is repeated after the answer, so it must have had no
@@ -99,7 +100,7 @@ def _opcode_error(rule: u64, stack_bytes: u64) -> u64:
 
 
 def execute(machine: Machine, frame: Frame) -> u64:
-    """Run the frame; return how it ended, a request to the host, or ENTER for an instruction that `calls` executes.
+    """Run the frame; return how it ended, a request to the host, or ENTER to leave an opcode to the module `calls`.
 
     It is one function so that the registers stay in variables instead of passing through memory at each step.
     """
@@ -199,7 +200,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
             case Op.NOT:
                 store256(first, ~load256(first))
             case Op.BYTE:
-                index = load256(first)
+                index = load256(first)  # 0 is the most significant byte
                 store256(second, (load256(second) >> (248 - 8 * index)) & 0xFF if index < 32 else 0)
                 top = first
             case Op.SHL:
@@ -216,6 +217,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
             case Op.KECCAK256:
                 offset, count = load256(first), load256(second)
                 # `expand_memory` grows the memory to the range's end and charges for that; NO_GAS means that it failed.
+                # A range beyond 32 bits always fails unless it is empty, so the casts to u64 below are safe.
                 memory_size, gas = expand_memory(machine, memory, memory_size, range_end(offset, count), gas)
                 gas_cost = GAS_KECCAK_WORD * words_of(u64(count))
                 if gas == NO_GAS or gas < gas_cost:
@@ -279,6 +281,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 if gas == NO_GAS or gas < gas_cost:
                     return OUT_OF_GAS
                 gas -= gas_cost
+                # The first test catches an offset so large that the sum could wrap around.
                 if operation == Op.RETURNDATACOPY and (offset >> 64 != 0 or u256(source_length) < offset + count):
                     return OUT_OF_BOUNDS
                 if count != 0:
@@ -321,6 +324,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 number = load256(first)
                 block_hash: u256 = 0
                 if number < machine.number and number + HASHES_KEPT >= machine.number:
+                    # The cache has 256 entries, indexed by the block number's lowest byte.
                     # An entry is two words: the block number plus one (0 if unused), and the hash.
                     cache_entry = machine.hashes + 64 * (u64(number) & 0xFF)
                     if load256(cache_entry) != number + 1:
@@ -408,6 +412,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 if not u64(slot):
                     _save_registers(frame, pc, gas_before, top, memory_size)
                     return ASK_SLOT
+                # `write_slot` also charges the gas and adjusts the refund.
                 gas = write_slot(machine, frame.account, slot, load256(second), gas)
                 if gas == NO_GAS:
                     return OUT_OF_GAS
@@ -423,7 +428,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
             case Op.JUMPI:
                 target = load256(first)
                 top = second
-                if load256(second) != 0:
+                if load256(second) != 0:  # the condition; popping has not erased it
                     if target >= u256(code_length) or not load8(frame.code.jumps + u64(target)):
                         return INVALID_JUMP
                     pc = u64(target)
@@ -443,6 +448,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 if is_nearly_full(machine):
                     _save_registers(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)
+                # `transient_at` creates a missing slot, so it never returns null.
                 store256(first, transient_at(machine, frame.account, load256(first)).value)
             case Op.TSTORE:
                 if frame.static:

@@ -61,7 +61,7 @@ class PlainMachine:
         if fork < Fork.LONDON:
             environment = environment._replace(base_fee=0)
         self._fork = fork
-        self._prices = prices_of(fork, environment.code_max)
+        self._prices = prices_of(fork, environment.code_max)  # `code_max` overrides the fork's limit of code size
         self._environment = environment
         self._reader = reader
         self._world = World(fork, reader)
@@ -138,7 +138,7 @@ class PlainMachine:
 
     def _gas_used(self, message: Message, result: CallResult) -> tuple[int, int]:
         """Return the gas charged, and the gas before refunds."""
-        gas_used = message.gas - result.gas
+        gas_used = message.gas - result.gas  # `result.gas` is the gas left over
         refund = min(self._world.refund, gas_used // self._prices.refund_divisor)
         floor = floor_gas(message, self._fork)  # the minimum charge for the transaction's data (EIP-7623)
         return max(gas_used - refund, floor), max(gas_used, floor)
@@ -199,14 +199,15 @@ class PlainMachine:
         It makes the account of its signer, `authority`, run the code at `address`. `authority` is None if the signature
         is invalid.
         """
-        world, (_, address, nonce, authority) = self._world, authorization
+        world = self._world
+        _chain_id, address, nonce, authority = authorization
         if authority is None or authorization_flaw(authorization, self._environment.chain_id):
             return
         world.warm[authority] = True
         code = world.code(authority).raw
         if authority_obstacle(authorization, world.account(authority).nonce, code):
             return
-        if world.accounts[authority] is not None:
+        if world.accounts[authority] is not None:  # it exists, but the intrinsic gas paid for a new account
             world.refund += REFUND_AUTHORIZATION
         world.change(authority, nonce=nonce + 1, code=b"" if authorization.is_revocation else DELEGATION + address)
 
