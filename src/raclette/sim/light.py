@@ -107,6 +107,7 @@ class LightChain(Stateless):
     def build(self, parent: Header, draft: Draft) -> Block:
         """Build an empty block on `parent`."""
         timestamp, beneficiary, difficulty, extra_data = draft[:4]
+        # The omitted fields are read from the class, which holds their defaults.
         header = _construct_fast(
             Header,
             {

@@ -82,7 +82,10 @@ class Delay(NamedTuple):
         return min(pareto_delay(self.mean_ms, draw), DELAY_MAX_NS)
 
     def quantiles(self) -> tuple[int, ...]:
-        """Return the delay at the middle of each of 4,096 equal parts of the draws; the first is drawn exactly."""
+        """Return the delay at the middle of each of 4,096 equal parts of the draws.
+
+        Part 0 is the long tail, for which callers use `exact` instead.
+        """
         return _quantiles(self)
 
 
@@ -120,7 +123,7 @@ class RelayNetwork:
     transfer, the queues then grow without bound.
     """
 
-    graph: Sequence[Sequence[int]]
+    graph: Sequence[Sequence[int]]  # each node's neighbours
     places: Sequence[int]
     delays: Sequence[Sequence[Delay]]
     transmit: Sequence[Sequence[int]]

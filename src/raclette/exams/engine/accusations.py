@@ -54,10 +54,10 @@ class _ForgeryReplay:
             forgeries = {
                 self.engine.encode(forgery): (forgery, list(same_kind)) for forgery in self._forgeries(template)
             }
-            # A message that contains other nodes' signatures gets no donors: the module `signatures` exchanges its
-            # proofs.
+            # A message with other nodes' signatures gets no donors: the exam in `signatures.py` alters such messages.
             has_one_signer = {claim.author for claim in template.claims()} == {self.author}
-            for donor in (*genuine, *first_by_kind.values()) if has_one_signer else ():
+            donors = (*genuine, *first_by_kind.values()) if has_one_signer else ()
+            for donor in donors:
                 for forgery in self._forgeries_from_donor(template, donor):
                     _, partners = forgeries.setdefault(self.engine.encode(forgery), (forgery, list(same_kind)))
                     if not any(donor is partner for partner in partners):
@@ -75,11 +75,13 @@ class _ForgeryReplay:
     def _is_by_author(self, message: Message) -> bool:
         """Return whether this is the author's message, and not a nested engine's *closed* (undecoded) envelope."""
         authors = {claim.author for claim in message.claims()}
+        # `author_of` is None for a certificate, which counts only if no other node has signed it.
         return not is_closed(message) and (author_of(message) == self.author or authors == {self.author})
 
     def _forgeries(self, original: Message) -> Iterator[Message]:
         """Yield forgeries with another kind or number (view, height), or that name a rival block or an unknown one."""
         payload = self.engine.encode(original)
+        # The blocks that the message names, as hash -> height. A rival is another block at one of these heights.
         named = {block.hash: block.number for block in self.blocks if block.hash in payload}
         heights = set(named.values())
         rivals = [block.hash for block in self.blocks if block.hash not in named and block.number in heights]
@@ -90,10 +92,10 @@ class _ForgeryReplay:
     def _forgeries_from_donor(self, original: Message, donor: Message) -> Iterator[Message]:
         """Yield forgeries with one field, such as the round, taken from `donor`."""
         payload = self.engine.encode(original)
-        items = items_of(payload)
+        kind_byte, items = payload[:1], items_of(payload)  # the items are the message's RLP fields
         # `exchange` changes one of the items in place for each iteration.
         for _ in exchange(items, [items_of(self.engine.encode(donor))]):
-            forgery = signed_as(self.engine, self.world.signatures, self.author, payload[:1] + rlp.encode(items))
+            forgery = signed_as(self.engine, self.world.signatures, self.author, kind_byte + rlp.encode(items))
             if forgery is not None and not carries_block(forgery):
                 yield forgery
 
@@ -103,13 +105,13 @@ class _ForgeryReplay:
         Several genuine messages are first tried together. If that causes evidence, each is tried alone, since evidence
         for one could hide that it is missing for another.
         """
-        detected_after, detected_before = (
-            self._produces_evidence(*genuine, forgery),
-            self._produces_evidence(forgery, *genuine),
-        )
+        # None means that this order is inconclusive.
+        detected_after = self._produces_evidence(*genuine, forgery)
+        detected_before = self._produces_evidence(forgery, *genuine)
         if len(genuine) > 1:
-            for original in genuine if detected_after or detected_before else ():
-                self._compare_orders(forgery, [original])
+            if detected_after or detected_before:
+                for original in genuine:
+                    self._compare_orders(forgery, [original])
         elif detected_after != detected_before and None not in (detected_after, detected_before):
             fail_requirement(
                 f"equivocation is detected in either message order: here only if a forged {forgery.kind} comes "
@@ -143,6 +145,7 @@ class _ForgeryReplay:
         return None if has_finalised else False
 
     def _check_evidence(self, engine: Engine, accusation: Accuse) -> None:
+        """Fail unless the evidence decodes to valid signatures of the author alone, if the engine can decode it."""
         if not isinstance(engine, VerifiesEvidence):
             return
         try:

@@ -86,6 +86,7 @@ def check_reorganisations(make: Callable[[], ForkedWorld], limit_s: int | None) 
     compared = False
     for turn in range(TURNS):
         reference = straight[turn % 2]
+        # Deliver this turn's branch until it has the turn's length, or its messages run out.
         while (
             _mining_height(reference.node) <= first_length + turn * LEAD_BLOCKS
             and (sent := next(branches[turn % 2], None)) is not None
@@ -94,6 +95,7 @@ def check_reorganisations(make: Callable[[], ForkedWorld], limit_s: int | None) 
             now = max(reorganised.world.now, _delivery_time_ns(message, limit_s, grown))
             for follower in (reorganised, reference):
                 follower.receive(now, sender, message)
+            # In turn 0 both engines have seen the same single branch, so there is nothing to compare.
             if turn and reorganised.heads == reference.heads:
                 compared = True
                 _compare(reorganised, reference)
@@ -124,6 +126,7 @@ def _delivery_time_ns(message: Message, limit_s: int | None, grown: ExamWorld) -
     """Return the earliest time (ns) at which a message of the finished world `grown` is delivered."""
     if limit_s is None or grown[0].engine.needs_certificate:
         return grown.now
+    # A block arrives while its timestamp is almost `limit_s` ahead of the clock. Other messages need not wait.
     return (message.header.timestamp - max(0, limit_s - TOLERANCE_S)) * SECOND if carries_block(message) else 0
 
 
@@ -150,11 +153,9 @@ def _grow_branches(world: ForkedWorld) -> int:
     initial, first_length = world[half].engine.validators(), SHORTEST_TURN
     while grow_to(first_length) and are_validators_alike() and first_length < LONGEST_TURN:
         first_length += 1
-    return (
-        first_length
-        if grow_to(first_length + (TURNS - 2) * LEAD_BLOCKS) and _has_blocks(sides[0], first_length + LEAD_BLOCKS)
-        else 0
-    )
+    # Both branches must be long enough for the last turn but one.
+    is_long_enough = grow_to(first_length + (TURNS - 2) * LEAD_BLOCKS)
+    return first_length if is_long_enough and _has_blocks(sides[0], first_length + LEAD_BLOCKS) else 0
 
 
 def _has_blocks(replica: Replica, length: int) -> bool:
@@ -218,8 +219,10 @@ class _Follower:
     def heads(self) -> tuple[bytes, bytes]:
         """The hashes of the head, and of the head of a separate chain that the engine mines (empty if it has none)."""
         search = self.node.search
-        is_separate_chain = search is not None and self.node.chain.header(search.header.parent_hash) is None
-        return self.node.chain.head.hash, search.header.parent_hash if search is not None and is_separate_chain else b""
+        if search is not None and self.node.chain.header(search.header.parent_hash) is None:
+            # The candidate's parent is not in the node's chain, so it is the head of a separate one.
+            return self.node.chain.head.hash, search.header.parent_hash
+        return self.node.chain.head.hash, b""
 
     @property
     def accusations(self) -> set[str]:
@@ -233,7 +236,7 @@ class _Follower:
 
     def observations(self, probes: Sequence[Header]) -> Iterator[tuple[str, Any]]:
         """Yield (description, value) for each property of the engine that must depend on its head alone."""
-        node, search = self.node, self.node.search
+        node, search = self.node, self.node.search  # `search` is None while the engine does not mine
         yield "set of validators", node.engine.validators()
         yield "block to mine on", search and search.header.parent_hash
         yield "difficulty", search and (search.header.difficulty, search.target)
@@ -255,6 +258,7 @@ class _Follower:
 
 
 def _compare(reorganised: _Follower, straight: _Follower) -> None:
+    """Fail if two engines with the same head differ in their observations, candidates or timers."""
     probes = list(_probes(straight))
     for (name, actual), (_, expected) in zip(
         reorganised.observations(probes), straight.observations(probes), strict=True
@@ -270,10 +274,10 @@ def _compare(reorganised: _Follower, straight: _Follower) -> None:
     if len(set(verdicts)) > 1:
         fail(f"after a reorganisation an engine mines a block that others refuse: {verdicts[0]}")
     timers_per_head = straight.restarted_timers()
-    for name in (
-        sorted(set.intersection(*timers_per_head) - reorganised.restarted_timers()[-1]) if timers_per_head else ()
-    ):
-        fail(f"timer {name!r} is restarted at each new head, but not after a reorganisation")
+    if timers_per_head:
+        always_restarted = set.intersection(*timers_per_head)
+        for name in sorted(always_restarted - reorganised.restarted_timers()[-1]):
+            fail(f"timer {name!r} is restarted at each new head, but not after a reorganisation")
 
 
 def _probes(follower: _Follower) -> Iterator[Header]:

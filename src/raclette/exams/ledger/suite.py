@@ -9,7 +9,8 @@ A *ledger* is the application that executes transactions, and *admission* its ch
 check's docstring is advice to the ledger's author, printed if the check fails. The checks share three helpers:
 
 - `begin` returns a new ledger, its genesis state (`entries`, made from the accounts in `alloc`) and the valid samples.
-- `run` executes a block on a copy of a state. With `strict=False` it skips invalid transactions, as a proposer does.
+- `run` executes a block on a copy of a state, and returns the execution's result and the new state. With
+  `strict=False` it skips invalid transactions, as a proposer does.
 - `claim` raises InvariantBroken unless its condition holds.
 """
 

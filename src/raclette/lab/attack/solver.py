@@ -11,7 +11,8 @@ hash power. A move leads from a state to a *stand*, and the next block from ther
 that moves earn for each block found.
 
 Columns: `states` begins with (attacker's blocks, honest blocks); `moves` is (state, blocks published, gives up, stand);
-payments begin with (attacker's rewards, all rewards).
+payments begin with (attacker's rewards, all rewards). `following[outcome, stand]` is the next state. A state's moves
+are consecutive rows from `first_move[state]` on, and `is_cut[state]` says that its race has reached the depth limit.
 """
 
 from collections.abc import Callable
@@ -70,7 +71,9 @@ class Solver:
             policy, gain_low, gain_high = self._iterate(share, rho, self.process.move_paid)
             earned = self.earnings(share, policy)
             if gain_high - gain_low <= _GAIN_PRECISION and earned.revenue <= rho + _GAIN_PRECISION:
-                return policy, earned, max(earned.revenue, rho + max(gain_high, 0.0) / (earned.paid.total or 1.0))
+                # The policy no longer improves on `rho`. Dividing by the rewards per block turns gain into revenue.
+                revenue_bound = rho + max(gain_high, 0.0) / (earned.paid.total or 1.0)
+                return policy, earned, max(earned.revenue, revenue_bound)
             rho = max(rho, earned.revenue)
         raise ConfigError(f"the search does not converge in {_ROUNDS_MAX} rounds; try a smaller --depth")
 
@@ -82,13 +85,12 @@ class Solver:
     def lookahead_frequencies(self, share: float, frequencies: Array) -> Array:
         """Return how often each state occurs, or would if the attacker waited a few blocks longer while ahead."""
         process = self.process
-        states, shown, adopts, stands = process.moves.T
-        waits_ahead = (shown == 0) & (adopts == 0) & (process.states[states, 0] > process.states[states, 1])
-        chances, targets = (
-            self._chances(share)[:, stands[waits_ahead]],
-            process.following[:, stands[waits_ahead]].ravel(),
-        )
+        states, published, gives_up, stands = process.moves.T
+        waits_ahead = (published == 0) & (gives_up == 0) & (process.states[states, 0] > process.states[states, 1])
+        chances = self._chances(share)[:, stands[waits_ahead]]
+        targets = process.following[:, stands[waits_ahead]].ravel()
         for _ in range(_LOOKAHEAD_BLOCKS):
+            # Sum, for each state, the frequency that flows into it with one more block.
             flow = np.bincount(targets, (chances * frequencies[states[waits_ahead]]).ravel(), len(frequencies))
             frequencies = np.maximum(frequencies, flow)
         return frequencies
@@ -106,9 +108,8 @@ class Solver:
             _optimistic_payment(share, our_length, their_length)
             for our_length, their_length in process.states[process.moves[is_at_limit, 0], :2].tolist()
         ]
-        self._stand_of_move = np.where(
-            is_at_limit, stands[0], stands
-        )  # move 0 gives up, so its stand begins a new race
+        # After that payment a new race begins, at the stand of move 0, which gives up.
+        self._stand_of_move = np.where(is_at_limit, stands[0], stands)
         try:
             rho = revenue
             for _ in range(_ROUNDS_MAX):
@@ -118,6 +119,7 @@ class Solver:
                 rho = max(rho, self.earnings(share, policy, paid).revenue)
         finally:
             self._stand_of_move = stands
+        # A second bound is share / (1 - share): at best, each of the attacker's blocks displaces an honest one.
         return min(rho + max(gain_high, 0.0) / (1 - share), max(revenue, share / (1 - share)))
 
     def is_profitable(self, share: float) -> bool:
@@ -147,15 +149,15 @@ class Solver:
         stand_rewards = chances[2] * (process.stand_paid[:, 0] - rho * process.stand_paid[:, 1])
         move_rewards = paid[:, 0] - rho * paid[:, 1] + stand_rewards[self._stand_of_move]
         for _ in range(_SWEEPS_MAX):
+            # A move is worth its reward plus the expected value of the state after the next block.
             weighted_values = chances * values.take(process.following)
             move_values = move_rewards + reduce(np.add, weighted_values).take(self._stand_of_move)
             best = np.maximum.reduceat(move_values, process.first_move)  # the maximum over each state's moves
             change = best - values
             gain_low, gain_high = float(change.min()), float(change.max())
-            values += _DAMPING * (change - change[0])
-            if gain_high - gain_low <= max(precision, gain_low / 100) or (
-                stop_at_margin and not gain_low <= MARGIN < gain_high
-            ):
+            values += _DAMPING * (change - change[0])  # relative to state 0, so that the values stay bounded
+            has_converged = gain_high - gain_low <= max(precision, gain_low / 100)
+            if has_converged or (stop_at_margin and not gain_low <= MARGIN < gain_high):
                 # Take the first of equally good moves, since moves that end the race are listed first.
                 best_moves = np.flatnonzero(move_values >= best[process.moves[:, 0]] - _GAIN_PRECISION / 10)
                 return best_moves[np.searchsorted(best_moves, process.first_move)], gain_low, gain_high
@@ -164,7 +166,7 @@ class Solver:
     def earnings(self, share: float, policy: Array, paid: Array | None = None) -> Earnings:
         """Return the long-run payments under `policy`, from the distribution of the states that it reaches."""
         process, reached = self.process, self.reachable_states(policy)
-        index_of = np.zeros(len(policy), np.int64)
+        index_of = np.zeros(len(policy), np.int64)  # state -> its index in `reached`
         index_of[reached] = np.arange(len(reached))
         moves = policy[reached]
         stands = self._stand_of_move[moves]

@@ -178,9 +178,8 @@ def _waits(case: Case) -> tuple[list[float], int]:
     )
     # `settled` has the times at which the members finalised or adopted a block. Dropping the first `depth` times pairs
     # block i with the time of block i + depth. `ends` then has (time of finality, payments) for each block.
-    final_times = [round(median(decision.settled)) - WORK_START for decision in report.decisions if decision.settled][
-        depth:
-    ]
+    settled_times = [round(median(decision.settled)) - WORK_START for decision in report.decisions if decision.settled]
+    final_times = settled_times[depth:]
     ends = [(end, decision.items) for end, decision in zip(final_times, report.decisions, strict=False)]
     # All engines are handed a payment at the same instant. Add the hop that gossip between whole nodes would take.
     waits = [wait + hop_ns for wait in measures.portion_waits(ends, items=1, pace=pace_ns)][: case.payments]

@@ -97,8 +97,10 @@ def _opcode_jobs() -> dict[str, Job]:
         "CALL": Job(f"0 0 0 0 0 {int.from_bytes(_OTHER)} GAS CALL POP"),
         "CALL with money": Job(f"0 0 0 0 1 {int.from_bytes(_OTHER)} GAS CALL POP"),
         "CALL of new contracts": Job("1 ADD 0 0 0 0 0 DUP6 GAS CALL POP", f"{_LARGE_CONTRACTS_START}"),
+        # Calls the precompile at address 1 with a large input and no gas.
         "CALL that cannot pay": Job("0 0 32000 0 1 0 STATICCALL POP", "0 32000 MSTORE"),
         "CREATE": Job("0 0 0 CREATE POP"),
+        # 49,152 bytes is the limit of initcode (EIP-3860).
         "CREATE with much code": Job("49152 0 0 CREATE POP", "0 49120 MSTORE"),
         "CREATE2 with much code": Job("GAS 49152 0 0 CREATE2 POP", "0 49120 MSTORE"),
     }
@@ -123,7 +125,7 @@ def precompile_inputs() -> dict[str, tuple[int, bytes]]:
         8495653923123431417604973247489272438418190587263600148770280649306958101930,
     )
     bls1, bls2 = G1Point() * Scalar(2**200 + 7), G2Point() * Scalar(2**200 + 7)
-    factor = b"\x73" + b"\xa5" * 31
+    scalar = b"\x73" + b"\xa5" * 31
     # A KZG opening of the constant polynomial 5 at the point 77. Its proof is the point at infinity.
     commitment, proof = (G1Point() * Scalar(5)).to_compressed_bytes(), G1Point.identity().to_compressed_bytes()
     kzg_input = b"\1" + sha256(commitment)[1:] + _encode_words(77, 5) + commitment + proof
@@ -139,6 +141,7 @@ def precompile_inputs() -> dict[str, tuple[int, bytes]]:
         "sha256 of 8,000 bytes": (2, bytes(8_000)),
         "ripemd160": (3, bytes(8_000)),
         "identity": (4, b""),
+        # The input is the lengths of base, exponent and modulus, followed by these three numbers.
         "modexp, small": (5, _encode_words(1, 1, 1) + b"\3\3\7"),
         "modexp, 256 bits": (5, _encode_words(32, 32, 32) + _encode_words(prime - 2, prime - 2, prime)),
         "modexp, 264 bits": (5, _encode_words(33, 32, 33) + b"\x7f" * 33 + b"\xff" * 32 + b"\xef" * 33),
@@ -151,11 +154,11 @@ def precompile_inputs() -> dict[str, tuple[int, bytes]]:
         "blake2f, 1,000 rounds": (9, (1_000).to_bytes(4) + bytes(209)),
         "kzg": (10, kzg_input),
         "bls12-381 sum": (11, _padded(bls1) * 2),
-        "bls12-381 product": (12, _padded(bls1) + factor),
-        "bls12-381 products": (12, (_padded(bls1) + factor) * 16),
+        "bls12-381 product": (12, _padded(bls1) + scalar),
+        "bls12-381 products": (12, (_padded(bls1) + scalar) * 16),
         "bls12-381 sum, second group": (13, _padded(bls2) * 2),
-        "bls12-381 product, second group": (14, _padded(bls2) + factor),
-        "bls12-381 products, second group": (14, (_padded(bls2) + factor) * 16),
+        "bls12-381 product, second group": (14, _padded(bls2) + scalar),
+        "bls12-381 products, second group": (14, (_padded(bls2) + scalar) * 16),
         "bls12-381 pairing": (15, _padded(bls1) + _padded(bls2)),
         "bls12-381 pairings": (15, (_padded(bls1) + _padded(bls2)) * 5),
         "bls12-381 from a number": (16, bytes(63) + b"\5"),

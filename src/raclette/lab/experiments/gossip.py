@@ -49,7 +49,7 @@ def _rows_for_size(settings: Settings, n: int, runs: int) -> list[Row]:
     seed, degree = point_seed(settings.seed, n), settings.whole("degree")
     rounds = [float(push_rounds(stream_key(seed, _STREAM_PUSH + i), n)) for i in range(runs)]
     floods = [flood_depth(stream_key(seed, _STREAM_FLOOD + i), n, degree) for i in range(runs)]
-    flood_hops = [float(depth) for depth, count in floods if count == n]
+    flood_hops = [float(depth) for depth, nodes_reached in floods if nodes_reached == n]
     rows = [_row(settings, "rounds of pushing", {"n": n}, rounds, push_theory(n), PUSH_TOLERANCE, str(PITTEL))]
     if flood_hops:
         theory = flood_theory(n, degree)
@@ -109,6 +109,7 @@ EXPERIMENT = Experiment(
     claim="Push gossip takes log2(n) + ln(n) + O(1) rounds; flooding takes O(log n) hops.",
     papers=(PITTEL, DOERR),
     parameters=(
+        # Name, meaning, default, minimum and maximum. `quick` replaces the default in a quick run.
         Parameter("n", "nodes", (100, 1_000, 10_000, 100_000), 2, 1_000_000, quick=(100, 1_000), whole=True),
         Parameter("degree", "links that each node opens", 8, 2, 64, whole=True),
         Parameter("runs", "runs for each number of nodes", 50, 2, 1_000, quick=20, whole=True),

@@ -58,9 +58,9 @@ def _rows_for_interval(settings: Settings, interval: float) -> list[Row]:
     measured = measure_propagation(nodes, interval, blocks, point_seed(seed, interval), stop_and_wait=True)
     point = {"nodes": nodes, "interval_s": interval}
     load = measured.weighted_mean_ms / (interval * 1000)
-    error = growth_error(load, blocks)
+    error = growth_error(load, blocks)  # the standard error of the stale rate
     rows = [_stale_row(point, measured, blocks, seed, load), _conflicts_row(point, measured, blocks, seed)]
-    reference = published("simblock-stale", point)
+    reference = published("simblock-stale", point)  # None if SimBlock has no figure for these parameters
     if reference is not None:
         simblock_blocks = require_published("simblock-blocks", point).value
         combined_error = sqrt(error**2 + reference.value * (1 - reference.value) / simblock_blocks)
@@ -88,7 +88,8 @@ def _stale_interval(measured: Propagation) -> tuple[float, float]:
 
 def _stale_row(point: dict[str, float], measured: Propagation, blocks: int, seed: int, load: float) -> Row:
     """Compare with m / (T + m): on both sides at low load, as an upper bound at high load."""
-    theory, statistical_tolerance = 1 - growth(load), SIGMAS * growth_error(load, blocks) + 2 / blocks
+    theory = 1 - growth(load)  # `growth` is the main chain's share of the blocks, 1 / (1 + load)
+    statistical_tolerance = SIGMAS * growth_error(load, blocks) + 2 / blocks  # with a slack of two blocks
     source = f"m / (T + m) with the measured mean delay m = {measured.weighted_mean_ms:.0f} ms"
     interval = _stale_interval(measured)
     if load > _LOAD_SMALL:
@@ -202,6 +203,7 @@ EXPERIMENT = Experiment(
     claim="The fork rate is about the propagation delay divided by the block interval.",
     papers=(DECKER, SIMBLOCK),
     parameters=(
+        # Name, meaning, default, minimum and maximum. `quick` replaces the default in a quick run.
         Parameter("nodes", "nodes in six regions", 1_000, 10, 20_000, quick=100, whole=True),
         Parameter("interval_s", "seconds between blocks", (600, 120, 60, 30, 20, 10), 1, 100_000, quick=(60, 10)),
         Parameter("blocks", "blocks of a run", 2_000, 20, 100_000, quick=100, whole=True),

@@ -121,7 +121,7 @@ class SentMessage(NamedTuple):
 
 
 class Chain(LightChain):
-    """A light chain whose timestamps advance only on restarts; `ahead` is the replica's clock offset."""
+    """A light chain whose timestamps advance only on restarts; the replica's clock is `ahead` of them by so many ns."""
 
     ahead = 0
 
@@ -194,7 +194,8 @@ class ExploredReplica(Replica):
         """Set the clock to `age` ns. Unless the protocol is clocked, offset it so that timestamps stand still."""
         self.age = age
         if isinstance(self.chain, Chain) and self.world.slots is None:
-            self.chain.ahead = age - RESTART_NS * (self.boots - 1)
+            restarts = self.boots - 1
+            self.chain.ahead = age - RESTART_NS * restarts
 
     def _fire_timer(self, name: str) -> None:
         """Handle the expiry of the timer `name`."""
@@ -229,13 +230,17 @@ class ReplicaHost(EngineWorld):
         super().__init__(
             adapter.factory(), parameters, ids, liars=range(nodes), keeps_all_blocks=adapter.seals, power=[1] * nodes
         )
+        # Indexing a parameter that was omitted gives the protocol's default.
         self.parameters = WithDefaults(parameters, adapter.protocol, parameters)
         self.wire = False  # messages pass as objects, without encoding
         self.adapter = adapter
         self.slots = slots_of(adapter.protocol)
         self.signatures = Signatures(b"world")
-        self.copier = Copier((ReplicaHost, IdealSigner, Signatures))
-        self.fingerprints = Fingerprints(self.signatures, (ReplicaHost, IdealSigner, Signatures))
+        # Objects of these types are no part of a replica's state: copies share them, and fingerprints (hashes by which
+        # equal states are recognised) ignore them.
+        shared_types = (ReplicaHost, IdealSigner, Signatures)
+        self.copier = Copier(shared_types)
+        self.fingerprints = Fingerprints(self.signatures, shared_types)
         self.fingerprints.register_hasher(Chain, self._hash_chain)
         self.outbox: list[SentMessage] = []
         # All messages sent so far, maintained by `transitions.Machine`.
@@ -287,10 +292,12 @@ class ReplicaHost(EngineWorld):
             self._deliver_input(replica, sender, item)
             self._run_queued()
         if self.crash_points is not None:
+            # The last crash point comes after all writes have reached the disk.
             replica.disk.sync()
             self._record_crash_point(replica)
 
     def _switch_to(self, replica: ExploredReplica) -> None:
+        """Make this the running replica, with an empty outbox."""
         self.checkers = replica.checkers
         self.outbox = []
         self._queued_actions.clear()
@@ -317,9 +324,9 @@ class ReplicaHost(EngineWorld):
             case Offer(message):
                 if replica.chain.header(message.header.hash) is None:
                     self._deliver_input(replica, sender, message)
-            case _:
+            case _:  # a consensus message
                 number = self.instances[sender].number
-                if self.sink is not None:
+                if self.sink is not None:  # the run is logged
                     detail = {"kind": item.kind, "from": sender, "sent": self.now - self.start_time}
                     self.note(replica, "receive", {**detail, "what": describe(item)}, item)
                 replica.handle(Received(replica.clock, self.ids[number], item))
@@ -375,7 +382,7 @@ class ReplicaHost(EngineWorld):
             try:
                 checker.said(sender, message)
             except Violation as violation:
-                violation.report()
+                violation.report()  # raises it again, unless this checker is switched off
         self._check_equivocation(sender, message)
         fingerprint = self.fingerprints.of(message, sender.clock)
         if fingerprint not in self._checked_messages:
@@ -432,7 +439,7 @@ class ReplicaHost(EngineWorld):
                 hash_of(disk.records),
                 hash(tuple(hash_of(block.hash) for block, _ in disk.finals)),
                 hash_of(disk.head),
-                len(disk.journal),
+                len(disk.journal),  # the unsynced writes
                 hash(frozenset(hash((hash_of(name), at - replica.age)) for name, at in replica.timers.items())),
             )
         )

@@ -45,12 +45,13 @@ from raclette.sim.simulate import Simulation, view_of
 from raclette.sim.world import CONNECT_NS, World, make_seal, make_signatures
 from raclette.store.memory import MemoryStore
 
+# Select a seed's random sequences: for the schedule, and for the messages about old blocks.
 _STREAM, _STREAM_OLD = 153, 155
 # A page of headers costs 30,000 calls, and a block that is executed 500.
 EVENT_CALLS, UNDO_CALLS, BLOCK_CALLS = 60_000, 1_000, 3_000
 # Virtual time within which the nodes must agree, and the interval at which that is polled.
 CATCH_UP_S, POLL_MS = 60, 200
-GROW_S_MAX = 4_000
+GROW_S_MAX = 4_000  # virtual seconds after which the chains stop growing, even if they are too short
 # Both directions of the link between the two nodes.
 BOTH_DIRECTIONS = ((0, 1), (1, 0))
 # Heights at which the second node's disk is copied: a newcomer that mines at once, one below and one above the number
@@ -85,7 +86,7 @@ class LongSchedule(Schedule):
     seed: int
     height: int
     behind: int
-    places = 2
+    places = 2  # the number of nodes
 
     def simpler(self) -> Iterator["LongSchedule"]:
         for lower, higher in pairwise(COPY_HEIGHTS):
@@ -100,9 +101,8 @@ def has_long_chain(protocol: str) -> bool:
     """Return whether two nodes of this protocol make hundreds of blocks in a few CPU seconds."""
     entry = find_protocol(protocol)
     # Mining (`seals`), stake-weighted (`enrolls`) and custom (`own`) protocols need settings from their adapter.
-    return (_mined_chain_settings(protocol) or _shared_chain_settings(protocol)) is not None or not (
-        entry.seals or entry.enrolls or entry.own
-    )
+    has_settings = (_mined_chain_settings(protocol) or _shared_chain_settings(protocol)) is not None
+    return has_settings or not (entry.seals or entry.enrolls or entry.own)
 
 
 def draw_long_chain(protocol: str, seed: int) -> LongSchedule:
@@ -188,6 +188,7 @@ class CallCounter:
                 nonlocal calls
                 calls += trace_event == "call"
                 if calls > limit:
+                    # Name the event by its received message (`parcel`) if it has one, and otherwise by its class.
                     kind = getattr(getattr(event, "parcel", None), "kind", type(event).__name__)
                     raise Violation("work-of-event", f"one event ({kind}) costs more than {limit:,} calls", place)
 
@@ -247,13 +248,15 @@ def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = Non
     disks, mined = grow_chains(schedule.protocol, schedule.height), _mined_chain_settings(schedule.protocol)
     simulation = Simulation(_config(schedule.protocol), sink)
     world = simulation.world
+    # Cut the link, stop the fresh nodes, and advance the clock to the time of the grown disks.
     world.block(BOTH_DIRECTIONS)
     for place in range(2):
         world.crash(place, "clean")
     world.run_until(disks.now)
+    # Take the copy at the requested height or the next above it; failing that, the highest.
     behind = min((height for height in disks.second if height >= schedule.behind), default=max(disks.second))
     for place, disk in enumerate((disks.first, disks.second[behind])):
-        world.hosts[place].store = disk.crash()
+        world.hosts[place].store = disk.crash()  # an open copy, so that the cached disk can be used again
         world.restart(place)
     total_blocks = sum(view_of(host).head.number for host in world.hosts)
     height = view_of(world.hosts[0]).head.number

@@ -53,7 +53,7 @@ class Shrinker:
         if not self._time_left():
             raise _OutOfTime
         try:
-            candidate.check("schedule")
+            candidate.check("schedule")  # validates it; the argument is only the key path for error messages
         except ConfigError:
             return False  # its replay file could not be read, for example because a step names a removed node
         self.tries += 1

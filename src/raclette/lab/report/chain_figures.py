@@ -36,7 +36,8 @@ def block_tree(record: RunRecord) -> Figure | None:
     for number in chosen:
         block = record.blocks[number]
         state = "on the chain" if block.canonical else "lost"
-        groups.append(f"{state}, by a liar" if str(block.miner) in record.liars and number else state)
+        is_by_liar = str(block.miner) in record.liars and number != 0  # nobody mined genesis
+        groups.append(f"{state}, by a liar" if is_by_liar else state)
         notes.append(f"block {block.height} by node {block.miner}, {block.transactions} transactions")
     made = len(record.blocks) - 1
     caption = f"Each square is a block. The first row is the main chain; {stale_count:,} of {made:,} blocks are stale."
@@ -154,6 +155,7 @@ def wait_distributions_figure(records: Sequence[RunRecord]) -> Figure | None:
     samples = {"blocks final": "times that a node made a block final", "transactions executed": "transactions executed"}
     layers, counts = [], []
     for name, each in by_name.items():
+        # `percentile(p)` is the time by which more than p % have ended, so it is drawn at p + 1.
         points = [(time, percent) for percent in range(100) if (time := each.percentile(percent)) is not None]
         layers.append(Line(name, [t / MILLISECOND for t, _ in points], [p + 1 for _, p in points], steps=True))
         unfinished = f" ({len(each.censored):,} unfinished)" if each.censored else ""
@@ -175,5 +177,5 @@ def _are_alike(ordered: Sequence[int]) -> bool:
 
 def cumulative(name: str, ordered: Sequence[int]) -> Line:
     """Return the cumulative distribution (% over ms) of sorted times in ns."""
-    steps = range(0, 1001, 5)
+    steps = range(0, 1001, 5)  # per mille
     return Line(name, [quantile(ordered, s) / MILLISECOND for s in steps], [s / 10 for s in steps], steps=True)

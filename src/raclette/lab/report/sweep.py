@@ -71,7 +71,8 @@ def write_sweep_report(
     """Write `report.html` and `figures/` into `directory`, and return the page's path.
 
     `metrics` are columns of the rows; the default is those of `METRICS` (or `RACE_METRICS`) that the rows have.
-    `labels` name keys and metrics. `notes` are shown below the summary. Raises OSError.
+    `labels` name keys and metrics. `notes` are shown below the summary. The last section quotes `replay`, which says
+    how to run the sweep again, and the text of the `scenario`. Raises OSError.
     """
     failed = [row for row in rows if row.get("error")]
     results, shown, summary = _analyse(rows, axes, metrics, labels or {})
@@ -84,6 +85,7 @@ def write_sweep_report(
         document.table(("cell", "seed", "error"), errors)
     for result in shown:
         figures = _figures(result)
+        # The first figure has the curves. A heat map, if there is one, is only linked.
         for figure in figures[:1]:
             document.figure(figure)
         if not figures and result.gaps:
@@ -172,7 +174,8 @@ def _estimate(runs: Sequence[Row], metric: str) -> Estimate | None:
 class _MetricResults:
     """One metric over a sweep.
 
-    `axes` begins with x. `runs` maps each cell to its rows, and `estimates` to its mean with a 95 % interval.
+    `axes` begins with x. Each has its `values`, a label for each value (`tick`) and an axis for figures (`drawn`).
+    `runs` maps each cell to its rows, and `estimates` to its mean with a 95 % interval.
     `curve_keys` lists the curves that have at least one estimate.
     """
 
@@ -200,6 +203,7 @@ class _MetricResults:
         return bool(self.gaps) or len({round(estimate.value, 9) for estimate in self.estimates.values()}) > 1
 
     def say(self, value: float) -> str:
+        """Format a value with the metric's unit."""
         return say(value, self.unit)
 
     def formatter(self, curve: Curve) -> Callable[[float], str]:
@@ -212,6 +216,7 @@ class _MetricResults:
         return lambda value: f"{value:,.6g}{unit}"
 
     def curve(self, curve_key: Coordinates) -> Curve:
+        """Return the curve's estimates by x, without its gaps."""
         return {x: self.estimates[x, *curve_key] for x in self.axes[0].values if (x, *curve_key) in self.estimates}
 
     def rows(self, curve_key: Coordinates) -> list[Row]:
@@ -256,9 +261,11 @@ def _describe_curves(results: _MetricResults, gains: _MetricResults) -> Iterator
     is_income = results.metric in ("revenue", "gain") and bool(gains.estimates)
     has_intervals = any(each.has_interval for each in gains.estimates.values())
     if is_income and not has_intervals:
+        # Without intervals the payoff of every curve is undecided, so one sentence covers them all.
         yield f"{capital(describe_payoff(gains.curve(gains.curve_keys[0]), x))}."
     for curve_key in results.curve_keys[:ANSWERS_MAX]:
         where, curve = format_coordinates(others, curve_key), results.curve(curve_key)
+        # The x from which the attack pays in theory; None if that is unknown.
         formula = formula_threshold(gains.rows(curve_key), x) if is_income else None
         if is_income and has_intervals and len(gains.curve(curve_key)) > 1:
             text = describe_payoff(gains.curve(curve_key), x) + (
@@ -282,7 +289,8 @@ def _figures(results: _MetricResults) -> list[Figure]:
         return []
     x, *others = results.axes
     in_seconds = results.unit == "ms" and max(each.value for each in results.estimates.values()) >= SHOW_SECONDS_FROM_MS
-    y, divisor = Axis(results.name, unit="s" if in_seconds else results.unit), 1_000 if in_seconds else 1
+    y = Axis(results.name, unit="s" if in_seconds else results.unit)
+    divisor = 1_000 if in_seconds else 1
     curve_keys = results.curve_keys[:CURVES_MAX]
     layers = [_layer(results, curve_key, number, divisor) for number, curve_key in enumerate(curve_keys)]
     has_intervals = any(each.has_interval for each in results.estimates.values())
@@ -330,6 +338,7 @@ def _layer(results: _MetricResults, curve_key: Coordinates, series: int, divisor
 def _theory_lines(results: _MetricResults, curve_keys: Sequence[Coordinates]) -> Iterator[Line]:
     x, *others = results.axes
     for number, curve_key in enumerate(curve_keys):
+        # The rows already belong to one curve, so the filter (`others`, `rest`) is empty. `series` picks the colour.
         line = theory_curve(results.rows(curve_key), results.metric, x.axis, others=(), rest=(), series=number)
         if line is not None:
             yield replace(line, name=f"{line.name}, {format_coordinates(others, curve_key)}") if others else line
@@ -339,13 +348,14 @@ def _heat_map(results: _MetricResults, name: str, quantity: Axis, divisor: int) 
     x, y = results.axes
     by_cell = results.estimates
     cells = [[by_cell[a, b].value / divisor if (a, b) in by_cell else None for a in x.values] for b in y.values]
-    ticks = [[value if each.numeric else each.tick(value) for value in each.values] for each in (x, y)]
-    heat = Heatmap(quantity.shown, ticks[0], ticks[1], cells)
+    x_ticks, y_ticks = [[value if each.numeric else each.tick(value) for value in each.values] for each in (x, y)]
+    heat = Heatmap(quantity.shown, x_ticks, y_ticks, cells)
     caption = "Estimates over all seeds. An empty cell has no value."
     return Figure(name, capital(results.name), Axis(x.drawn().label), Axis(y.drawn().label), [heat], caption)
 
 
 def _table(results: _MetricResults) -> list[tuple[Any, ...]]:
+    """Return for each cell its coordinates, number of runs, mean, and the two ends of the interval."""
     rows = []
     for cell, runs in results.runs.items():
         estimate, measured = results.estimates.get(cell), _count_measured(runs, results.metric)

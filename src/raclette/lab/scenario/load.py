@@ -67,7 +67,8 @@ class ScenarioFile:
     def heading(self, title: str, values: Mapping[str, Any]) -> str:
         """Return a report's heading: `title`, or the scenario's name if that is empty.
 
-        A title describes the unchanged file, so the overrides in `values` are appended to it.
+        A title describes the unchanged file, so the overrides in `values` are appended to it. Those of the seeds and of
+        the simulator's event loop (`kernel`) are left out: they do not change what is simulated.
         """
         changed = [
             f"{key}={value}" if isinstance(value, str | int | float) else key
@@ -125,6 +126,7 @@ def read_scenario(file: ScenarioFile, values: Mapping[str, Any] | None = None, *
     try:
         scenario = scenario_from(overridden, file.folder, beyond=beyond)
     except ScenarioError:
+        # Validation stops early, so repeat it without the invalid values to find further errors.
         errors += collect_errors(overridden, lambda rest: scenario_from(rest, file.folder, beyond=beyond))
     if not errors:
         return scenario
@@ -206,6 +208,7 @@ def _path_and_message(model: type[BaseModel], detail: ErrorDetails) -> tuple[str
         return path, f"unknown key; {accepted_are(str(location[-1]), _table_keys(model, location[:-1]))}"
     if detail["type"] == "missing":
         return path, "is missing"
+    # `accepts` gives a validator's own message for a "value_error", and otherwise describes the accepted values.
     if detail["type"] == "value_error":
         return path, accepts(detail)
     return path, f"{_short_repr(detail['input'])}; {accepts(detail)}"

@@ -128,8 +128,9 @@ class _Runner:
             self._record.conditions.network = wires.name
         self._observer = RunObserver(nodes, self._record, {node.beneficiary: i for i, node in enumerate(nodes)})
         workload = config.workload
-        raws = sample_transactions(network.genesis, demand_of(config))
-        self._clients = Clients(nodes, raws, workload.times(config.seed), workload.patience, self._observer)
+        raw_transactions = sample_transactions(network.genesis, demand_of(config))
+        # `patience` is the time after which a client also sends an unexecuted transaction to the next node.
+        self._clients = Clients(nodes, raw_transactions, workload.times(config.seed), workload.patience, self._observer)
         self._faults = FaultPlan(config.faults, nodes, wires)
         # A protocol `seals` if it mines blocks.
         self._fork_depth_max = APART_MAX if find_protocol(config.protocol).seals else 0
@@ -148,6 +149,7 @@ class _Runner:
                 task.cancel()
             await asyncio.gather(faults, clients, return_exceptions=True)
             await self._observer.close()
+        # Each of these calls checks one property, and adds its failures to `verdicts.violations`.
         verdicts = Verdicts(self._observer, self._network.nodes)
         verdicts.liveness(unsettled)
         verdicts.progress()

@@ -38,7 +38,7 @@ from raclette.sim.attacks.saved_policy import SavedPolicy
 POLL = "nakamoto/pool"
 # Longest delay until a pool member learns of another member's block.
 POLL_NS = 20 * MILLISECOND
-_MINING_TIMERS = (MINE, REFRESH)
+_MINING_TIMERS = (MINE, REFRESH)  # at either, the block to mine (the *candidate*) is built anew
 
 # Chooses a block's timestamp from the true time and the earliest time that the rules accept, all in ns.
 Clock: TypeAlias = Callable[[int, int], int]
@@ -96,15 +96,16 @@ class SideMiner:
     # Events
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
+        """Handle the events of mining here, and pass the others to the inner engine."""
         effects: list[Effect] = []
         match event:
-            case Sealed(now, header):
+            case Sealed(now, header):  # the search has found a nonce
                 block = self._mining.found(header)
                 if block is not None and self.takes(block):
                     self.found(now, block, effects)
             case TimerFired(now, name) if name in _MINING_TIMERS:
                 effects += self._mine(now)
-            case Pending(now):
+            case Pending(now):  # transactions are waiting
                 effects += self._mining.on_pending(now)
             case BlockReceived(_, None, block, _) if self.is_secret(block):  # no peer: it comes from this node
                 pass
@@ -162,6 +163,7 @@ class SideMiner:
         target = tip if self.chain.header(tip) is not None else self.public_head
         if target != self._target:
             self._target = target
+            # The short delay lets the chain adopt a new head first.
             effects += [*self._mining.stop(), SetTimer(MINE, SETTLE_NS)]
 
     def _mine(self, now: int) -> list[Effect]:
@@ -220,7 +222,7 @@ class PoolMiner(SideMiner):
         self.pool = pool
         self._member = member
         self._polls = polls
-        self._tasks = pool.join(member, setup.chain.head)
+        self._tasks = pool.join(member, setup.chain.head)  # this member's queue of blocks
         self._now = 0
         # If block hashes decide ties, the policy must be able to ask how the pool's blocks would fare in one.
         if isinstance(engine, RuleEngine) and isinstance(pool.strategy, SavedPolicy) and pool.strategy.reads_hashes:
@@ -228,6 +230,7 @@ class PoolMiner(SideMiner):
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
         if isinstance(self.inner, RuleEngine):
+            # The pool has no engine, so the member that handles an event lends it its own fork choice.
             self._now, self.pool.would_win = event.now, self._would_win
         effects = super().handle(event)
         is_poll_due = isinstance(event, Started) or (isinstance(event, TimerFired) and event.name == POLL)
@@ -251,6 +254,7 @@ class PoolMiner(SideMiner):
         """Report the block to the pool, after its unreported ancestors."""
         unreported: list[Header] = []
         header = None if self.pool.knows(block_hash) else self.chain.header(block_hash)
+        # The pool keeps its own tree of recent blocks, whose root is at the height `lowest`.
         while header is not None and header.number > self.pool.lowest:
             unreported.append(header)
             header = None if self.pool.knows(header.parent_hash) else self.chain.header(header.parent_hash)

@@ -45,6 +45,7 @@ class EvidenceKept(Base):
         node, content = host.node, parcel.content
         if not host.honest or not isinstance(content, ConsensusMessage) or not isinstance(node, Node):
             return
+        # Find the bare engine. A `TermsEngine` is the wrapper that runs one `instance` for each term.
         current_engine: object = node.engine
         if isinstance(current_engine, TermsEngine):
             current_engine = current_engine.instance
@@ -53,22 +54,22 @@ class EvidenceKept(Base):
         cached = self._bare_engine_cache.get(host.index)
         if cached is None or cached[0] is not current_engine:
             cached = self._bare_engine_cache[host.index] = current_engine, bare_engine(node)
-        if (bare := cached[1]) is None:
+        _, bare = cached
+        if bare is None:
             return
         message = bare.opened(content.message)  # None if it belongs to another term
         vote = None if message is None else self._vote_in(bare.engine, message)
-        if vote is None or peer not in node.links:
+        if vote is None or peer not in node.links:  # `links` has the node's connected peers
             return
-        key = (host.index, host.crashes, bare.number, vote.kind, vote.height, vote.sender)
+        process_and_term = (host.index, host.crashes, bare.number)
+        key = (*process_and_term, vote.kind, vote.height, vote.sender)
         view, block_hash = self._last_votes.get(key, (-1, b""))
         if vote.view > view:
             self._last_votes[key] = (vote.view, vote.block_hash)
         # A vote inside a proposal is exempt: it counts only once the block's body is complete, which may never happen.
         elif vote.view == view and vote.block_hash != block_hash and not carries_block(content.message):
-            process_and_term = key[:3]
-            self._expected_evidence.setdefault(process_and_term, {})[vote.kind, vote.view, vote.height, vote.sender] = (
-                None
-            )
+            position = (vote.kind, vote.view, vote.height, vote.sender)
+            self._expected_evidence.setdefault(process_and_term, {})[position] = None
 
     def look(self, world: World) -> None:
         """Report each noted equivocation that is missing from the node's store, unless that store is full."""
@@ -84,13 +85,13 @@ class EvidenceKept(Base):
             if len(stored) >= EVIDENCE_COUNT_MAX:
                 continue
             terms = node.view.terms()
-            # A term's `judge` is an engine that only decodes and verifies.
+            # Once a term has ended (at a *border*), use the term's own `judge`: an engine that only decodes and
+            # verifies.
             engine = terms.all[term].judge if terms is not None and terms.borders else node.engine
             stored_positions = {
                 self._position_of(engine, unlabelled(each)) for each in stored if label_of(each)[0] == term
             }
-            for kind, view, height, sender in (
-                position for position in expected_positions if position not in stored_positions
-            ):
+            missing = (position for position in expected_positions if position not in stored_positions)
+            for kind, view, height, sender in missing:
                 what = f"two {kind}s of replica {sender} for view {view}, height {height}"
                 self.report(world, index, f"heard {what} and keeps no evidence of it")

@@ -74,13 +74,18 @@ def copy_of(store: Reader, without: Collection[Table] = ()) -> MemoryStore:
 
 def indexed_heights(store: Reader) -> set[int]:
     """Return the numbers of the blocks that have rows in the address index."""
-    # Each key in this range ends with a transaction's `Place`: its block's number, then its index in the block.
+    # Scan the kinds of index row that sort before HAS_HAD; MARK is their common prefix. Each such key ends with a
+    # transaction's `Place`: its block's number, then its index in the block.
     rows = store.scan(Table.INDEX, MARK, ROW[HAS_HAD])
     return {int.from_bytes(row[-PLACE_BYTES:][:NUMBER_BYTES]) for row, _ in rows}
 
 
 class StoredRows:
-    """Audit of one node, which has begun at genesis or at the snapshot `installed`."""
+    """Audit of one node, which has begun at genesis or at a snapshot.
+
+    `installed` has the heights of that snapshot's last block (`top`), first whole block (`first`) and first header
+    (`header`); all are 0 without a snapshot.
+    """
 
     def __init__(self, node: Node, subject: Subject, installed: Installed) -> None:
         archive, self._replayer = subject.archive, subject.replayer
@@ -104,13 +109,16 @@ class StoredRows:
         """
         yield from self.problems()
         yield from self._check_answers(verifier)
+        # `sides=False` skips the re-execution of side branches.
         checked = CheckedChain(self._node.chain, self._node.store, self._node.engine, sides=False)
         yield from (f"`db check` reports: {problem}" for problem in examine(checked, verifier))
 
     def _check_answers(self, verifier: Verifier) -> Iterator[str]:
         """Check that the node's status names its first block, and that it serves that block but not the one before."""
         node, first = self._node, self.marks.first
-        if max(1, node.gate.open(wire.encode_status(node.sync.own_status()), verifier).content.first) != first:
+        # The node's `gate` decodes and verifies a frame, as a peer would.
+        status = node.gate.open(wire.encode_status(node.sync.own_status()), verifier).content
+        if max(1, status.first) != first:
             yield f"its status does not name the first block, {first}"
         for block in self._branch[max(1, first - 1) : first + 1]:
             is_kept = block.number >= first
@@ -125,6 +133,7 @@ class StoredRows:
     def _answer(self, request: GetHeaders | GetBodies, verifier: Verifier) -> Any:
         """Pass a sync request to the node, and return its decoded answer."""
         node = self._node
+        # `out` collects the node's effects. The last one transmits the answer.
         node.out.begin(node.out.now)
         node.sync.asked(node.node_id, request)
         return node.gate.open(cast(Transmit, node.out.take()[-1]).frame, verifier).content
@@ -133,7 +142,8 @@ class StoredRows:
         """Check the heights of the first block and the first header against the retention settings."""
         marks, config, installed = self.marks, self._node.config, self._installed
         extra_headers = config.limits.retention.headers_below
-        first_limit = max(installed.first, marks.final + 1 - config.keep_blocks if config.keep_blocks else 1, 1)
+        lowest_required = marks.final + 1 - config.keep_blocks if config.keep_blocks else 1  # 0 keeps all blocks
+        first_limit = max(installed.first, lowest_required, 1)
         if marks.first > first_limit:
             yield f"the first block is {marks.first} with {marks.final} final; expected at most {first_limit}"
         # A snapshot brings more headers than pruning keeps; two of them are deleted for each pruned block.
@@ -146,11 +156,14 @@ class StoredRows:
         """Check that each table of blocks has exactly the rows that the marks imply."""
         marks, branch, store = self.marks, self._branch, self._node.store
         resets = {reset.header.hash for reset in stored_resets(store)}
+        # A border is marked in its header's nonce.
         borders = [block for block in branch[: marks.final + 1] if block.header.nonce == BORDER]
         anchors = [*borders, *(block for block in branch if block.hash in resets)]
-        with_body, with_header = [branch[0], *branch[marks.first :]], [branch[0], *anchors, *branch[marks.header :]]
+        with_body = [branch[0], *branch[marks.first :]]
+        with_header = [branch[0], *anchors, *branch[marks.header :]]
         # The blocks above the base and on side branches, whose rows may exist too.
         tree_hashes = {key[-HASH_BYTES:] for key, _ in store.scan(Table.META) if key.startswith(records.TREE_PREFIX)}
+        # Transaction hash -> its block's hash and its index in that block.
         locations = {
             key: block.hash + index.to_bytes(4)
             for block in with_body
@@ -164,6 +177,7 @@ class StoredRows:
         yield from compare(Table.RECEIPTS, dict.fromkeys(block.hash for block in with_body))
         yield from self._compare_table(Table.INDEX, locations, optional_keys=set())
         yield from self._compare_table(Table.UNDO, dict.fromkeys(block.hash for block in undoable), optional_keys=set())
+        # A border must keep its certificate; any other stored block may have one.
         optional = tree_hashes | {block.hash for block in with_header}
         yield from self._compare_table(Table.CERTIFICATES, dict.fromkeys(block.hash for block in borders), optional)
 
@@ -220,6 +234,7 @@ class StoredRows:
             yield f"the chain still gives the pruned block {number}"
         if is_pruned and view.oldest_state <= number:
             yield f"it offers the state of the pruned block {number}"
+        # The block's first transaction, if any, must be found exactly if the block is kept.
         if any((view.locate(key) is None) != is_pruned for key in block.transaction_hashes[:1]):
             yield f"the search for a transaction of block {number} is wrong; the first block is {self.marks.first}"
 

@@ -82,7 +82,7 @@ def make_plan(faults: Sequence[Fault], nodes: int, loss_ppm: int = 0, duplicate_
                     _checked_node(node, nodes, number)
             blocked.append(BlockedLinks(fault.at, end, tuple(pairs)))
         elif isinstance(fault, Impair):
-            if fault.involved:
+            if fault.involved:  # the nodes to which the fault is limited
                 raise ConfigError(
                     f"faults.{number}: engine fidelity can only impair all links together; "
                     "do not limit this fault to certain nodes, or use full fidelity"

@@ -42,7 +42,7 @@ from raclette.sim.relay_network import KEPT, NEVER, NODE_BITS
 
 Ints = npt.NDArray[Any]
 
-# Indices of `Engines.meta` after those of `pending`. META_LENGTH is the array's length.
+# Indices of `Engines.meta`, the array of scalar variables, after those of `pending`. META_LENGTH is its length.
 # - STARTED: the nodes started. LOGGED, LOGGED_BEFORE: the rows in the current log, and in earlier ones.
 # - CLOCK: the time (ns) of the last event. CURRENT_NODE: the node whose engine Python must call.
 # - PENDING_EFFECTS: the list of effects that this call returned, until it is carried out; otherwise NONE.
@@ -59,14 +59,14 @@ TIMERS_MAX = 8
 EVENT_SHIFT = NODE_BITS
 EVENT_BITS = 21
 LIST_SHIFT = EVENT_SHIFT + EVENT_BITS
-LIST_MAX = 1 << 63 - LIST_SHIFT
+LIST_MAX = 1 << (63 - LIST_SHIFT)  # list numbers below this fit into a signed 64-bit word
 # Columns of `Engines.spans` and `Engines.effects`.
 SPAN_BEGIN, SPAN_END = range(2)
 EFFECT_KIND, EFFECT_OPERAND, EFFECT_DELAY = range(3)
 # Kinds of effect. The operand is a block's slot for ADOPT and PUBLISH, a timer's number for SET_TIMER and
 # CANCEL_TIMER, and the number of a proof-of-work target for START_SEARCH.
 ADOPT, SET_TIMER, CANCEL_TIMER, STOP_SEARCH, START_SEARCH, PUBLISH = range(6)
-START = 0
+START = 0  # the event that starts an engine; the slots of mined blocks begin at 1
 UNSHARED = -1  # the state of an engine that cannot be compared with others
 LOG_ROWS = 1 << 18
 # Why `drive` returned, besides the reasons of `pending`: an engine must be called, a search ends, or the log is full.
@@ -113,6 +113,7 @@ def make_engines(seed: int, nodes: int, blocks: int) -> Engines:
 
 
 def _apply_effects(net: RelayArrays, engines: Engines, time: Number, node: Number, list_number: Number) -> None:
+    """Carry out the list of effects with this number at `node`."""
     for index in range(engines.spans[list_number, SPAN_BEGIN], engines.spans[list_number, SPAN_END]):
         kind = engines.effects[index, EFFECT_KIND]
         operand = engines.effects[index, EFFECT_OPERAND]
@@ -121,7 +122,7 @@ def _apply_effects(net: RelayArrays, engines: Engines, time: Number, node: Numbe
         elif kind == SET_TIMER:
             set_timer(engines, operand, node, min(time + engines.effects[index, EFFECT_DELAY], NEVER))
         elif kind == CANCEL_TIMER:
-            engines.timers[operand, DUE_AT, node] = 0
+            engines.timers[operand, DUE_AT, node] = 0  # 0: the timer is not set
         elif kind == STOP_SEARCH:
             stop_search(net, engines, node)
         elif kind == START_SEARCH:
@@ -144,7 +145,7 @@ def _apply_memoised_move(
     engines.nodes[LAST_LOG_ROW, node] = meta[LOGGED_BEFORE] + log_row + 1
     packed = (event + TIMERS_MAX) << EVENT_SHIFT | peer
     state = engines.nodes[STATE, node]
-    if state >= 0:
+    if state >= 0:  # not UNSHARED: search the state's linked list of moves for this event
         move = engines.first[state]
         while move != 0:
             if engines.moves[move, EVENT] == event:
@@ -161,7 +162,7 @@ def _apply_memoised_move(
 @compiled
 def seal(net: RelayArrays, engines: Engines, slot: Number) -> None:
     """End the search that is due first, and record that its node has the new block but has not announced it."""
-    time = engines.meta[FIRST_END]
+    time = engines.meta[FIRST_END]  # when the earliest search ends
     engines.meta[CLOCK] = time
     engines.meta[CURRENT_NODE] = end_search(net, engines)
     mark_held(net, time, slot, net.slots[slot, ROW], engines.meta[CURRENT_NODE], KEPT)
@@ -169,7 +170,7 @@ def seal(net: RelayArrays, engines: Engines, slot: Number) -> None:
 
 @compiled
 def drive(net: RelayArrays, engines: Engines) -> Number:
-    """Carry out any pending answer, then run until Python is needed or the run ends; return the reason."""
+    """Carry out any PENDING_EFFECTS, then run until Python is needed or the run ends; return the reason."""
     nodes = engines.nodes.shape[1]
     while True:
         reason = room_needed(net, engines)
@@ -181,6 +182,7 @@ def drive(net: RelayArrays, engines: Engines) -> Number:
             _apply_effects(net, engines, engines.meta[CLOCK], engines.meta[CURRENT_NODE], engines.meta[PENDING_EFFECTS])
             engines.meta[PENDING_EFFECTS] = NONE
             continue
+        # Before any other event, start each engine at time 0. An event without a sender logs peer 0.
         if engines.meta[STARTED] < nodes:
             node = engines.meta[STARTED]
             engines.meta[STARTED] = node + 1

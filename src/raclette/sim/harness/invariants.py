@@ -46,6 +46,7 @@ def members_after(chain: ChainView, block_hash: bytes) -> tuple[Member, ...] | N
     state = chain.state_or_none(block_hash)
     if state is None:
         return None
+    # The roll is the registry of validators in the state.
     return tuple(Member(node, account, chain.ledger.stake(account, state)) for node, account in read_roll(state))
 
 
@@ -113,7 +114,7 @@ class Certificates(Checker):
     The engine only decodes the certificate; signatures are verified and weighed here.
     """
 
-    shared = True
+    shared = True  # all nodes of a run use one instance of this checker
 
     def __init__(self, *, lies: bool = True) -> None:
         """Require a Byzantine quorum; if `lies` is False, the protocol tolerates only crashes and needs a majority."""
@@ -188,6 +189,7 @@ class Innocence(Checker):
         for effect in effects:
             if not isinstance(effect, Accuse) or not replica.honest:
                 continue
+            # `world.replicas` has only the honest ones.
             if any(other.node_id == effect.peer for other in replica.world.replicas):
                 detail = f"{replica.name} accuses an honest replica: {effect.reason}"
                 raise Violation("no-false-accusation", detail, replica.number)
@@ -220,6 +222,7 @@ class Evidence(Checker):
         culprit = world.ids.index(claims[0].author) if claims[0].author in world.ids else None
         if culprit is not None and culprit not in world.liars:
             raise Violation("evidence", f"honest replica {culprit} is convicted of {effect.reason}", replica.number)
+        # Whether a node would accept the evidence as proof against the accused.
         proven = peer_penalties.convicts(replica.engine, effect.peer, effect.evidence)
         # Apply a real node's penalty rules, at time 0, to a peer without earlier penalties.
         if not Scores(MemoryStore()).penalise(0, effect.peer, effect.reason, proven=proven).ban:

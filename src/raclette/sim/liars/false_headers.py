@@ -59,6 +59,7 @@ class FalseHeaders(Liar):
             return effect
         self._replica.clock = now
         header = self._adversary.false_header(self._random.choice(LIES), effect.header, self._random.choice(SCALES))
+        # `keep` stores the entry, and evicts the oldest beyond the limit.
         keep(self._false_candidates, header.prehash, honest.transactions, CANDIDATES_MAX)
         return Seal(header, target_of(header.difficulty))
 

@@ -32,7 +32,10 @@ def has_nonces(ledger: str) -> bool:
 
 
 def draw_attempts(random: Random, restricted: Sequence[str], at: int, node: int) -> list[Attempt]:
-    """Draw a change, and transactions by one of its subjects. All are sent at once, so they often share a block."""
+    """Draw a change, and transactions by one of its subjects. All are sent at once, so they often share a block.
+
+    They go to `node` at the time `at`. `restricted` names the permissions that genesis restricts.
+    """
     # The author is mostly an administrator.
     change = _draw_change(random, restricted, at, node, random.choice((*ADMINISTRATORS * 3, random.below(MEMBERS))))
     subject = random.choice(change.subjects)
@@ -76,6 +79,7 @@ def sign_attempt(attempt: Attempt, genesis: Genesis, nonce: int) -> bytes:
 
 def _change_text(attempt: Attempt) -> bytes:
     """Return the text of a change, such as `grant send,deploy 0x12... 0x34...`."""
+    # The first permission decides how subjects are written: as node ids for `connect`, otherwise as addresses.
     subjects = [subject_text(member, attempt.names.split(",")[0]) for member in attempt.subjects]
     if attempt.action == "garbled":
         subjects[-1] = "0x" + subjects[-1][2:].upper()

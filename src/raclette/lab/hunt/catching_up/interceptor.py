@@ -113,7 +113,8 @@ class Interceptor:
             return frame, frame
         if fault.way == LATE:
             self.pending_events += 1
-            # The event's kind, node and content (0) serve only its ordering and the run's digest.
+            # `plan` schedules the call `_deliver_delayed(frame)`. The event's kind, node and content (0) serve only its
+            # ordering and the run's digest.
             self._world.plan(
                 self._world.kernel.now + RESPONSE_DELAY_NS, Kind.FAULT, self._late_node, 0, self._deliver_delayed, frame
             )
@@ -133,7 +134,7 @@ class Interceptor:
         self._world.connect(pair)
 
     def _deliver_delayed(self, frame: Frame) -> None:
-        """Deliver a delayed frame if its connection is still up."""
+        """Deliver a delayed frame if the connection (`session`) on which it was sent is still up."""
         self.pending_events -= 1
         link = self._world.network.link(frame.sender, frame.receiver)
         if link.up and link.session == frame.session:

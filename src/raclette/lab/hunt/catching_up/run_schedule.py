@@ -5,7 +5,8 @@ lies and nothing else, and release its sync state.
 
 The *late node* (index `LATE_NODE`) is the node whose sync is tested. A *return* is one absence of it and
 the sync that follows. The *liar* is the one peer whose frames the `Interceptor` corrupts in a return. Each check of
-`ReturnRunner` gives (checker's name, description) for a violation, or None.
+`ReturnRunner` gives (checker's name, description) for a violation, or None. `network.node()` without an index is the
+late node. A fault's `answer` is the kind of frame that it corrupts, and its `way` the corruption.
 """
 
 from collections import Counter
@@ -59,7 +60,11 @@ class ReturnRunner:
         self._verified: set[tuple[bytes, bytes]] = set()
 
     def play(self, plan: Return) -> None:
-        """Take the late node away, bring it back, and run the checks."""
+        """Take the late node away, bring it back, and run the checks.
+
+        The node is away for `apart` idle seconds and `missed` bursts of transactions. During its sync, `live` more
+        bursts follow, the faults in `wrongs` are injected, and a `deaf` node gets no gossiped transactions.
+        """
         network, interceptor = self.network, self._interceptor
         network.leave(plan.absence, plan.apart * SECOND)
         for _ in range(plan.missed):
@@ -76,7 +81,7 @@ class ReturnRunner:
                 self.happened["slowest-return-ms"], (network.now - began) // MILLISECOND
             )
             interceptor.stop_injecting()
-            if interceptor.liar >= 0:
+            if interceptor.liar >= 0:  # -1 if no fault was injected
                 self._liars.add(network.node(interceptor.liar).node_id)
             checks = (
                 self._await_cleanup,
@@ -92,7 +97,7 @@ class ReturnRunner:
         self.happened["returns"] += 1
         for fault, count in interceptor.injected.items():
             self.happened[f"{WRONG}{fault.answer}/{fault.way}"] += count
-        interceptor.begin((), deaf=False)
+        interceptor.begin((), deaf=False)  # clears the faults and the counters
 
     def _submit_during_sync(self, burst_count: int, extra_ns: int) -> None:
         """Submit bursts, each adding `extra_ns` of link delay so that adaptive timeouts must adapt again."""
@@ -141,6 +146,7 @@ class ReturnRunner:
 
     def _find_unjust_penalty(self) -> tuple[str, str] | None:
         """Find a penalty against a node that was honest or merely slow, including the late node."""
+        # A liar that has shown only link faults counts as honest.
         is_slow = all(fault.way in LINK_FAULTS for fault in self._interceptor.injected)
         honest = [other for other in ONLINE_NODES if is_slow or other != self._interceptor.liar]
         for judge, blamed in [pair for other in honest for pair in ((LATE_NODE, other), (other, LATE_NODE))]:
@@ -211,6 +217,7 @@ def play(schedule: LateSchedule, tactic: str, sink: Sink | None = None) -> Outco
     for plan in schedule.returns:
         if not run.breaches:
             run.play(plan)
+    # The simulator's general checkers have watched the run too.
     report = run.network.finish()
     sim_breaches = [Breach(v["checker"], v["detail"], v["time_ms"] * MILLISECOND, v["node"]) for v in report.violations]
     if run.breaches:

@@ -2,7 +2,8 @@
 
 The *schedule* lists the replicas and faults of one run. Its *world* is a simulated network of consensus engines without
 their nodes, and to *heal* it is to end its faults. The *adapter* describes the protocol; `seals` means that its blocks
-are mined. *Liars* are Byzantine replicas.
+are mined. *Liars* are Byzantine replicas, and *twins* are liars that run twice with one key. A `sink` receives the
+run's log entries, and `tactic` names the kind of run in the outcome.
 """
 
 from collections.abc import Sequence
@@ -49,8 +50,9 @@ def make_world(schedule: EngineSchedule, adapter: Adapter, sink: Sink | None = N
         power=adapter.power(parameters, schedule.nodes),
         sink=sink,
     )
-    world.wire = schedule.wire
-    world.parameters = WithDefaults(parameters, schedule.protocol, parameters)
+    world.wire = schedule.wire  # whether honest messages are encoded and verified, or passed as objects
+    # Indexing a parameter that the schedule omits gives the protocol's default.
+    world.parameters = WithDefaults(parameters, schedule.protocol, complete=parameters)
     return world
 
 
@@ -70,15 +72,17 @@ def play(schedule: EngineSchedule, tactic: str, sink: Sink | None = None, checke
         if adapter.seals:
             emulate_sync(world, adapter)
         world.run_for(schedule.duration)
+        # After healing, the members in `absent_end` stay down, and with `silent_end` the liars stop too.
         if not schedule.absent_end:
             world.excuse(HEALED)
         if schedule.silent_end and schedule.liars:
             world.excuse(SILENCED)
         runner.heal(silence_liars=schedule.silent_end, absent=schedule.absent_end)
         if schedule.keeps_lying and not schedule.silent_end:
+            # Repeat the lies with this period. `unit_ms` is the protocol's time scale, such as its view timeout.
             runner.keep_lying(max(schedule.duration, adapter.unit_ms(schedule.parameters)))
         await_progress(world, adapter)
-        adapter.finish(world)
+        adapter.finish(world)  # the protocol's own final checks
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
     happened, digest = count_events(schedule, world, runner, adapter), f"{world.digest:016x}"
@@ -101,6 +105,7 @@ def emulate_sync(world: EngineWorld, adapter: Adapter) -> None:
     """Emulate sync for an engine that never retransmits: peers offer their heads periodically."""
 
     def offer(replica: Replica) -> None:
+        """Send the replica's head (its *greeting*) to the peers that lack it, and again after `GREETING_NS`."""
         message = adapter.greeting(replica) if replica.up else None
         if message is not None:
             for other in world.instances:
@@ -108,6 +113,7 @@ def emulate_sync(world: EngineWorld, adapter: Adapter) -> None:
                     world.deliver(replica, other, message)
         world.at(GREETING_NS, lambda: offer(replica))
 
+    # `at` takes a delay from now. The replicas' offers are one millisecond apart.
     for instance in world.instances:
         world.at(GREETING_NS + instance.place * MILLISECOND, lambda instance=instance: offer(instance))  # type: ignore[misc]
 
@@ -118,7 +124,7 @@ def count_events(schedule: EngineSchedule, world: EngineWorld, runner: StepRunne
     counts |= adapter.tally(world)
     counts["mid-event-crashes"] = world.crashed_mid_event
     counts["lost"] = world.lost
-    counts["refused-at-the-gate"] = world.refused
+    counts["refused-at-the-gate"] = world.refused  # messages that failed decoding or verification
     counts["round-partitions"] = sum(isinstance(step, RoundCut) for step in schedule.steps)
     counts["wiped-disks"] = sum(isinstance(step, Crash) and step.wipe for step in schedule.steps)
     counts["liars"] = len(world.liars)

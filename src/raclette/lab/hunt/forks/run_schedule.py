@@ -31,7 +31,10 @@ _LONG_RUN_TIMEOUTS = 12
 
 
 def play_forks(schedule: ForkSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule. An exception ends the run, and is reported as a violation (`Breach`)."""
+    """Run the schedule. An exception ends the run, and is reported as a violation (`Breach`).
+
+    `tactic` names the kind of run in the outcome, and `sink` receives the run's log entries.
+    """
     adapter, situations = find_adapter(schedule.protocol), ReachedSituations()
     world = _make_world(schedule, [*adapter.checkers(), situations], sink)
     breaches: tuple[Breach, ...] = ()
@@ -50,6 +53,7 @@ def play_forks(schedule: ForkSchedule, tactic: str, sink: Sink | None = None) ->
     except Exception as error:
         # Nothing is counted, since an engine may be missing or raise again.
         return _with_step_report(Outcome(schedule.seed, tactic, (breach_of(error),)), world)
+    # Statistics for the hunt's report. A `tally` counts events by name.
     counts = {**world.tally, **adapter.tally(world), "liars": len(world.liars), "events": world.events}
     counts[FINAL_BLOCKS] = max(replica.height for replica in world.replicas)
     counts[f"{FORKS_AMONG}{schedule.nodes} replicas" + " with unequal seats" * bool(schedule.weights)] = 1
@@ -71,6 +75,7 @@ def spell_out(schedule: ForkSchedule) -> ForkSchedule:
     # The run is known to fail, by a violation or by any exception of the protocol.
     with suppress(Exception):
         _run_rounds(world, schedule)
+    # Keep the steps that send nothing. The others are replaced by what the liar sent.
     steps: list[Step] = [
         *(step for step in schedule.steps if isinstance(step, Delay | Restart | Silence)),
         *world.sent_lies,
@@ -83,7 +88,9 @@ def _make_world(schedule: ForkSchedule, checkers: Sequence[Checker], sink: Sink 
     parameters = parameters_of(schedule.protocol, schedule.nodes, schedule.weights)
     world = ForkWorld(factory, parameters, ids, seed=schedule.seed, liars=schedule.lies, checkers=checkers, sink=sink)
     # Without `wire`, honest messages are passed as objects instead of being encoded and verified.
-    world.wire, world.parameters = False, WithDefaults(parameters, schedule.protocol, parameters)
+    world.wire = False
+    # Indexing a parameter that the schedule omits gives the protocol's default.
+    world.parameters = WithDefaults(parameters, schedule.protocol, complete=parameters)
     return world
 
 
@@ -96,7 +103,7 @@ def _run_rounds(world: ForkWorld, schedule: ForkSchedule) -> int:
         if world.decision is not None and world.round > world.decision.round + _TURNS_AFTER_DECISION * schedule.nodes:
             break
     _check_progress_despite_liar(world, schedule)
-    world.end()
+    world.end()  # stops the liar and all faults
     return timeout_ms
 
 
@@ -104,11 +111,13 @@ def _check_progress_despite_liar(world: ForkWorld, schedule: ForkSchedule) -> No
     """Check that a tolerated liar alone, on a perfect network, has not kept blocks from becoming final."""
     committee = world.replicas[0].engine.committee
     is_network_perfect = not any(isinstance(step, Delay | Restart) for step in schedule.steps)
+    # `faults` is f, the Byzantine voting weight that the committee tolerates.
     if not is_network_perfect or world.decision is not None or committee.weigh(world.liars) > committee.faults:
         return
     rounds_without_block = schedule.rounds - world.last_finalising_round
     # A liar leads as many rounds in a row as it has seats (voting weight).
     rotation = max(schedule.nodes, committee.weigh(world.liars))
+    # `unsettled` describes the work that the replicas have not finished; it is empty if there is none.
     if rounds_without_block >= _TURNS_TO_FINALISE * rotation and find_adapter(schedule.protocol).unsettled(world):
         detail = (
             "on a perfect network, no block became final "
@@ -120,6 +129,7 @@ def _check_progress_despite_liar(world: ForkWorld, schedule: ForkSchedule) -> No
 def _outlast_timeouts(world: ForkWorld, adapter: Adapter) -> None:
     """Submit a last transaction, and wait for progress through two rounds whose timeouts have kept doubling."""
     world.submit(LAST)
+    # As in `_run_rounds`, allow twice the elapsed time for the first round. The second may take twice that again.
     world.run_until(lambda: not adapter.unsettled(world), 6 * world.elapsed_ms)
 
 
@@ -128,7 +138,7 @@ def _run_round(world: ForkWorld, limit_ms: int) -> bool:
     round = world.round
 
     def has_ended() -> bool:
-        world.poll_new_round()
+        world.poll_new_round()  # updates `world.round`, and schedules a new round's steps
         return world.round > round
 
     return world.run_until(has_ended, limit_ms)

@@ -119,6 +119,7 @@ class _Election:
         self._random, self._require = random, require
         self._keys: Iterator[AccountKey] = map(member_key, count())
         self._admin, self._organiser, self._outsider = (next(self._keys) for _ in range(3))
+        # In half of the elections, sending transactions needs a permission too.
         senders = {SEND: [self._organiser, self._outsider]} if random.chance(1, 2) else {}
         self._chain = _Chain(random, require, {ADMIN: [self._admin], ORGANISE: [self._outsider], **senders})
         self._threshold, size = random.choice(_COMMITTEES)
@@ -156,6 +157,7 @@ class _Election:
         public = Election(
             b"public", b"Chair?", (b"Ann", b"Bo"), opens=0, closes=_NEVER, reveals=0, organiser=organiser.address
         )
+        # The grant names the organiser and a bystander, in random order. Either permission allows organising.
         subjects = self._random.sample([organiser.address, next(self._keys).address], 2)
         grant = Change(grants=True, names=(self._random.choice((ORGANISE, ADMIN)),), subjects=tuple(subjects))
         chain.expect_failure(organiser, announce, "an account that may not organise")
@@ -167,15 +169,19 @@ class _Election:
         chain.expect_failure(
             organiser, Open(public._replace(name=b"other"), (organiser.address,)), "a revoked organiser"
         )
+        # Only the organiser may restart the key ceremony.
         self._expect_only_from(organiser, actions.Restart(_NAME, self._threshold, trustees))
 
     def make_key(self) -> ceremony.Ceremony:
         """Hold the trustees' ceremony, and return its messages."""
         election = self._chain.query("secret_election")
-        transcript = ceremony.Ceremony(self._threshold, (("",) * len(self._trustees),) * election["rounds"])
         # The transcript starts with an empty message for each round and trustee.
+        empty_round = ("",) * len(self._trustees)
+        transcript = ceremony.Ceremony(self._threshold, (empty_round,) * election["rounds"])
+        # `round` is the first round that lacks a message, or 0 when the ceremony is complete.
         while round_ := transcript.round:
             for number, key in self._trustees.items():
+                # The text is the seed of the trustee's secret keys; `_decryption` must use the same one.
                 message = ceremony.make_message(transcript, number, f"trustee {number}", self._random.bytes)
                 self._expect_only_from(
                     key, actions.Contribute(_NAME, election["attempt"], number, round_, message, key.address)
@@ -198,9 +204,10 @@ class _Election:
             chain.expect_success(key, self._ballot(key, choices))
             self._votes[key.address] = weights[key.address], choices
 
-        self._expect_only_from(self._organiser, actions.Invite(_NAME, tuple(random.sample(invited[:-1], 3))))
+        *early_invitations, late_invitation = invited
+        self._expect_only_from(self._organiser, actions.Invite(_NAME, tuple(random.sample(early_invitations, 3))))
         cast(repeating)
-        self._expect_only_from(self._organiser, actions.Invite(_NAME, (invited[-1],)))
+        self._expect_only_from(self._organiser, actions.Invite(_NAME, (late_invitation,)))
         self._expect_only_from(self._organiser, actions.Replace(_NAME, ((lost.address, renewed.address),)))
         for key in random.sample([repeating, repeating, renewed, late], 4):
             cast(key)
@@ -239,10 +246,12 @@ class _Election:
         return actions.Cast(_NAME, nonce, ballot, binding)
 
     def _encrypted_sum(self) -> bytes:
+        """Return the ledger's sum of the ballots: one ElGamal ciphertext (alpha, beta) for each count."""
         pairs = (pair for row in self._chain.query("secret_tally")["sum"] for pair in row)
         return b"".join(point_of(pair["alpha"]) + point_of(pair["beta"]) for pair in pairs)
 
     def _decryption(self, transcript: ceremony.Ceremony, number: int) -> actions.Decrypt:
+        """Return the action with which trustee `number` submits its partial decryption (*factors*) of the sum."""
         share = ceremony.decryption_key(transcript, number, f"trustee {number}")
         return actions.Decrypt(
             _NAME, number, tally.decrypt(self._parameters(), self._encrypted_sum(), share, self._random.bytes)
@@ -261,11 +270,12 @@ class _Election:
             self._expect_only_from(self._trustees[number], action := self._decryption(transcript, number))
             chain.expect_failure(self._organiser, actions.Cancel(_NAME), "an election that is being decrypted")
             factors[number] = action.decryption.factors
-        counts, weight = [votes for row in expected for votes in row], sum(weight for weight, _ in self._votes.values())
+        counts = [votes for row in expected for votes in row]
+        total_weight = sum(weight for weight, _ in self._votes.values())
         try:
-            decrypted = tally.find_counts(
-                tally.plain_points(encrypted_sum, factors, is_shared=transcript.is_shared), weight
-            )
+            # Decryption gives the curve point count * G, from which a search recovers the count.
+            points = tally.plain_points(encrypted_sum, factors, is_shared=transcript.is_shared)
+            decrypted = tally.find_counts(points, total_weight)
         except Refused:
             decrypted = []
         self._require(
@@ -276,7 +286,7 @@ class _Election:
         chain.expect_failure(self._organiser, actions.Publish(_NAME, false_counts), "a false count")
         self._expect_only_from(self._organiser, actions.Publish(_NAME, tuple(counts)))
         published = chain.query("secret_election")
-        for name, correct in {"result": expected, "voted": len(self._votes), "voted_weight": weight}.items():
+        for name, correct in {"result": expected, "voted": len(self._votes), "voted_weight": total_weight}.items():
             self._require(
                 published[name] == correct, _CHECKER, f"the election's {name} is {published[name]}; expected {correct}"
             )

@@ -41,11 +41,12 @@ def draw_payments(protocol: str, seed: int) -> NodeSchedule:
     config = SimConfig(
         protocol,
         nodes=_NODES,
-        observers=_NODES - 1,
+        observers=_NODES - 1,  # the followers, which make no blocks
         seed=seed,
         network=random.choice(("lan", "wan")),
         topology="regular",
         degree=_DEGREE,
+        # `plain` draws only the parameters that keep the run short.
         parameters=find_adapter(protocol).draw_node_parameters(random, plain=True),
         accounts=2,
         workload=Workload(count=0),
@@ -59,6 +60,7 @@ def draw_payments(protocol: str, seed: int) -> NodeSchedule:
     config = replace(config, usage=usage, faults=faults, settle=_LONG_DEADLINE_NS)
     if variant := _VARIANTS.get(turn_of("payments", seed) % _CYCLE_RUNS):
         return NodeSchedule(variant(config, random))
+    # The other runs get one of three conditions: a short deadline, lost frames, or small mempools.
     if random.chance(2, 5):
         # Mined blocks (`seals`) come at random times, so they keep the long deadline.
         return NodeSchedule(config if find_protocol(protocol).seals else replace(config, settle=_SHORT_DEADLINE_NS))

@@ -68,7 +68,7 @@ class Network(SteppedWorld):
             raise SuspectedViolation(schedule) from error
         engine = self.engine(0)
         self.committee = engine.committee
-        # The voting weight that liars may have together.
+        # The voting weight that liars may have together: f, or 0 if the protocol tolerates only crashes.
         self._liar_weight_limit = self.committee.faults if engine.parameters.bears_liars else 0
         # Copies of replicas share the objects of these classes.
         self._copier = Copier((Network, IdealSigner, type(engine.parameters), *engine.messages))
@@ -103,8 +103,11 @@ class Network(SteppedWorld):
     # Moves. Each raises SuspectedViolation or CannotCopy.
 
     def give(self, place: int, event: Input, sender: int = 0) -> None:
-        """Give a replica an input, and then the blocks that it asks for."""
-        self.requests = []
+        """Give a replica an input, and then the blocks that it asks for.
+
+        An input is a message, a fetched block, a timer's name, a transaction, or None for a restart.
+        """
+        self.requests = []  # the move adds the replica's block requests
         self._move(place, event, sender)
         for request in self.requests[:]:
             self._deliver_block(place, request.block_hash)

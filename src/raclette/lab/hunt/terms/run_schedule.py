@@ -55,7 +55,7 @@ from raclette.sim.harness.adapter import Adapter, find_adapter
 from raclette.sim.harness.term_world import POLL_MS, TermReplica, TermWorld
 from raclette.sim.harness.world import NON_VALIDATOR, EngineWorld, Replica, Violation
 
-_STREAM = 191
+_STREAM = 191  # selects this module's random sequence of a seed
 # TERM-20: a node whose border has failed does not propose the same record for this long.
 _BACK_OFF_MS = 60_000
 
@@ -68,7 +68,7 @@ class TermRunner(StepRunner):
     def __init__(self, schedule: TermSchedule, adapter: Adapter, sink: Sink | None) -> None:
         self._schedule, self._random = schedule, Random(schedule.seed, _STREAM)
         ids = [replica_id(number) for number in range(schedule.nodes)]
-        founders = _seats_of(schedule.founders)
+        founders = _seats_of(schedule.founders)  # the validators of genesis
         parameters = adapter.parameters({**schedule.parameters, "weights": list(founders.values())}, list(founders))
         world = TermWorld(
             adapter.factory(),
@@ -149,9 +149,11 @@ class TermRunner(StepRunner):
         # A Byzantine validator signs several records with one date; an honest operator's later approval counts.
         issued = max(now, self._last_approval_s.get(replica.number, 0) + 1) if replica.honest else now
         self._last_approval_s[replica.number] = issued
-        approvals = approve(record, world.signatures.signer(replica.node_id), issued, now + step.lifetime_s - issued)
+        lifetime_s = now + step.lifetime_s - issued  # a later date does not postpone the expiry
+        approvals = approve(record, world.signatures.signer(replica.node_id), issued, lifetime_s)
         self._approvals_by_record.setdefault(record, {})[replica.node_id] = approvals.signed[0]
         self._submit(replica, approvals, step)
+        # Some operators change their mind, `regret` ms later.
         if replica.place in step.withdrawers:
             self._later(step.regret, partial(self._withdraw, replica, record, step))
 
@@ -184,16 +186,18 @@ class TermRunner(StepRunner):
             replica.handle(Received(replica.clock, replica.node_id, approvals))
             return
         for receiver in world.instances:
+            # A liar shows its approval only to the places in `shown`. A foreign approval goes to all.
             if receiver.place in step.shown or step.foreign:
                 world.deliver(replica, receiver, approvals)
 
     # Borders
 
     def _is_in_force(self, step: BorderLoss | Marking) -> bool:
+        """Return whether the step's period includes the present. A `lasting` of 0 means the schedule's duration."""
         return step.at <= self.world.elapsed_ms < step.at + (step.lasting or self._schedule.duration)
 
     def _drops(self, sender: Replica, receiver: Replica, message: Message) -> bool:
-        """Return whether the network loses this message."""
+        """Return whether this message is lost. A `BorderLoss` keeps messages about borders from its `deaf` places."""
         for loss in self._border_losses:
             if message.kind in loss.kinds and receiver.place in loss.deaf and self._is_in_force(loss):
                 header = sender.chain.header(block_of(message))
@@ -223,6 +227,7 @@ class TermRunner(StepRunner):
                 continue
             elif step.fault == CRASH:
                 self.tally["border-crashes"] += 1
+                # The crash comes after `within` more effects of the engine, and `kept` unsynced writes survive it.
                 self._begin(
                     Crash(at=0, lasting=step.lasting, place=replica.place, within=max(1, step.within), kept=step.kept)
                 )
@@ -266,6 +271,7 @@ class TermRunner(StepRunner):
         terms = self.changes.terms
         self._await_progress("after everything healed", len(terms))
         terms_expected, proposals_before = len(terms) + 1, len(self.changes.proposed)
+        # `schedule.last` has the seats of this last change.
         self._propose(
             Change(at=0, seats=self._schedule.last, approvers=tuple(replica.place for replica in self.world.replicas))
         )
@@ -305,6 +311,7 @@ class TermRunner(StepRunner):
 
 
 def _seats_of(weights: tuple[int, ...]) -> dict[bytes, int]:
+    """Convert voting weights (*seats*) by replica number to weights by node id, omitting zeros."""
     return {replica_id(number): weight for number, weight in enumerate(weights) if weight}
 
 
@@ -317,7 +324,7 @@ def play_terms(schedule: TermSchedule, tactic: str, sink: Sink | None = None) ->
         world.start()
         world.run_for(schedule.duration)
         tally["changes-under-faults"] = len(changes.terms) - 1
-        # Count the replicas that have missed at least two borders.
+        # Count the replicas that have missed at least two borders. The slice has the last term but one, if any.
         tally["sleepers"] = sum(
             replica.height < scope.base.number for replica in world.replicas for scope in changes.terms[-2:-1]
         )
@@ -327,8 +334,10 @@ def play_terms(schedule: TermSchedule, tactic: str, sink: Sink | None = None) ->
         runner.finish()
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
+    # A *filler* is an empty block that only serves to make a border final. `tally` is a Counter, so `update` adds.
     tally.update({"validator-changes": len(changes.terms) - 1, "borders-with-fillers": len(changes.filled)})
     tally.update({"mid-event-crashes": world.crashed_mid_event, "events": world.events, "lost": world.lost})
     tally.update(blocks=max((replica.height for replica in world.replicas), default=0), liars=len(world.liars))
     tally.update(EXCUSED + reason for reason in world.excuses)
-    return Outcome(schedule.seed, tactic, breaches, dict(sorted((+tally).items())), f"{world.digest:016x}")
+    happened = dict(sorted((+tally).items()))  # unary plus drops the zero counts
+    return Outcome(schedule.seed, tactic, breaches, happened, f"{world.digest:016x}")

@@ -40,6 +40,7 @@ def _samples() -> LedgerSamples:
         sign_transfer(ALICE, chain_id=CHAIN, nonce=1, to=RESERVE, value=100),
         # An invitation worth 50, valid until the time 100, which Carol's key can redeem.
         _sign_action(ALICE, 2, "invite", 50, 100, CAROL.address),
+        # Begins the recovery of Bob's account, with Dave's address as the new one.
         _sign_action(ALICE, 3, "recover", BOB.address, DAVE.address),
     ]
     # A payment to a non-member, an issue without permission, and a join without an invitation.
@@ -57,9 +58,8 @@ def _samples() -> LedgerSamples:
 
 def run_case(seed: int) -> Outcome:
     """Draw a case, and compare the ledger with the model. The outcome's `breaches` are their disagreements."""
-    return play(
-        LedgerSchedule(protocol="", seed=seed, stories=(draw_case(Community.name, seed, TREASURY),)), tactic="ledger"
-    )
+    case = draw_case(Community.name, seed, TREASURY)
+    return play(LedgerSchedule(protocol="", seed=seed, stories=(case,)), tactic="ledger")
 
 
 def model_questions() -> Iterator[Question]:

@@ -209,13 +209,14 @@ def _nothing_included(
 def _forget_long(self: Branches, peer: bytes, block: Block, branch: Branch) -> Branch | None:
     """Discard a branch that is too long to be kept in memory, instead of fetching it again (breaks HYB-9)."""
     extended = _add(self, peer, block, branch)
-    if extended is not None and extended.dropped_span_ends:
+    if extended is not None and extended.dropped_span_ends:  # some of its blocks have been dropped from memory
         self.forget(peer)
         return None
     return extended
 
 
 MUTANTS: tuple[Mutant, ...] = (
+    # Each begins with the bug's id, its protocol and its title.
     mutant(
         "S1",
         "hybrid",

@@ -41,6 +41,7 @@ class KitAdversary(Adversary[None]):
     PROPOSALS = (BlockWord,)
 
     def prepare(self) -> None:
+        """Read the protocol's message classes; every word that proposes no block counts as a vote."""
         kinds = self.replica.engine.messages
         self._words = [kind for kind in kinds if issubclass(kind, Word) and not issubclass(kind, BlockWord)]
         self.votes = tuple(kind.kind for kind in self._words)
@@ -56,6 +57,7 @@ class KitAdversary(Adversary[None]):
         return self.replica.node_id in self.replica.engine.committee.numbers
 
     def overhear(self, message: Message) -> None:
+        """Record the message's signed words, certificates and hashes as material for lies."""
         if any(word.sender for word in carried_by(message)):  # a nested word has a sender only if it is signed
             self._carriers.append(message)
         quorums = list(quorums_in(message))
@@ -82,6 +84,7 @@ class KitAdversary(Adversary[None]):
     # --- replacements of own messages ---------------------------------------------------------------------------------
 
     def lies(self, name: str, message: Any) -> Sequence[Message]:
+        """Return the messages that the lie `name` sends in place of `message`."""
         self.overhear(message)
         if name == "both":  # equivocate: the message, and a mutated copy with a valid signature
             return (message, *super().lies("relabel", message))
@@ -102,7 +105,10 @@ class KitAdversary(Adversary[None]):
 
         lie = _with_quorums(message, older)
         block = lie.block if isinstance(lie, BlockWord) else None
-        if block is None or (parent := self.replica.chain.header(older_block.get(block.parent_hash, b""))) is None:
+        if block is None:
+            return lie
+        parent = self.replica.chain.header(older_block.get(block.parent_hash, b""))
+        if parent is None:  # no certificate was for the block's parent, or the older block is unknown
             return lie
         header = moved(block.header, parent, block.transactions)
         return replace(lie, header=header, block=Block(header, block.transactions))
@@ -115,7 +121,8 @@ class KitAdversary(Adversary[None]):
         def signed_only_by_us(quorum: Quorum[Any]) -> Quorum[Any]:
             word = quorum.word
             if _block_of(quorum) and random.chance(1, 2):
-                word = replace(word, **{hash_field_names(type(word))[0]: random.choice(hashes)})
+                block_field = hash_field_names(type(word))[0]
+                word = replace(word, **{block_field: random.choice(hashes)})
             return Quorum(word, (self.signed(word).claim,))
 
         return _with_quorums(message, signed_only_by_us)
@@ -156,6 +163,7 @@ class KitAdversary(Adversary[None]):
     # --- additional messages ------------------------------------------------------------------------------------------
 
     def forgeries(self, *, refused: bool) -> Sequence[str]:
+        """Return the names of the forgeries that a receiver refuses, or of those that it accepts."""
         names = super().forgeries(refused=refused)
         return (*names, *self.REFUSED_INNER) if names and refused and self._carriers else names
 
@@ -174,7 +182,7 @@ class KitAdversary(Adversary[None]):
                 return Standing(engine.round + far, engine.final.number + far)
             case _ if name in self.REFUSED_INNER:
                 return self._with_false_word(name, random.choice(self._carriers)) if self._carriers else None
-            case _ if self._notes:
+            case _ if self._notes:  # all other forgeries reuse a recorded message with certificates
                 return _with_quorums(random.choice(self._notes), lambda quorum: self._false_quorum(name, quorum))
         return None
 

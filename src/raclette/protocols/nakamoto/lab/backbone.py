@@ -178,7 +178,7 @@ class CommonPrefix(_Backbone):
         # Only one honest block at each height extends the chain.
         effective = honest * len(self.honest_blocks) // max(1, found)
         permille = -(-1000 * byzantine // max(1, byzantine + effective))  # the attackers' share, rounded up
-        if permille <= SHARE_MAX:
+        if permille <= SHARE_MAX:  # 45 %
             return max(PREFIX_MIN, safe_depth(permille))
         return PREFIX_BEYOND if self.subject.config.beyond else None
 
@@ -235,6 +235,7 @@ class Pace(_Backbone):
         parameters = self.parameters
         if parameters.difficulty_rule not in ("asert", "ema"):  # the rules that aim at that interval
             return
+        # Timestamps may run ahead of the clock by `future_limit_s`, which leaves room for this many more blocks.
         future_blocks = parameters.future_limit_s // parameters.block_interval_s
         for host in world.hosts:
             if not (host.honest and host.alive):

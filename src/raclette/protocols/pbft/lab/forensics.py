@@ -43,6 +43,7 @@ class PbftForensics:
 
     def __init__(self, committee: Committee, window: int) -> None:
         self.committee = committee
+        # `window` is the protocol parameter, from which the codec derives size limits.
         self._codec = Codec(committee, window)
         # (kind, view, height, replica) -> the hashes that it voted for. CHECKPOINTs have no view and use 0.
         self._votes: dict[tuple[str, int, int, int], set[bytes]] = {}
@@ -89,8 +90,8 @@ class PbftForensics:
         except InvalidCertificate:
             return  # another checker reports invalid certificates
         # The COMMITs are for `proof.top`, which is this block or a descendant.
-        for number, _ in proof.votes:
-            self._record_vote(COMMIT, proof.view, proof.top.number, number, proof.top.hash)
+        for voter, _signature in proof.votes:
+            self._record_vote(COMMIT, proof.view, proof.top.number, voter, proof.top.hash)
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
         """Return the evidence's one `Reading`: the signatures that convict their author if all are valid."""
@@ -116,7 +117,7 @@ class PbftForensics:
         return {self.committee.ids[sender]: guilty[sender] for sender in sorted(guilty)}
 
     def lacking(self, fork: Fork) -> str:
-        """Describe the shortfall if the culprits of all views and heights own fewer than f+1 seats."""
+        """Return "" if the culprits of all views and heights own f+1 seats, and otherwise describe the shortfall."""
         return too_few(self.committee, self.culprits())
 
     def _record_vote(self, kind: str, view: int, height: int, sender: int, block_hash: bytes) -> None:
@@ -135,8 +136,8 @@ class PbftForensics:
         for kind, certificate in ((PREPARE, prepared), (CHECKPOINT, change.checkpoint)):
             if certificate is not None and certificate not in self._seen_certificates:
                 self._seen_certificates.add(certificate)
-                for number, _ in certificate.votes:
-                    self._record_vote(kind, certificate.view, certificate.height, number, certificate.block_hash)
+                for voter, _signature in certificate.votes:
+                    self._record_vote(kind, certificate.view, certificate.height, voter, certificate.block_hash)
 
 
 # The simulator looks up this name to create the protocol's forensics.

@@ -9,7 +9,9 @@ and a *forgery* is made on request. The base class supplies `changed` (copy a me
 `remember` (store in a bounded dictionary), `hashes` (the block hashes seen so far) and the generic lies.
 
 `core` is the engine's state. A vote's phase is `NOTARIZED` for a block, `DUMMY` after a timeout, or `FINALIZED`; a
-*notarization* is a quorum of either of the first two. A *claim* is a signature with its author and digest.
+*notarization* is a quorum of either of the first two. A *claim* is a signature with its author and digest. `me` is this
+replica's number. A `Status` has three iterations: the current one, that of the last `final` block, and the first later
+one without a certificate (`gap`). A proposal's *proofs* are the notarizations that it carries.
 """
 
 from collections.abc import Mapping, Sequence
@@ -154,7 +156,7 @@ class SimplexAdversary(CommitteeAdversary[Core]):
             return proposal
         known = [chain.header(rival) for rival in self.hashes() if rival != parent.hash]
         rivals = [header for header in known if header is not None and iteration_of(header) < proposal.iteration]
-        unfinal = self.core.path_from_final(parent) or []
+        unfinal = self.core.path_from_final(parent) or []  # the blocks above the final one, ending with `parent`
         if sideways and rivals:
             parent = self.random.choice(rivals)
         elif unfinal:
@@ -187,6 +189,7 @@ class SimplexAdversary(CommitteeAdversary[Core]):
     # --- additional messages ------------------------------------------------------------------------------------------
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
+        """Answer another replica's vote or proposal with an own vote in that iteration; `name` selects the phase."""
         vote = message.vote if isinstance(message, Proposal) else message
         if not isinstance(vote, Vote) or vote.sender == self.me:
             return []
@@ -214,13 +217,14 @@ class SimplexAdversary(CommitteeAdversary[Core]):
                 return Notarized(random.choice(relabelled), proof=())
             case "vote-in-anothers-name":
                 return core.own_vote(Phase.FINALIZED, iteration, random.bytes(32), self.draw_other_member())
+            # The final block, with the certificate of its parent.
             case "certificate-of-another-height" if certificate := core.chain.certificate(core.final.parent_hash):
                 return Finalized(core.final, certificate, ())
             case "stale-certificate" if self.certificates:
                 return core.codec.make_notarized(random.choice(tuple(self.certificates)))
             case "finalizes-too-early" if hashes := self.hashes():
                 return self._sign_vote(Phase.FINALIZED, iteration, hashes[-1])
-            case "gives-up":
+            case "gives-up":  # a dummy vote in an iteration near the current one that is not final yet
                 recent = max(core.final_iteration + 1, iteration - random.below(3))
                 return self._sign_vote(Phase.DUMMY, recent + random.choice((0, 0, 1)))
             case "boast":  # a STATUS that overstates this replica's progress
@@ -238,7 +242,7 @@ class SimplexAdversary(CommitteeAdversary[Core]):
             return Status(iteration, iteration, iteration)
         if random.chance(1, 4):
             # A nearby iteration above 0, which this replica leads if each replica has one seat.
-            own_iteration = iteration - iteration % core.committee.size + self.me or core.committee.size
+            own_iteration = (iteration - iteration % core.committee.size + self.me) or core.committee.size
             extra = extra_data(core.node_id, own_iteration)
             header = Header(random.bytes(32), core.final.number + 1, core.final.timestamp, extra_data=extra)
             return self._sign_proposal(header, Block(header, ()), ())

@@ -74,13 +74,13 @@ def _describe_conditions(settings: Settings) -> str:
 def _run_once(settings: Settings, quorum: Fraction, number: int) -> RunResult:
     nodes, liars = settings.whole("nodes"), settings.whole("liars")
     # Version 1 assumes the liars' real share, up to the most that it accepts with this quorum.
-    faults = min(liar_share(nodes, liars, 1), max(Fraction(0), 2 * quorum - 1))
+    faults = min(liar_share(nodes, liars, version=1), max(Fraction(0), 2 * quorum - 1))
     config = config_of(
         quorum,
         nodes=nodes,
         liars=liars,
         faults=faults if settings.whole("voting_version") == 1 else None,
-        apart=nodes // 2,
+        apart=nodes // 2,  # the nodes that each partition cuts off
         blocks=settings.whole("blocks"),
         seed=point_seed(settings.seed, float(quorum), number),
     )
@@ -112,6 +112,7 @@ def _rows_of_quorum(settings: Settings, quorum: Fraction, results: Sequence[RunR
     for confirmations in settings.wholes("confirmations"):
         hits = [result.succeeded[confirmations] for result in results]
         rows.append(_rate_row(settings, double_spend_label(confirmations), at, hits, attempted, quorum))
+    # `broken` describes a run's safety violations; the first of each run is quoted.
     violations = sum(len(result.broken) for result in results)
     details = "; ".join(detail for result in results for detail in result.broken[:1])
     rows.append(
@@ -161,7 +162,8 @@ def _rate_row(
     Both lists have one count for each run. Hits come in bursts during partitions, so an interval needs several runs.
     """
     trials = sum(attempts)
-    share, interval = sum(hits) / max(1, trials), interval_ends(pooled_share(hits, attempts)) if trials else (0.0, 1.0)
+    share = sum(hits) / max(1, trials)
+    interval = interval_ends(pooled_share(hits, attempts)) if trials else (0.0, 1.0)
     if quorum >= safe_quorum(settings, settings.whole("voting_version")):
         grounds = "the liars are within what this quorum tolerates"
         return compare_to_bounds(
