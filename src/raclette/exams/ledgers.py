@@ -47,7 +47,7 @@ class Exam(NamedTuple):
         yield Question(
             "client transactions cause no exception", "reject with Refused(slug, why); any other exception is a bug"
         )
-        ledger, state, valid = begin(self.make, self.samples)
+        ledger, state, valid = begin(self.make, self.samples)  # the genesis state, and the decoded valid samples
         for transaction in valid:
             # `futile` is (reason code, text) if the ledger foresees that the transaction fails. The code RAISED means
             # an unexpected exception in a custom ledger's method. `claim` raises unless its condition holds.

@@ -70,7 +70,7 @@ class MeasuredCode:
         return wanted
 
     def send_to(self, others: str) -> None:
-        """Only warn the user if `others`, such as "the workers of dask", will not see the program's objects."""
+        """Warn if `others`, such as "the workers of dask", will not see the program's objects. This sends nothing."""
         if reason := self.tie_to_process():
             _warn_once(f"Although {reason}, {others} use only the files.")
 
@@ -84,6 +84,7 @@ class MeasuredCode:
         except ConfigError as error:
             return str(error)
         loaded = {source.name: source.digest for source in sources}
+        # An edited file gets an empty hash, so that it counts as changed even if the loaded code is the same.
         edited = {source.name: "" for source in sources if source.is_edited()}
         files = {path: digest_of(path) for path in self.files}
         return changes({**self.digests, **self.files}, loaded | edited | files)
@@ -95,6 +96,7 @@ class MeasuredCode:
 
     def confirm(self) -> None:
         """Raise ConfigError unless this process has the same code and data files."""
+        # In a worker, `self.software` comes from the process that began the measurement.
         if self.software != _LOADED:
             raise _raclette_changed()
         if difference := self.difference():
@@ -113,6 +115,7 @@ def measured_code(
         *((PROTOCOL, name) for name in protocols if name not in PROTOCOLS and name not in MINING_RULES),
         *((LEDGER, name) for name in ledgers if name not in LEDGERS),
     )
+    # `find` imports the extension's module, and returns None if there is none.
     extensions = tuple(each for each in custom if find(*each) is not None)
     registered = dict(_registered(protocols, ledgers))
     sources = _sources(extensions)
@@ -139,9 +142,10 @@ def _registered(protocols: Iterable[str], ledgers: Iterable[str]) -> Iterator[tu
             yield name, inspect.getmodule(entry.own)
     for name in ledgers:
         built_in = module_of(name) if name in BUILT_IN else None
+        # An untouched registry has the module's `make_ledger` for a built-in name, and nothing for any other.
         if LEDGERS.get(name) is not getattr(built_in, "make_ledger", None):
             yield name, inspect.getmodule(LEDGERS.get(name))
-        elif is_kit_registered(name):
+        elif is_kit_registered(name):  # the program has registered only the ledger's sample workload
             yield name, None
 
 
@@ -153,6 +157,7 @@ def _sources(extensions: Iterable[tuple[Kind, str]]) -> list[Source]:
         if module is None:
             raise ConfigError(f"the {kind.word} {name!r} is missing")
         sources = sources_of(module)
+        # The extension's path may be a symbolic link, so both the link's folder and the target's count.
         if location := place_as_named(module, name):
             folders = {location.parent.resolve(), location.resolve().parent}
             siblings = (source for source in sources if not folders.isdisjoint(source.path.resolve().parents))

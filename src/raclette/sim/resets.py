@@ -54,10 +54,10 @@ class Resets:
         self._reset_places = [place for place, term in enumerate(plan) if term.change.reset]
         # By node: how many of the resets it has as files.
         self._file_counts: dict[int, int] = {}
-        self._top_height = 0
+        self._top_height = 0  # of the highest block that an honest node has ever adopted
 
     def start(self, world: World) -> None:
-        """Schedule the first reset."""
+        """Schedule the first reset, and subscribe `observe` to the nodes' notices."""
         if self._reset_places:
             world.observers.append(self)
             self._schedule_next(world)
@@ -67,7 +67,7 @@ class Resets:
         if isinstance(notice, NewHead) and host.honest and notice.added and notice.added[-1].number > self._top_height:
             self._top_height = notice.added[-1].number
             if (change := self._next_reset()) and change.at_block and change.at <= world.kernel.now:
-                world.plan(world.kernel.now + 1, Kind.FAULT, 0, 0, self._make_reset, (world, len(self.made)))
+                self._schedule_attempt(world, world.kernel.now + 1)
 
     def place_of(self, number: int) -> int:
         """Return the place in the plan of term `number`. A reset skips the changes that were not complete."""
@@ -106,9 +106,11 @@ class Resets:
     def _schedule_next(self, world: World, delay_ns: int = 1) -> None:
         if change := self._next_reset():
             due = change.at + (BLOCK_WAIT_NS if change.at_block else 0)
-            world.plan(
-                max(due, world.kernel.now + delay_ns), Kind.FAULT, 0, 0, self._make_reset, (world, len(self.made))
-            )
+            self._schedule_attempt(world, max(due, world.kernel.now + delay_ns))
+
+    def _schedule_attempt(self, world: World, time: int) -> None:
+        """Schedule an attempt to make the next reset."""
+        world.plan(time, Kind.FAULT, node=0, content=0, action=self._make_reset, argument=(world, len(self.made)))
 
     def _make_reset(self, world_and_number: tuple[World, int]) -> None:
         """Make the run's reset with this number (from 0), unless it is made; retry later if no node is ready."""
@@ -122,8 +124,9 @@ class Resets:
             self._schedule_next(world, RETRY_NS)
             return
         self.made.append(MadeReset(place, border))
+        # Log the reset under the new validator with the lowest index.
         world.note(min(planned.seats), "reset", {"term": border.record.number, "height": border.header.number})
-        for node in planned.change.lost:
+        for node in planned.change.lost:  # these nodes stop for good
             world.crash(node, "clean")
         for node, delay in planned.change.late:
             world.plan(world.kernel.now + delay, Kind.FAULT, node, 0, self._deliver_files, (world, node))
@@ -178,7 +181,7 @@ def _is_forgotten(node: Node, reset: Border) -> bool:
 def _try_reset(node: Node, reset: Border) -> str:
     """Apply the reset; return why the node refuses it, or an empty string."""
     try:
-        node.reset_validators(0, reset)
+        node.reset_validators(0, reset)  # at time 0, since the node has not started
     except Refused as refused:
         return refused.detail
     return ""

@@ -10,7 +10,7 @@ Certificates must be invalid with any byte changed, and for any other block.
 
 A *world* is a simulated network of engines; `exam` is one that has run without faults and supplies the valid blocks. An
 engine with `needs_certificate` treats a block as final only with a quorum's signatures. `fail_requirement` raises
-InvariantBroken with the property that should have held.
+InvariantBroken with the property that should have held. Indexing a world gives one of its replicas.
 """
 
 from collections.abc import Iterator
@@ -93,6 +93,7 @@ def _check_certificates(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> N
 
 
 def _check_new_node(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
+    """Feed the blocks to a new engine with replica 3's key and an empty disk, as if replica 0 sent them."""
     chain = exam.new_chain()
     engine = exam.new_engine(exam[3].node_id, chain, records={})
     now = max(exam.now, *(block.header.timestamp * SECOND for block, _ in blocks))
@@ -105,10 +106,9 @@ def _check_new_node(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
 
     feed(engine, chain, Started(now))
     for index, (block, certificate) in enumerate(blocks):
+        other_block, _ = blocks[index - 1]
         # Skip the false bodies if the engine already has this block: it may have kept it from the early delivery below.
-        for what, tampered in (
-            _with_wrong_bodies(block, blocks[index - 1][0]) if chain.header(block.hash) is None else ()
-        ):
+        for what, tampered in _with_wrong_bodies(block, other_block) if chain.header(block.hash) is None else ():
             if deliver(tampered, certificate) or chain.header(block.hash) is not None:
                 fail_requirement(f"a block with a wrong body is refused, but one was accepted {what}")
         # In every second iteration, deliver the next block before its parent.
@@ -121,8 +121,8 @@ def _check_new_node(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
             fail_requirement(f"the valid block {block.number} is accepted after invalid versions of it")
         if engine.needs_certificate and chain.finalized.number < block.number:
             fail_requirement(f"block {block.number} is final with its certificate, even after invalid deliveries")
-        for known in (block, blocks[0][0]):
-            if deliver(known, certificate if known is block else blocks[0][1]):
+        for known, known_certificate in ((block, certificate), blocks[0]):
+            if deliver(known, known_certificate):
                 fail_requirement("a block that is known already changes nothing")
 
 
@@ -166,6 +166,7 @@ class _LateWorld(ExamWorld):
 
 
 def _check_late_node(exam: ExamWorld) -> None:
+    """Run a world with the same engines and stakes (`roll`), whose last engine is offline at first."""
     world = _LateWorld(
         exam.factory, exam.parameters, seed=1, sealer=exam.sealer, roll=lambda ids: exam.roll, engines=len(exam.ids)
     )

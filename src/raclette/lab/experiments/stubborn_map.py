@@ -5,7 +5,8 @@ Twelve strategies run at each point, on the same draws: with or without lead and
 
 A *lead*-stubborn attacker only ties where a selfish miner would publish a longer branch. An *equal-fork*-stubborn one
 withholds the block that would win a tie. A *trail* is how far it may fall behind before it gives up. Alpha is its share
-of the hash power, and gamma the share of honest miners on its branch in a tie.
+of the hash power, and gamma the share of honest miners on its branch in a tie. Its *revenue* is its share of the main
+chain's blocks: alpha if it mines honestly, and `revenue(alpha, gamma)`, Eyal and Sirer's formula, if selfishly.
 """
 
 from itertools import product
@@ -27,7 +28,8 @@ from raclette.lab.experiments.statistics import (
 from raclette.lab.figures import Axis, Figure, Heatmap, Points
 
 NAYAK = Paper("Nayak, Kumar, Miller and Shi 2016, Stubborn mining", "dominant strategies")
-# (lead, equal fork, trail) by the paper's name for the strategy, such as "LFT1".
+# (lead, equal fork, trail) by the paper's name for the strategy, such as "LFT1". With none of the three, it is
+# "selfish".
 STRATEGIES = {
     "L" * lead + "F" * fork + f"T{trail}" * bool(trail) or "selfish": (lead, fork, trail)
     for trail, fork, lead in product(range(3), (0, 1), (0, 1))
@@ -53,11 +55,12 @@ def run(settings: Settings, progress: Progress) -> Result:
             name: compiled_revenue(Stubborn(lead=bool(lead), fork=bool(fork), trail=trail), alpha, gamma, blocks, seed)
             for name, (lead, fork, trail) in STRATEGIES.items()
         }
-        name = max(measured, key=lambda each: measured[each][0])
-        (best_revenue, _), (selfish_revenue, _) = measured[name], measured["selfish"]
+        winner = max(measured, key=lambda each: measured[each][0])
+        (best_revenue, _), (selfish_revenue, _) = measured[winner], measured["selfish"]
         gain = (max(best_revenue, alpha) - max(selfish_revenue, alpha)) / alpha
-        best[alpha, gamma] = name if best_revenue > alpha else "honest", 100 * gain
-        rows += _rows(settings, {"alpha": alpha, "gamma": gamma}, measured, name, len(grid) <= _DETAILED_POINTS)
+        best[alpha, gamma] = winner if best_revenue > alpha else "honest", 100 * gain
+        point = {"alpha": alpha, "gamma": gamma}
+        rows += _rows(settings, point, measured, winner, is_detailed=len(grid) <= _DETAILED_POINTS)
     note = (
         "L: lead stubborn; F: equal-fork stubborn; T1, T2: trail stubborn by 1 or 2 blocks. Gains are divided by alpha."
     )
@@ -65,13 +68,14 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _rows(settings: Settings, point: dict[str, float], measured: _Measured, best: str, is_detailed: bool) -> list[Row]:
-    """Return the rows of the point `at`: single strategies, published gains, and bounds on the best revenue."""
+    """Return the rows of one point: single strategies, published gains, and bounds on the best revenue."""
     blocks, seed, rows = settings.whole("blocks"), settings.seed, []
     alpha, gamma = point.values()
     for name, (lead, fork, trail) in STRATEGIES.items():
         # The reference value from a separately written simulation loop, if there is one for this point.
         reference = published("stubborn-revenue", point | {"lead": lead, "fork": fork, "trail": trail})
         formula, source = (revenue(alpha, gamma), str(EYAL_SIRER)) if name == "selfish" else (None, "")
+        # A large grid gets this row only for selfish mining, at the points that have a reference value.
         if is_detailed or (reference and formula is not None):
             rows.append(
                 measured_row(
@@ -90,18 +94,18 @@ def _rows(settings: Settings, point: dict[str, float], measured: _Measured, best
                     f"revenue, {name}, beside a separate loop", point, measured[name], blocks, seed, published=reference
                 )
             )
-    share, error = measured[best]
-    grounds = describe_tolerance(error, f"{BATCHES} batches")
+    best_revenue, error = measured[best]
+    grounds = describe_tolerance(error, f"{BATCHES} batches")  # the rows' explanation of their tolerance
     for other, base in (("honest", alpha), ("selfish", revenue(alpha, gamma))):
-        if printed := published(f"stubborn-gain-over-{other}", point):
-            gain, gain_error = (share - base) / alpha, error.times(1 / alpha)
+        if published_gain := published(f"stubborn-gain-over-{other}", point):
+            gain, gain_error = (best_revenue - base) / alpha, error.times(1 / alpha)
             rows.append(
                 compare(
                     f"gain of the best over {other} mining",
                     point,
                     gain,
                     confidence_interval(gain, gain_error),
-                    published=printed,
+                    published=published_gain,
                     tolerance=sampling_tolerance(gain_error),
                     grounds=grounds,
                     trials=blocks,
@@ -111,8 +115,8 @@ def _rows(settings: Settings, point: dict[str, float], measured: _Measured, best
     bounds_row = compare_to_bounds(
         f"revenue of the best, {best}",
         point,
-        share,
-        confidence_interval(share, error),
+        best_revenue,
+        confidence_interval(best_revenue, error),
         at_least=revenue(alpha, gamma),
         at_most=alpha / (1 - alpha),
         tolerance=sampling_tolerance(error) + 4 / blocks,
@@ -126,7 +130,7 @@ def _rows(settings: Settings, point: dict[str, float], measured: _Measured, best
 def _figures(settings: Settings, best: dict[tuple[float, float], tuple[str, float]]) -> tuple[Figure, ...]:
     alphas, gammas = settings.numbers("alpha"), settings.numbers("gamma")
     axes = Axis("attacker's share of the hash power"), Axis("gamma")
-    regions = {name: [at for at in best if best[at][0] == name] for name in ("honest", *STRATEGIES)}
+    regions = {name: [at for at, (winner, _) in best.items() if winner == name] for name in ("honest", *STRATEGIES)}
     layers = [Points(name, [a for a, _ in at], [g for _, g in at]) for name, at in regions.items() if at]
     caption = "L: lead, F: equal fork, T: trail. Where two strategies earn nearly the same, chance picks the winner."
     gains = Heatmap("% of the share", alphas, gammas, [[round(best[a, g][1], 1) for a in alphas] for g in gammas])
@@ -142,6 +146,7 @@ EXPERIMENT = Experiment(
     claim="In much of the space of share and gamma, a stubborn strategy earns more than selfish mining.",
     papers=(NAYAK, EYAL_SIRER),
     parameters=(
+        # Name, meaning, default, minimum, maximum, and the default of a quick run.
         Parameter(
             "alpha",
             "attacker's share",

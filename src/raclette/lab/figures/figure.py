@@ -204,7 +204,7 @@ def columns(layer: Layer) -> list[tuple[str, Sequence[Number | str]]]:
             ("value", ["" if value is None else value for row in layer.z for value in row]),
         ]
     elif isinstance(layer, Graph):
-        parent = [-1] * len(layer.x)
+        parent = [-1] * len(layer.x)  # by vertex: the start of the last edge that leads to it; -1 if none does
         for a, b in layer.edges:
             parent[b] = a
         table = [("x", layer.x), ("y", layer.y), ("from", parent), ("group", layer.group), ("note", layer.notes)]

@@ -41,6 +41,7 @@ def check_schedule(schedule: Schedule, path: str) -> Schedule:
     except ConfigError as error:
         raise ConfigError(f"{path}.parameters: {error}") from None
     if isinstance(schedule, EngineSchedule):
+        # `WithDefaults` supplies defaults only on lookup, so the schedule is written back as it was read.
         return replace(schedule, parameters=WithDefaults(schedule.parameters, schedule.protocol, parameters))
     return schedule
 
@@ -73,7 +74,7 @@ def _check_steps(adapter: Adapter, schedule: EngineSchedule, path: str) -> None:
     kinds = dict.fromkeys(
         [*adapter.kinds, *adapter.phases, *(kind for lie_kinds in adapter.lies.values() for kind in lie_kinds)]
     )
-    kinds |= dict.fromkeys(KINDS if isinstance(schedule, TermSchedule) else ())
+    kinds |= dict.fromkeys(KINDS if isinstance(schedule, TermSchedule) else ())  # the messages of validator changes
     lies = dict.fromkeys([*adapter.lies, *adapter.retorts])
     for number, step in enumerate(schedule.steps):
         message = getattr(step, "message", None)

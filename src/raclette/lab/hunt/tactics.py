@@ -87,7 +87,7 @@ def _engine_load_tactic(name: str, draw: _Draw, play: Callable[[EngineSchedule, 
 
 
 def _draw_rivals(adapter: Adapter, seed: int) -> EngineSchedule:
-    # Without votes there is no certificate that one replica could hold alone.
+    # A protocol with a single phase has no votes, and so no certificate that one replica could hold alone.
     return (draw_rivals if len(adapter.phases) > 1 else draw_swarm)(adapter, seed)
 
 
@@ -114,9 +114,12 @@ def _has_terms(protocol: str) -> bool:
 
 def _is_built_in_with_terms(protocol: str) -> bool:
     # The model of `term-rules` assumes that an idle node makes no block, which a custom protocol may do.
-    return find_protocol(protocol).own is None and _has_terms(protocol)
+    is_built_in = find_protocol(protocol).own is None
+    return is_built_in and _has_terms(protocol)
 
 
+# The arguments of `Tactic` are its name, the functions that draw, play and parse a schedule, and optionally a test of
+# whether it applies to a protocol. `PROTOCOLS.__contains__` restricts a tactic to the built-in protocols.
 _ALL = (
     # Whole nodes in the simulator: everything is real but time, wires and keys.
     Tactic("nodes", nodes.draw_config, nodes.play, nodes.NodeSchedule.from_json),
@@ -175,7 +178,7 @@ TACTICS: Mapping[str, Tactic] = {tactic.name: tactic for tactic in _ALL}
 def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = (), without: Sequence[str] = ()) -> Tactic:
     """Return the tactic of this seed. The `chosen` tactics, if any, take equal turns in alphabetical order.
 
-    Probes get no turns if `without` leaves out all lemmas.
+    Probes get no turns if `without`, the names of the checks to skip, covers all lemmas.
     Raises ConfigError for an unknown protocol, or a chosen tactic that the protocol does not have.
     """
     is_custom = find_protocol(protocol).own is not None
@@ -186,13 +189,15 @@ def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = (), without: Seq
     # The first seeds replay known attacks.
     if has_forks(protocol) and seed < len(stored_attacks(protocol)):
         return TACTICS["forks"]
+    # Each built-in ledger has its own range of `SEEDS_PER_LEDGER` seeds, above the ordinary ones.
     if ledger := ledger_of_seed(seed):
-        # As in an ordinary hunt, `bursts` takes about one turn in each cycle.
+        # As in an ordinary hunt, `bursts` takes about one turn in each cycle; here it is turn 63.
         if seed % SEEDS_PER_LEDGER % len(LEDGER_TURNS) == 63 and protocol in PROTOCOLS and can_pay_on(ledger):
             return TACTICS["bursts"]
         applicable = [name for name in SHARES if TACTICS[name].applies(protocol) and _supports_ledger(name, ledger)]
         ledger_turns = [name for name in LEDGER_TURNS if name in applicable]
         return TACTICS[ledger_turns[seed % SEEDS_PER_LEDGER % len(ledger_turns)]]
+    # An ordinary seed indexes a cycle of tactics' names. Some of those turns then go to `probes` or `bursts`.
     turns = CUSTOM_TURNS if is_custom else TURNS
     tactic = TACTICS[turns[seed % len(turns)]]
     if yields_to_probes(tactic.name, seed) and has_probes(protocol) and lemmas_in(protocol, without):

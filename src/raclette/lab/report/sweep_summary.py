@@ -44,10 +44,12 @@ def describe_trend(curve: Curve, x: Dimension, say: Callable[[float], str], runs
 
     points = list(curve)
     lowest, highest = min(points, key=lambda p: curve[p].value), max(points, key=lambda p: curve[p].value)
+    # The two points to quote: the ends of a numeric axis or a flat curve, and otherwise the extremes.
     ends = (points[0], points[-1]) if x.numeric or lowest == highest else (lowest, highest)
     ends_text = f"{point_text(ends[0])}, {point_text(ends[1])}"
     if not any(estimate.has_interval for estimate in curve.values()):
         return f"{ends_text}; undecided, since {_NO_INTERVAL}"
+    # All points have the same value, and their intervals have no width.
     if len({tuple(estimate) for estimate in curve.values()}) == 1 and curve[lowest].low == curve[lowest].high:
         return f"{say(curve[lowest].value)} in every run"
     pairs = [(a, b) for index, a in enumerate(points) for b in points[index + 1 :]]
@@ -81,6 +83,7 @@ def _widened(curve: Curve, pairs: int, runs: int) -> Curve:
     if pairs <= _UNCORRECTED_PAIRS:
         return curve
     degrees = runs - 1 if runs > 1 else inf
+    # `student` is the two-sided quantile of Student's t, by default at 95 %.
     factor = student(degrees, 1 - 0.05 * sqrt(_UNCORRECTED_PAIRS / pairs)) / student(degrees)
     # The offset keeps the value in place while its interval stretches.
     return {x: each.scaled(factor, (1 - factor) * each.value) for x, each in curve.items()}
@@ -104,7 +107,8 @@ def describe_payoff(gains: Curve, x: Dimension) -> str:
     # Stretches of consecutive x with the same verdict, as (verdict, values of x).
     spans = [(kind, list(values)) for kind, values in groupby(verdicts, key=verdicts.__getitem__)]
     if len(spans) == 1:
-        return f"the attack {spans[0][0]} at any {x.name} tried ({_range_text(spans[0][1], x)})"
+        verdict, tried = spans[0]
+        return f"the attack {verdict} at any {x.name} tried ({_range_text(tried, x)})"
     decided = [kind for kind, _ in spans if kind != _UNDECIDED]
     sign_changes = sum(a != b for a, b in pairwise(decided))
     # There is a threshold if the attack pays in a single stretch, at one end of the axis.
@@ -155,6 +159,7 @@ def formula_threshold(rows: Sequence[Row], x: Dimension) -> float | None:
 
     def is_swept(column: str) -> bool:
         """Return whether this result equals the swept value in every row."""
+        # `results_of` gives the measured value where a swept setting has the same name.
         return all(isclose(results_of(row)[column], row[x.axis.key], abs_tol=_ROUNDING) for row in rows)
 
     shares, gammas = {results_of(row)["share"] for row in rows}, {row["attack.gamma"] for row in rows}

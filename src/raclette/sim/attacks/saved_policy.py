@@ -90,6 +90,8 @@ class SavedPolicy(Solved):
         # Reversed, so that the first of several states with one key remains.
         self._by_fork = {(s.attacker, s.honest, s.last, s.luck, s.split): s for s in reversed(states)}
         # Whether the fork alone determines each move, as under the longest-chain rule.
+        # That takes one state per key, an override exactly when a longer branch is published, and no publishing before
+        # an adoption.
         self.is_stateless = len(self._by_fork) == len(states) and all(
             (s.action == "override") == (s.publish > s.honest) and not (s.action == "adopt" and s.publish)
             for s in states
@@ -121,18 +123,21 @@ class SavedPolicy(Solved):
             )
 
     def found(self, fork: Fork) -> Move:
+        """Return the move after the attacker has found a block."""
         return self._move(fork, "attacker")
 
     def heard(self, fork: Fork) -> Move:
+        """Return the move after an honest block."""
         return self._move(fork, "honest")
 
     def _move(self, fork: Fork, last: Literal["attacker", "honest"]) -> Move:
         """Return the matching state's move. Prefer a successor of the last state, then a state with equal `split`."""
-        key, split = (fork.ours, fork.theirs, last, self.luck()), 0 < fork.theirs <= fork.shown
+        key = fork.ours, fork.theirs, last, self.luck()
+        split = 0 < fork.theirs <= fork.shown  # the attacker's public blocks at least tie with the honest ones
         successors = (self.states[number] for number in self._next)
         state = next((each for each in successors if (each.attacker, each.honest, each.last, each.luck) == key), None)
         state = state or self._by_fork.get((*key, split)) or self._by_fork.get((*key, not split))
         self._next = () if state is None or self.is_stateless else state.next
         if state is None:
-            return ADOPT if fork.lead < 0 else Move(fork.ours)
+            return ADOPT if fork.lead < 0 else Move(show=fork.ours)
         return state.move

@@ -1,6 +1,7 @@
 """Checker `terms`: each honest node is in the term that its final blocks and its resets imply, and says so.
 
-The expected terms are those of `term_archive`; the checker `certificates` verifies signatures against them.
+The *archive* derives the expected terms without reading any node's own. The simulator calls `look` during a run and
+`finish` at its end. The checker `certificates` verifies signatures against the same terms.
 
 A *term* is the period of one validator set, and its last block is its *border*. Its *base* is the block before its
 first, and `term.record` defines its validators and their *seats* (voting weights). A *reset* is the operators'
@@ -47,11 +48,11 @@ class TermsKept(Base):
             state = view.terms(), view.finalized.number
             if self._checked.get(host.index) != state:
                 self._checked[host.index] = state
-                self._archive.follow(view, ids)
+                self._archive.follow(view, ids)  # extends the archive up to this node's last final block
                 for fault in self._check_terms(view):
                     self._report_once(world, host.index, fault)
         for fault in self._archive.faults:
-            self._report_once(world, -1, fault)
+            self._report_once(world, -1, fault)  # -1: no particular node
         for index, mistake in self._resets.mistakes:
             self._report_once(world, index, mistake)
 
@@ -81,6 +82,7 @@ class TermsKept(Base):
         assert terms is not None
         possible = [term for term in self._archive.terms if term.base.number <= final]
         # A reset's term may begin one event after its base is final (TERM-42), so the node need not have it yet.
+        # `term.border` is the border that began the term; term 0 has none.
         begun = [term for term in possible if term.base.number < final or not (term.border and term.border.is_reset)]
         expected = possible[: max(len(begun), len(terms.all))]
         if list(map(_compared_fields, terms.all)) != list(map(_compared_fields, expected)):
@@ -91,7 +93,7 @@ class TermsKept(Base):
 
     def _check_signers(self, view: NodeView) -> Iterator[str]:
         """Check that the node names a quorum of each height's validators as the signers of its certificate."""
-        for height in range(max(1, view.first), view.finalized.number + 1):
+        for height in range(max(1, view.first), view.finalized.number + 1):  # blocks below `first` are pruned
             header, term = view.canonical(height), self._archive.at(height)
             if header is not None and view.certificate(header.hash):
                 signers, seats = view.signers(header.hash), term.record.seats
@@ -101,6 +103,7 @@ class TermsKept(Base):
     def _check_old_records_deleted(self, host: Host, view: NodeView) -> Iterator[str]:
         """Check that only the current term's records remain once it has a final block (TERM-25)."""
         final = view.finalized.number
+        # Check only a node whose last final block is in the run's latest term, and only after term 0.
         if not final or not (term := self._archive.at(final)).number or term is not self._archive.terms[-1]:
             return
         applied = [each.record.encoded for each in self._archive.terms[1:]]
@@ -109,6 +112,7 @@ class TermsKept(Base):
             is_of_instance = key.startswith(RECORDS) or not key.startswith(TERMS)
             if is_of_instance and not key.startswith(RECORDS + term.label):
                 yield f"a record of an earlier term's instance remains in term {term.number}"
+            # A stored approval of a validator change contains the encoded record of the term that it proposes.
             if key.startswith(APPROVED) and any(record in value for record in applied):
                 yield f"approvals of an earlier change remain in term {term.number}"
 
@@ -127,7 +131,7 @@ class TermsKept(Base):
 
 
 def _compared_fields(term: Term) -> tuple[object, ...]:
-    return term.record, term.base.hash, term.domain
+    return term.record, term.base.hash, term.domain  # `domain` is the chain id in the term's signatures
 
 
 def _quorum(term: Term) -> int:
@@ -144,6 +148,7 @@ def _check_status(view: NodeView, term: Term) -> Iterator[str]:
     for name, value in expected.items():
         if reported[name] != value:
             yield f"its status in term {term.number} has {name} = {reported[name]}; expected {value}"
+    # A node must stop exactly if its term asks for a newer version of the consensus rules than it knows.
     if ("stopped" in status) != (term.record.rules > RULES_KNOWN):
         activity = "has stopped" if "stopped" in status else "runs"
         yield f"it {activity} in term {term.number}, which has rules {term.record.rules} (TERM-40)"

@@ -5,6 +5,9 @@ hands them to the node's consensus engine. A *ballot* describes a vote: its *pla
 its *statement* the value that it supports. A *row* lists the votes of one place and statement for each receiver, sorted
 by arrival time (ns) and then by *order*, a tie-breaking key. A vote's *tag* is its author's index with flags.
 `compiled.VoteTable` documents the arrays.
+
+A ballot's `acts_at` are its thresholds. Its votes are irrelevant once block `useless_from` is final, or once block
+`spent_from` is final and the last threshold was reached. `stage[row, node]` is the index of the next threshold.
 """
 
 from collections.abc import Hashable
@@ -65,7 +68,7 @@ class RowPool:
             again=np.zeros((3 * nodes, 4), dtype=np.int64),
             authors=np.zeros(authors, dtype=np.int64),
         )
-        # Slicing a memoryview costs a fraction of slicing the array.
+        # `take` writes the authors of its votes here. A memoryview is much cheaper to slice than the array.
         self._authors = self.table.authors.data
         self.nodes = nodes
         self.free = list(range(count - 1, -1, -1))
@@ -73,7 +76,7 @@ class RowPool:
         self.by_place: dict[Hashable, Row] = {}
         # Number of rows in use at which unneeded ones are collected.
         self.collect_at = COLLECT_AT_MIN
-        self._thresholds: dict[tuple[int, ...], IntArray] = {}
+        self._thresholds: dict[tuple[int, ...], IntArray] = {}  # cache of each `acts_at` as an array
 
     def open(self, ballot: VoteInfo) -> Row:
         """Allocate a row; one must be free."""
@@ -108,7 +111,10 @@ class RowPool:
         return index
 
     def take(self, row: Row, node: int, count: int) -> tuple[int, int]:
-        """Hand over the held votes among the first `count`; return their number and the sum of their hashes."""
+        """Mark the node's first `count` votes as handed over; `taken_messages` then gives those that were still held.
+
+        Returns their number and, for the run's trace, the sum of their hashes.
+        """
         return compiled.take_votes(self.table, row.index, node, count)
 
     def taken_messages(self, row: Row, taken: int) -> tuple[Any, ...]:
@@ -117,7 +123,7 @@ class RowPool:
         return messages if taken > 1 else (messages,)  # `itemgetter` returns a single item bare
 
     def count_arrived(self, row: Row, node: int, time: int, order: int) -> int:
-        """Count the votes that have arrived."""
+        """Count the votes that have reached `node` by the instant (`time`, `order`)."""
         count: int = compiled.count_arrived(self.table, row.index, node, time, order)
         return count
 
@@ -130,7 +136,7 @@ class RowPool:
         return bool(compiled.is_closed(self.table, row.index, node, final_height, row.thresholds))
 
     def is_closed_everywhere(self, row: Row, lowest_final: int, listeners: IntArray) -> bool:
-        """Return whether the row is closed at all `listeners`, given their lowest final height."""
+        """Return whether the row is closed at all the nodes in `listeners`, given their lowest final height."""
         ballot = row.ballot
         if ballot.useless_from <= lowest_final:
             return True

@@ -75,7 +75,11 @@ class Comparable(Protocol):
 
 
 class SharedRelay(Relayed):
-    """Relay that memoises engine calls. It runs once."""
+    """Network of miners that memoises engine calls. It runs once.
+
+    `wires` carries the blocks between nodes, and `_storage` owns its arrays. `_arrays` is the state of the compiled
+    loop: `meta` has its scalars, and `nodes[field, node]` the values of each node. Growing an array replaces `_arrays`.
+    """
 
     def __init__(
         self,
@@ -90,12 +94,13 @@ class SharedRelay(Relayed):
         super().__init__(wires, register, seal, hash_power=hash_power, epoch=epoch)
         self._storage = wires.rows
         self._arrays = reactions.make_engines(seed, wires.nodes, blocks=0)  # `run` sets the number of blocks
-        self._trace = FiredDigest()
+        self._trace = FiredDigest()  # hashes the fired timers and finished searches
         self._full_logs: list[npt.NDArray[np.int64]] = []
         # The engine classes that are `Comparable`, cached because that test is slow.
         self._comparable: frozenset[type] = frozenset()
         self._states: dict[Hashable, int] = {}  # (engine class, chain contents, likeness) -> state
         self._move_count = self._effect_count = 0  # rows in use of the arrays `moves` and `effects`
+        # Each distinct list of effects has a number, by which the log and the memoised results refer to it.
         self._list_numbers: dict[tuple[EncodedEffect, ...], int] = {}
         # The copy of an engine with its chain, the state that it is in, and how often it was asked.
         self._spare: tuple[Engine, LightChain] | None = None
@@ -103,7 +108,7 @@ class SharedRelay(Relayed):
         self.spare_calls = 0
         # No copy is made until `calls` (engine calls so far) reaches this, so copies never cost more than the calls.
         self._next_copy = 0
-        self._timers: list[str] = []
+        self._timers: list[str] = []  # names by timer number
         self._targets: dict[int, int] = {}  # proof-of-work target -> row of the array `means`
 
     def run(self, blocks: int) -> None:
@@ -113,6 +118,7 @@ class SharedRelay(Relayed):
             self._comparable = frozenset(kind for kind in kinds if issubclass(kind, Comparable))
             for node, (engine, chain) in enumerate(zip(self._engines, self._chains, strict=True)):
                 self._arrays.nodes[reactions.STATE, node] = self._state_of(engine, chain)
+            # `drive` runs the compiled loop until it needs Python, and returns the reason.
             while (reason := reactions.drive(self._storage.net, self._arrays)) != FINISHED:
                 if reason == reactions.MEMO_MISS:
                     self._handle_memo_miss(int(self._arrays.meta[reactions.CURRENT_NODE]))
@@ -178,6 +184,7 @@ class SharedRelay(Relayed):
         event = (packed >> reactions.EVENT_SHIFT & _EVENT_MASK) - reactions.TIMERS_MAX
         self.spare_calls += 1
         answer = self._call_engine(node, self._decode_event(time, event, packed & NODE_MASK), engine, chain)
+        # Log the spare's answer, so that a later replay can check the node's own engine against it.
         log[index, reactions.PACKED] = self._intern_effects(answer) << reactions.LIST_SHIFT | packed
         return event, answer
 
@@ -187,6 +194,7 @@ class SharedRelay(Relayed):
         # The minimum estimates the number of blocks in the engine's tree, and so the cost of this copy.
         self._next_copy = self.calls + min(len(self.register.blocks), 2 * WINDOW)
         chain = self._chains[node].twin()
+        # Make `deepcopy` give the new engine the copied chain, and share the seal.
         memo = {id(self._chains[node]): chain, id(self._seal): self._seal}
         with suppress(RecursionError):
             self._spare, self._spare_state = (deepcopy(self._engines[node], memo), chain), state
@@ -197,15 +205,15 @@ class SharedRelay(Relayed):
         return self._full_logs[chunk] if chunk < len(self._full_logs) else self._arrays.log, index
 
     def _finish_search(self) -> None:
-        """Handle the search that ends first."""
+        """Make the block of the search that ends first, and give it to its miner's engine."""
         arrays, storage = self._arrays, self._storage
         time, node = int(arrays.meta[FIRST_END]), int(arrays.meta[FIRST_NODE])
         self._replay_missed(node)
         header, slot = self._make_block(time, node)
         if slot != storage.allocate_slot():
             raise Misuse("the block registry and the relay kernel number blocks differently")
-        reactions.seal(storage.net, arrays, slot)
-        storage.free_finished_row()
+        reactions.seal(storage.net, arrays, slot)  # the miner now has the block, but has not announced it
+        storage.free_finished_row()  # frees the relay's row for a block that has reached all nodes, if any
         self._queue_effects(
             self._call_engine(node, Sealed(self._epoch + time, header), self._engines[node], self._chains[node])
         )
@@ -220,6 +228,7 @@ class SharedRelay(Relayed):
         row = int(self._arrays.nodes[reactions.LAST_LOG_ROW, node])
         self._arrays.nodes[reactions.LAST_LOG_ROW, node] = 0
         # A node's log rows form a linked list, newest first. `packed` has the effects' number, the event and the peer.
+        # The event is stored plus `TIMERS_MAX`, since timers are negative.
         while row:
             log, index = self._locate_log_row(row)
             time, packed, row = log[index].tolist()
@@ -298,6 +307,7 @@ class SharedRelay(Relayed):
         """Queue effects for the current node; return the number of their list."""
         storage = self._storage
         published = sum(kind == reactions.PUBLISH for kind, _, _ in effects)
+        # Each published block may add up to `HEAP_RESERVE` entries to the heap of network events.
         while storage.net.meta[HEAP_SIZE] + (1 + published) * storage.net.const[HEAP_RESERVE] > len(storage.net.heap):
             storage.grow_heap()
         number = self._intern_effects(effects)
@@ -320,7 +330,7 @@ class SharedRelay(Relayed):
             if number == len(arrays.spans):
                 arrays = arrays._replace(spans=grown(arrays.spans, 2 * number))
             arrays.effects[first:last] = np.array(effects, dtype=np.int64).reshape(len(effects), 3)
-            arrays.spans[number] = first, last
+            arrays.spans[number] = first, last  # the list's range of rows in `effects`
             self._arrays, self._effect_count = arrays, last
         return number
 
@@ -331,6 +341,7 @@ class SharedRelay(Relayed):
         if likeness is None:
             return reactions.UNSHARED
         number = self._states.setdefault((kind, chain.contents, likeness), len(self._states))
+        # `first[state]` is the row of `moves` at which the state's memoised results begin; 0 if it has none.
         if number == len(self._arrays.first):
             first = grown(self._arrays.first, 2 * number)
             first[number:] = 0

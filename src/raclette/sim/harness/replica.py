@@ -3,6 +3,9 @@
 An engine takes an event and returns effects; `Replica` executes them as a node would. A crash may fall between two
 effects of one event, and loses part of the unsynced writes. *Records* are the key-value pairs that an engine persists,
 such as its votes. To *seal* a header is to search for its proof of work.
+
+The *world* is the simulated network and event loop: `world.note` logs to its `sink`, if any, and `world.at` schedules a
+call after a delay in ns. `violation.report()` raises the violation again, unless the run omits that invariant.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -213,7 +216,7 @@ class Replica:
         self.timers.clear()
         chain = self.new_chain()
         for block in self.disk.blocks.values():
-            chain.check(block)
+            chain.check(block)  # also stores the block
             if block.hash in self.disk.certificates:
                 chain.keep_certificate(block.hash, self.disk.certificates[block.hash])
         for block, certificate in self.disk.finals:
@@ -283,7 +286,7 @@ class Replica:
             world.timer(self, effect.name, effect.delay)
         elif isinstance(effect, _SEND_EFFECTS):
             self.disk.barrier()
-            world.say(self, effect)
+            world.say(self, effect)  # sends the message
         elif isinstance(effect, Persist):
             self.disk.write(effect)
         elif isinstance(effect, CancelTimer):
@@ -335,6 +338,7 @@ class Replica:
         previous_height = self.height
         apply_to_chain(self.chain, effect)
         if self.world.keeps_all_blocks:
+            # The ancestors are in `disk.blocks`, so a restart needs only the last final block.
             self.disk.finals = [(block, certificate)]
         else:
             for ancestor in blocks_between(self.chain, previous_height, block.number):

@@ -52,7 +52,7 @@ class Forge(PeriodicLiar):
     def act(self, now: int) -> Sequence[HostEffect]:
         """Send one forgery; the base class calls this periodically."""
         random = self._random
-        refused = random.chance(self._refused_percent, 100)
+        refused = random.chance(self._refused_percent, 100)  # whether to forge a frame that gates reject
         if refused and self._received and random.chance(1, 4):
             forged = self._with_false_signature(random.choice(self._received))
         else:

@@ -32,7 +32,7 @@ _CLOSES = 2_000_000_000
 _TRUSTEE_SECRET = "simulated trustee"
 _TRUSTEE_NUMBER = 1
 _THRESHOLD = 1  # how many trustees are needed to decrypt
-_UNUSED_NONCE = 9
+_UNUSED_NONCE = 9  # above every nonce in the election's steps
 
 
 class Script(NamedTuple):
@@ -52,6 +52,7 @@ class Script(NamedTuple):
 def script_of(variant: int, chain_id: int) -> Script:
     """Make the election with this number, from 1."""
     entropy, organiser = Random(variant).bytes, organiser_key()
+    # The election's accounts are numbered after those of the ordinary `MEMBERS`.
     trustee, *voters = (member_key(MEMBERS + number) for number in range(1, 2 + len(_WEIGHTS)))
 
     def sign(key: AccountKey, nonce: int, action: actions.SecretAction) -> bytes:
@@ -69,7 +70,7 @@ def script_of(variant: int, chain_id: int) -> Script:
     message = ceremony.make_message(ceremony.Ceremony(_THRESHOLD, (("",),)), _TRUSTEE_NUMBER, _TRUSTEE_SECRET, entropy)
     completed = ceremony.Ceremony(_THRESHOLD, ((message,),))
     id_fields = actions.encodable((chain_id, organiser.address, actions.encode_secret(announce)))
-    uuid = base58(keccak256(rlp.encode(id_fields)))  # SEC-7
+    uuid = base58(keccak256(rlp.encode(id_fields)))  # the election's id, as the ledger derives it (SEC-7)
     election = ballots.parameters_of(
         ballots.election_text("Board", "", ceremony.election_key(completed), [_QUESTION], uuid)
     )

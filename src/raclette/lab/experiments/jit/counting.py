@@ -17,7 +17,8 @@ def committees(
 ) -> np.ndarray:
     """Count, for each of `bounds`, the committees with at least that many adversaries.
 
-    Members are drawn without replacement from a `population` with `adversaries`; if it is 0, by the threshold `share`.
+    Members are drawn without replacement from a `population` with `adversaries`. If `population` is 0, each member is
+    an adversary independently, with the probability that the threshold `share` gives.
     """
     reached = np.zeros(len(bounds), dtype=np.int64)
     _draw_committees(key, share, adversaries, population, members, bounds, trials, reached)

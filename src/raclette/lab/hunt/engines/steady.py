@@ -14,6 +14,8 @@ A *hop* is the delay of one message, and a *unit* is the protocol's natural time
 virtual ms. A timeout backs off from its *base* to its *cap*. A *liar* is a Byzantine member, which forges messages
 (*lies*) or delays and withholds them (*plans*). The *adapter* describes the protocol. `slots_of` is None unless the
 protocol's rounds follow the clock. A *step* is a fault or a payment; a fault with `lasting=0` never ends.
+
+A *place* is a replica's index. `is_tolerated` says whether the protocol must make progress under a schedule's faults.
 """
 
 from collections.abc import Iterable, Mapping
@@ -87,10 +89,11 @@ def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
 def _draw_plain(adapter: Adapter, seed: int) -> EngineSchedule:
     """Draw the delay and the offline members; sometimes make those Byzantine instead, or add an outage."""
     random = Random(seed, _STREAM)
-    nodes = fitted_size(adapter.protocol, random.choice(COMMITTEE_SIZES))
-    parameters = of_new_genesis(adapter.protocol, adapter.draw_parameters(random))
+    nodes = fitted_size(adapter.protocol, random.choice(COMMITTEE_SIZES))  # larger if the protocol needs more nodes
+    parameters = of_new_genesis(adapter.protocol, adapter.draw_parameters(random))  # adds a new chain's defaults
     unit = adapter.unit_ms(parameters)
-    hop_ms = max(1, unit * random.choice(HOPS_PERCENT + LONG_HOPS_PERCENT * (nodes <= SMALL_COMMITTEE)) // 100)
+    hop_choices = HOPS_PERCENT + LONG_HOPS_PERCENT if nodes <= SMALL_COMMITTEE else HOPS_PERCENT
+    hop_ms = max(1, unit * random.choice(hop_choices) // 100)
     if slots := slots_of(adapter.protocol):
         hop_ms = min(hop_ms, slots.hop_ms_max)
     parameters |= {name: max(CAP_BASES * base, CAP_HOPS * hop_ms) for name, base in _bases_of_caps(parameters).items()}
@@ -106,6 +109,7 @@ def _draw_plain(adapter: Adapter, seed: int) -> EngineSchedule:
     if isinstance(adapter, Bounded):
         # This protocol promises progress only within limits of its own, so the conditions are adjusted to them.
         conditions = adapter.promised(conditions, random)
+    # With `wire`, messages are encoded and decoded on their way.
     schedule = replace(conditions.schedule(adapter, seed), wire=random.chance(1, 2))
     if conditions.offline and not isinstance(adapter, Bounded) and random.chance(1, 2):
         schedule = _with_liars(adapter, random, schedule)
@@ -129,7 +133,7 @@ def _with_liars(adapter: Adapter, random: Random, schedule: EngineSchedule) -> E
 
 
 def _with_outage(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
-    """Add an outage of one message kind for `OUTAGE_UNITS` timeouts, and move most payments after it."""
+    """Add an outage of one message kind at all receivers (`deaf`), and move most payments after it."""
     lasting = random.choice(OUTAGE_UNITS) * adapter.unit_ms(schedule.parameters)
     loss = KindLoss(at=1, lasting=lasting, kinds=(random.choice(adapter.kinds),), deaf=tuple(range(schedule.places)))
     return _with_later_payments(schedule, lasting, (loss,))
@@ -175,7 +179,7 @@ def _with_returning_members(adapter: Adapter, random: Random, schedule: EngineSc
 
 def _with_lies(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
     """Let the faulty members tell a few lies, each to some places, to the end or until absent members return."""
-    liars, names = conditions_of(schedule).offline, [*adapter.lies, *adapter.retorts]
+    liars, names = conditions_of(schedule).offline, [*adapter.lies, *adapter.retorts]  # retorts are forged answers
     steps: list[Step] = [step for step in schedule.steps if not isinstance(step, Crash | Plan)]
     for liar in liars:
         for name in random.sample(names, min(len(names), random.between(1, LIES_MAX))):
@@ -214,7 +218,7 @@ def last_outage_end_ms(schedule: EngineSchedule) -> int:
 
 
 def conditions_of(schedule: EngineSchedule) -> Conditions:
-    """Derive the conditions of a possibly shrunk schedule.
+    """Derive the conditions from a schedule's steps, some of which may have been removed to minimise a failure.
 
     Byzantine members count as `offline`, since they must do no more harm than offline ones.
     """
@@ -228,11 +232,13 @@ def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None)
     """Run the schedule and judge the latency of its payments."""
     adapter = find_adapter(schedule.protocol)
     situations = ReachedSituations()
+    # `situations` records coverage, and `Innocence` checks that no honest replica accuses another.
     run = PaymentRun(schedule, adapter, sink, (situations, Innocence()))
     world = run.world
     conditions = conditions_of(schedule)
     breaches: tuple[Breach, ...] = ()
     if slots := slots_of(schedule.protocol):
+        # `excuse` only records, for the hunt's report, why a check is relaxed or skipped.
         world.excuse(f"liveness: slots of {slots.slot_ms:,} ms, so steady delays are at most {slots.hop_ms_max:,} ms")
     try:
         limit_ms = HOPS_MAX * conditions.hop_ms + UNITS_MAX * adapter.unit_ms(schedule.parameters)
@@ -262,7 +268,7 @@ def _has_short_cap(conditions: Conditions) -> bool:
 
 def _judge_liveness(run: PaymentRun, conditions: Conditions, outage_ms: int, limit_ms: int) -> None:
     """Raise Violation if a payment took over `limit_ms`. Time before the outage's end, `outage_ms`, does not count."""
-    waits = run.waits
+    waits = run.waits  # by payment, `sent` is in ns and `latency` in ms
     began = {payment: max(sent // MILLISECOND, outage_ms) for payment, sent in waits.sent.items()}
     ended = {payment: waits.sent[payment] // MILLISECOND + latency for payment, latency in waits.latency.items()}
     if waits.waiting or any(ended[payment] - began[payment] > limit_ms for payment in ended):

@@ -93,7 +93,7 @@ class Story:
     def _add_carried(self, message: Word | Note) -> None:
         """Add the words inside a message. A Byzantine replica's false value is often only in one of these."""
         for word in carried_by(message):
-            if word.claim != UNSIGNED:
+            if word.claim != UNSIGNED:  # the word inside a `Quorum` has no signature of its own
                 key = self._key_of(word)
                 self._carried.add(key)
                 if word.claim not in self._versions.get(key, ()):

@@ -77,7 +77,8 @@ def draw_errors(config: SimConfig) -> tuple[EngineError, ...]:
     # A culprit is muted, so it counts as Byzantine.
     if len(config.liars) == 1 and random.chance(1, 3):
         return (EngineError(random.choice(LASTING), min(config.liars), random.below(config.duration // 4)),)
-    # An observer has no votes to recover from, and no later block helps it after the last one.
+    # Observers are the last nodes, and do not vote. Let one fail up to once for each transaction, malicious
+    # ones (`mischief`) included. The last block is the hard case, since no later block helps the observer to recover.
     if config.observers and random.chance(1, 2):
         return (EngineError("decides", config.nodes - 1, times=config.workload.count + config.workload.mischief),)
     if not random.chance(1, ERRORS_ONE_IN):
@@ -107,23 +108,29 @@ class FailingEngines(Simulation):
         self._decided: set[tuple[int, bytes]] = set()
         super().__init__(config, log, lemmas=True)
         if errors:
-            # A restarted engine has forgotten the first of two conflicting votes, and gets none of a muted author.
+            # A restarted engine has forgotten the first of two conflicting votes, and gets no votes of a muted author.
+            # So the node cannot be required to have evidence of every double vote.
             self.checkers = [checker for checker in self.checkers if not isinstance(checker, EvidenceKept)]
 
     def _make_honest(self, index: int, store: MemoryStore) -> Node:
         node: Any = super()._make_honest(index, store)
         if self._errors and index not in self.config.liars:
+            # Patch both the running engine and those that the node creates after an error.
             make = node._make_engine
             node._make_engine = lambda: self._make_failing(index, make())
             self._make_failing(index, node.engine)
         return node  # type: ignore[no-any-return]
 
     def _make_failing(self, index: int, engine: Any) -> Engine:
-        """Wrap `handle` inside the wrappers of checkers, which must not see the effects of a failed event."""
+        """Patch the engine's `handle` in place to raise the errors, and return the engine.
+
+        The checkers' wrappers go around this one, since they must not see the effects of a failed event.
+        """
         handle = engine.handle
         pending_poison: dict[EngineError, Received] = {}
 
         def failing(event: Event) -> tuple[Effect, ...]:
+            # Only input from peers fails: a message, a batch of votes (`Gathered`) or a downloaded block.
             if not isinstance(event, Received | Gathered) and not (isinstance(event, BlockReceived) and event.peer):
                 return handle(event)  # type: ignore[no-any-return]
             self._raise_if_due(index, ("before",))

@@ -30,7 +30,7 @@ from raclette.sim.usage.plan import DEADLINE_S, TIMED_ELECTION, Payment, Usage
 from raclette.sim.validator_changes import ValidatorChange
 
 _STREAM = 765  # selects this module's random sequence of a seed
-# Jumps of a clock. Most date the node's approval of a validator change so far ahead that the run ends before then.
+# Jumps of a clock. After most of them, the node's approval of a validator change is dated beyond the end of the run.
 _CLOCK_SKEWS_NS = (30 * SECOND, 10 * MINUTE, HOUR, 2 * HOUR, 12 * HOUR, 24 * HOUR, -2 * MINUTE, -2 * HOUR)
 _PAYMENTS = 10
 # The interval of empty blocks on an idle chain; shorter than most timeouts of a view.
@@ -44,11 +44,11 @@ def draw_routines(protocol: str, seed: int) -> NodeSchedule:
     """Draw the run of this seed."""
     random = Random(seed, _STREAM)
     nodes, network = random.choice((3, 3, 4)), random.choice(("lan", "wan", "internet-2019"))
-    parameters = find_adapter(protocol).draw_node_parameters(random, plain=True)
+    parameters = find_adapter(protocol).draw_node_parameters(random, plain=True)  # only those that keep a run short
     config = SimConfig(
         protocol, nodes=nodes, seed=seed, network=network, parameters=parameters, accounts=5, settle=2 * MINUTE
     )
-    ledger = ledger_of_seed(seed)  # empty unless the hunt is restricted to one ledger
+    ledger = ledger_of_seed(seed)  # None unless the hunt is restricted to one ledger
     if ledger and ELECTIONS in traits_of(ledger).capabilities:
         config = replace(_with_election_deadline(config, random), ledger=ledger)
     else:
@@ -71,9 +71,10 @@ def _draw_span_ns(random: Random) -> int:
 
 
 def _with_minority_partition(config: SimConfig, random: Random) -> SimConfig:
-    """Cut a minority of the validators off with the followers, until these nodes must doubt that they are up to date.
+    """Cut off a minority of the validators and all followers (nodes without a vote) for about a minute.
 
-    Meanwhile a node may restart, the majority may remove a cut-off validator, or that validator may be Byzantine.
+    That is so long that these nodes must doubt that they are up to date. Meanwhile a node may restart, the majority
+    may remove a cut-off validator, or that validator may be Byzantine.
     """
     validators, followers = random.choice((4, 4, 7)), random.between(1, 2)
     nodes, at = validators + followers, SECOND + _draw_span_ns(random)
@@ -96,7 +97,7 @@ def _with_clock_step(config: SimConfig, random: Random) -> SimConfig:
     """Remove a validator that may be dead, and perhaps add a node, while the clock of a remaining one is wrong."""
     leaving, at = random.below(config.nodes), SECOND + _draw_span_ns(random)
     added = (config.nodes,) if random.chance(1, 4) else ()
-    parameters = {**config.parameters, "validators": config.nodes}
+    parameters = {**config.parameters, "validators": config.nodes}  # an added node is no validator at genesis
     config = replace(config, nodes=config.nodes + len(added), parameters=parameters)
     skewed = random.choice([node for node in range(config.nodes) if node != leaving])
     faults: list[Fault] = [
@@ -116,7 +117,7 @@ def _with_power_cuts(config: SimConfig, random: Random) -> SimConfig:
         at = paid_at + random.below(5 * _SLOW_SYNC_US * MICROSECOND)
         crashed_nodes = random.sample(range(config.nodes), random.between(1, config.nodes))
         faults += (Crash(at, node, "lose", SECOND // 10) for node in crashed_nodes)
-    parameters = find_adapter(config.protocol).draw_node_parameters(random, plain=False)
+    parameters = find_adapter(config.protocol).draw_node_parameters(random, plain=False)  # vary more than usual
     config = replace(config, network="lan", parameters=parameters, fsync_us=_SLOW_SYNC_US, new_databases=True)
     return replace(config, faults=tuple(faults), workload=load, duration=load.end(config.seed))
 
@@ -126,9 +127,10 @@ def _with_bridge(config: SimConfig, random: Random) -> SimConfig:
     config = replace(config, workload=Workload(count=3, interval=SECOND), duration=3 * SECOND)
     if random.chance(1, 2):
         line = random.sample(range(_LINE_NODES), _LINE_NODES)
-        # Cut for the whole run.
+        # Cut all links but those between neighbours in `line`. `lasting=0` means for the whole run.
         cuts = tuple(CutLink(0, a, b, lasting=0) for index, a in enumerate(line) for b in line[index + 2 :])
         return replace(config, nodes=_LINE_NODES, network="lan", faults=cuts, core=tuple(range(_LINE_NODES)))
+    # `with_single_bridge` returns None if no node can relay.
     return replace(with_single_bridge(config, random) or config, core=tuple(range(config.nodes)))
 
 
@@ -180,7 +182,7 @@ def _with_censor(config: SimConfig, random: Random) -> SimConfig:
 
 
 _ROUTINES = (
-    with_sequence,
+    with_sequence,  # a series of validator changes and restores from backups
     _with_clock_step,
     _with_power_cuts,
     _with_bridge,
@@ -188,6 +190,6 @@ _ROUTINES = (
     _with_missing_transactions,
     _with_censor,
     _with_quorum_of_returned_nodes,
-    with_emergency,
+    with_emergency,  # an operator lets a restored validator sign again, or boots an old copy of a node
     _with_minority_partition,
 )

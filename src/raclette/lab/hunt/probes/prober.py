@@ -6,6 +6,10 @@ A *walk* (a random run, see `walk`) creates a `Prober` at states worth testing. 
 A *liar* is a Byzantine replica, a *lie* its forged message, and a *draft* a lie before signing. A *word* is a signed
 message, a *note* an unsigned one, and a *kind* a message class. A *phase* is the messages of one kind and round.
 Replicas are identified by index. `ODDS` has the probabilities.
+
+A *flaw* is one changed value in a message. `Knowledge` has what was sent during the walk. `ProtocolModel` learns who
+signs what: its `follower_kinds` are the words, other than proposals, that non-leaders sign. A *branch* is a copy of the
+network, whose `outbox` has what was sent since the copy was made.
 """
 
 from collections import Counter
@@ -55,7 +59,7 @@ class Search:
 
 
 class Prober:
-    """Probes of one victim in one round, on a branch of the network. `undelivered` are the undelivered messages.
+    """Probes of one victim in one round, on a branch of the network. `undelivered` are the messages in flight.
 
     As many other replicas as the protocol tolerates become liars, the round's leader first. `accepted_lies` collects
     the opening lies that made the victim send or store something.
@@ -77,6 +81,7 @@ class Prober:
         candidates = leader, *self._random.shuffled(range(len(network.ids)))
         network.corrupt(index for index in candidates if index != victim)
         self._leader_lies = leader in network.liars
+        # Vary the state from which all probes start. A victim that is behind may first get a chance to catch up.
         if network.engine(victim).round < round and self._random.percent(ODDS.catch_up_percent):
             self._act(network, self._random.pick(ODDS.catch_up_actions))
         if self._random.percent(ODDS.setup_percent):
@@ -95,7 +100,8 @@ class Prober:
     def probe_targets(self) -> None:
         """Run probes that each open with a different proposal of a block for which a vote would break a lemma."""
         for target in targets_of(self._forger, self._round) if self._leader_lies else ():
-            self._forger.subject = target.subject
+            self._forger.subject = target.subject  # the block hash that forged proofs should name
+            # A proposal that can be wrong in more ways gets more probes.
             flaws = min(ODDS.target_flaws_max, max(count_possible_flaws(shape_of(kind)) for kind in target.kinds))
             case = target.case, self.network.committee.seats
             for _ in range(self._search.budget(case, target.weight * flaws // ODDS.target_divisor)):
@@ -125,6 +131,7 @@ class Prober:
         """Send the lie, and return the probability in percent that the probe continues."""
         lie, index = self._forger.sign_drafts(draft), self._victim
         self._send(network, index, lie)
+        # The victim has accepted the lie if it has sent or stored anything.
         if network.outbox or network[index].disk.journal != self.network[index].disk.journal:
             self.accepted_lies.append(lie)
             return ODDS.after_accepted_lie_percent
@@ -163,6 +170,7 @@ class Prober:
             round = max(0, round + random.pick(ODDS.round_offsets))
         examples = [*forger.sent_messages(kind, round), *(lie for lie in self.accepted_lies if type(lie) is kind)]
         if examples and random.percent(ODDS.copied_lie_percent):
+            # `recent` mostly picks one of the last few items.
             lie, flaw_count = random.recent(examples), random.pick(ODDS.copied_lie_flaws)
         else:
             lie, flaw_count = forger.draw_message(kind, round), random.pick(ODDS.new_lie_flaws)

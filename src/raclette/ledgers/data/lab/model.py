@@ -81,7 +81,7 @@ class DataModel(Model):
         self.drawn_orders: list[ModelEntry] = []  # `draw_order` sometimes repeats one
 
     def read(self, order: ModelEntry, raw: bytes) -> Reading | None:
-        # Ethereum's intrinsic gas. The model's texts have no zero bytes, which would be cheaper.
+        # Ethereum's intrinsic gas: that of a transfer, and 16 a byte. The model's texts have no (cheaper) zero bytes.
         gas = TRANSFER + 16 * len(order.data)
         if order.twist or len(order.data) > DATA_MAX or gas > self.gas_limit:
             return None
@@ -133,6 +133,7 @@ class DataModel(Model):
         else:
             text = random.choice(("", "a", "b", "é", "promise"))
             order = ModelEntry(random.below(ACCOUNTS), self.setting.chain, text)
+            # Sometimes pad the entry to about the block's gas limit, or to about the size limit.
             spare_bytes = (self.gas_limit - TRANSFER) // 16 - len(order.data)
             if random.chance(1, 5) and spare_bytes < DATA_MAX:
                 order = replace(order, more=near(random, max(0, spare_bytes)))

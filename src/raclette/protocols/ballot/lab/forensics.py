@@ -39,7 +39,7 @@ class BallotForensics:
         quorum = Fraction(*parameters.quorum_fraction)
         # Computed independently of the engine under test.
         self.faults = Fraction(parameters.faults) if parameters.faults else max(Fraction(0), 2 * quorum - 1) / 3
-        self._by_stake = parameters.voting_version == 2
+        self._by_stake = parameters.voting_version == 2  # otherwise a voter's weight follows its rank by stake
         self._chain_id = genesis.chain_id
         # (height, round, voter) -> the candidates it voted for there.
         self._votes: dict[tuple[int, int, bytes], set[bytes]] = {}
@@ -79,7 +79,7 @@ class BallotForensics:
 
     def lacking(self, fork: Fork) -> str:
         """Return "" if equivocators at the fork's height weigh more than `faults`; else the missing evidence."""
-        register = register_of(fork.members(), by_stake=self._by_stake)
+        register = register_of(fork.members(), by_stake=self._by_stake)  # the voters and their weights
         equivocators = {
             voter for (height, _, voter), hashes in self._votes.items() if height == fork.height and len(hashes) > 1
         }

@@ -1,7 +1,8 @@
 """Tests of PBFT's view change and recovery in cases that random faults seldom reach.
 
-`boundary_values.ask` runs them on a `Case`: one committee, whose parsed parameters are `case.read`. A view's *base* is
-the block from which it starts. Engines verify no signatures, so zeros serve. PBFT-n are rules of spec/pbft.md.
+`boundary_values.ask` runs them on a `Case`: one committee, whose parsed parameters are `case.read`; `case.complete` are
+the raw ones with the validators. A view's *base* is the block from which it starts.
+Engines verify no signatures, so zeros serve. PBFT-n are rules of spec/pbft.md.
 """
 
 from collections.abc import Iterator, Sequence
@@ -47,6 +48,7 @@ def check_new_views(case: Case, random: Random) -> None:
         for sender, target_view, prepared in sorted(changes, key=lambda change: change.sender):
             # The invented block hash repeats the two bytes of view and height.
             certified = prepared and Certificate(Statement(*prepared, bytes(prepared) * 16), votes)
+            # None: the sender has no checkpoint certificate.
             view_changes.append(codec.make_view_change(target_view, None, certified, sender, _SIGNATURE))
         engine.handle(Received(_NOW, case.ids[primary], codec.make_new_view(view, tuple(view_changes), _SIGNATURE)))
         status = engine.status()

@@ -84,7 +84,8 @@ class SimplexForensics:
             for index, first in enumerate(statements):
                 for second in statements[index + 1 :]:
                     if contradicts(*first, *second):
-                        offence = f"{first[0].name} and {second[0].name} in iteration {iteration}"
+                        (first_phase, _), (second_phase, _) = first, second
+                        offence = f"{first_phase.name} and {second_phase.name} in iteration {iteration}"
                         guilty.setdefault(sender, offence)
         return {self.committee.ids[sender]: guilty[sender] for sender in sorted(guilty)}
 

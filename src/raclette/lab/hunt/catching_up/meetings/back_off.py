@@ -11,6 +11,9 @@ download its best chain, in the `main` download. A peer *rests* while sync backs
 - A timeout begins a back-off, a delivery ends it, and none exceeds the longest.
 
 `run.py` checks that the node makes progress despite the back-offs.
+
+*Sync* is the part of a node that downloads blocks. It queues their headers, requests the bodies, and passes the blocks
+to the consensus *engine*. A turn's `..._before` members hold sync's state from before the call.
 """
 
 from collections import defaultdict
@@ -57,6 +60,7 @@ class BackOff:
             if history.barren > 2 * limits.barren_max:
                 yield f"{peer!r} has had no pause during {history.barren} answers that prove nothing"
         if isinstance(turn.answer, Bodies) and turn.request is not None and not turn.answer.items:
+            # A peer must have a body if the header came from that peer, or if the block is certified or proven final.
             is_at_fault = any(
                 must_have_body(turn.peer, turn.queue_before[block_hash])
                 for block_hash in turn.request.hashes
@@ -97,11 +101,14 @@ class BackOff:
         if turn.answer is None or turn.request is None:
             return
         history = self._peers[turn.peer]
+        # The count of failures starts anew with an answer that has content or comes late.
         if turn.answer.items or turn.request.late:
             history.failed = 0
-        # Count a penalised answer as failed, unless it has several bodies: a true one may have preceded the false one.
+        # Count a penalised answer as failed, unless it has several bodies: a valid body may precede the false one.
         if turn.penalty_reasons(turn.peer) and not (isinstance(turn.answer, Bodies) and len(turn.answer.items) > 1):
             history.failed, history.failed_at = history.failed + 1, node.now
+        # Where blocks need a certificate of finality, count the answers of a followed peer that let sync neither queue
+        # nor import a block. A pause of the shortest back-off restarts the count.
         if node.rules.needs_certificate and turn.download is not None and not turn.download.target:
             has_paused = node.now - history.barren_at >= node.sync.limits.backoff_first
             history.barren = 0 if turn.newly_queued or turn.imports or has_paused else history.barren + 1

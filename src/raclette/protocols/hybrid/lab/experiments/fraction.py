@@ -110,7 +110,7 @@ def draw_blocks(seed: int, stream: int, rho: float, seats: int, committees: int)
 
 def best_segment(seed: int, stream: int, rho: float, segments: int) -> float:
     """Return the attacker's highest share of a segment's fruits when it withholds everything."""
-    chain = Chain(_FRUITS, _DEPTH, _WINDOW, SEGMENT_WINDOWS * _WINDOW * _FRUITS)
+    chain = Chain(_FRUITS, _DEPTH, _WINDOW, segment=SEGMENT_WINDOWS * _WINDOW * _FRUITS)
     attack = Attack(withholds_blocks=True, censors=True, hoard=_HOARD)
     # The best segment for the attacker is the `worst` for fairness.
     return simulate(seed, _STREAM_FRUITS + stream, rho, _GAMMA, chain, attack, segments).worst
