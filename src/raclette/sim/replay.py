@@ -48,7 +48,7 @@ class Replayer:
         self._genesis_entries = ledger.genesis(genesis.alloc)
         # The total of money at genesis.
         self._supply = ledger.supply(self._genesis_entries.items())
-        self._states: dict[bytes, DictState] = {}
+        self._states: dict[bytes, DictState] = {}  # cache of `state`, by block hash
 
     def check(self, view: NodeView, head: Header, submitted: Callable[[bytes], bool]) -> None:
         """Execute everything up to `head`. Raises ReplayFailed that says what is wrong at which height.
@@ -115,7 +115,7 @@ class Replayer:
             beneficiary=header.beneficiary,
             base_fee=header.base_fee,
             gas_limit=header.gas_limit,
-            reward=own_part(reward),
+            reward=own_part(reward),  # the beneficiary's part; `pay_others` pays the rest
             parent_hash=header.parent_hash,
             block_hash=partial(_hash_before, view, header),
         )

@@ -94,7 +94,7 @@ def check_false_clocks(
     With `tolerates_one_failure` (the protocol tolerates one faulty replica), the chain must also grow.
     """
     first_block = finished[0].chain.canonical(1)
-    index = next(
+    liar_place = next(
         (
             replica.place
             for replica in finished.instances
@@ -116,12 +116,14 @@ def check_false_clocks(
     }
     for name, (read_clock, offset_s) in false_clocks.items():
         world = make_world()
-        liar = world.instances[index] = _FalseClockReplica(world, place=index, number=index, node_id=world.ids[index])
+        liar = world.instances[liar_place] = _FalseClockReplica(
+            world, place=liar_place, number=liar_place, node_id=world.ids[liar_place]
+        )
         liar.read_clock = read_clock
         liar.boot(world.chain_of(partial(_MisdatingChain, offset_s)), records={})
-        world.liars.add(index)
+        world.liars.add(liar_place)
         world.start_now()
-        honest = world[index - 1]
+        honest = world[liar_place - 1]  # any other replica; -1 is the last
         # A liar that is behind (offset_s < 0) gets half of the blocks here, and the rest in `_check_pause`.
         world.run_actions(
             RUN_EVENTS, partial(_keep_busy_until, honest, RUN_BLOCKS // 2 if offset_s < 0 else RUN_BLOCKS)
@@ -167,7 +169,7 @@ def _is_proposed_by(header: Header, replica: RecordedReplica) -> bool:
 def _adopted_headers(replica: RecordedReplica) -> Iterator[tuple[Header, int]]:
     """Yield each block that the replica adopted, ancestors included, with the time (s) at which it first did."""
     seen = {replica.chain.genesis.hash}
-    for event, effects in replica.history:
+    for event, effects in replica.history:  # an `event` of type bytes is a submitted transaction
         for effect in effects:
             header = replica.chain.header(effect.block_hash) if isinstance(effect, Adopt) else None
             while header is not None and header.hash not in seen and not isinstance(event, bytes):
@@ -183,7 +185,7 @@ def _earliest_time_s(replica: RecordedReplica, header: Header, limit_s: int | No
         times.append(parent.timestamp)
         header = parent
     if replica.engine.needs_certificate:
-        return times[0]
+        return times[0]  # the parent's
     return replica.chain.genesis.timestamp if limit_s is None else median_low(times)
 
 

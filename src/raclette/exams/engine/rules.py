@@ -44,6 +44,7 @@ TRIES_MAX = 1 << 10
 def check_headers(exam: ExamWorld) -> None:
     """Mutate each field of valid headers and compare the engines' verdicts. Raises InvariantBroken."""
     chain = exam[0].chain
+    # An engine without a past: it has an empty chain and no stored records. It borrows the id of replica 3.
     new_node = exam.new_engine(exam[3].node_id, exam.new_chain(), records={})
     engines = [exam[0].engine, exam[1].engine, new_node]
     for number in range(1, min(chain.head.number, MUTATED_BLOCKS) + 1):
@@ -113,6 +114,7 @@ def _check_refusal(engine: Engine, header: Header, mutated: Header, field_name: 
 def check_certificates(exam: ExamWorld) -> None:
     """Remove and duplicate signatures in block 1's certificate while it stays valid. Raises InvariantBroken."""
     chain = exam[0].chain
+    # Only an engine that decides by quorum has certificates, and only for final blocks.
     header = chain.canonical(1) if exam[0].engine.needs_certificate and chain.finalized.number else None
     block = chain.block(header.hash) if header is not None else None
     next_certificate: bytes | None = chain.certificate(block.hash) if block is not None else None
@@ -154,6 +156,7 @@ def _is_proved_by_repeating(exam: ExamWorld, block: Block, certificate: bytes) -
 def _accepted_signers(exam: ExamWorld, block: Block, certificate: bytes) -> list[bytes]:
     """Return the signers with which a new node finalises the block; empty if it does not."""
     chain = exam.new_chain()
+    # Deliver the block from replica 0 to an engine without a past, as during sync.
     engine = exam.new_engine(exam[3].node_id, chain, records={})
     try:
         claims = engine.check_certificate(block.header, certificate)
@@ -171,12 +174,15 @@ def _signers(claims: Sequence[Claim]) -> list[bytes]:
     # Claims of another length are lottery (VRF) proofs.
     signed = [claim for claim in claims if len(claim.signature) == SIGNATURE_BYTES]
     commonest = Counter(claim.digest for claim in signed).most_common(1)
-    return [claim.author for claim in signed if claim.digest == commonest[0][0]] if commonest else []
+    if not commonest:
+        return []
+    digest, _ = commonest[0]
+    return [claim.author for claim in signed if claim.digest == digest]
 
 
 def _has_equal_weights(exam: ExamWorld) -> bool:
     """Return whether all votes weigh about the same: no explicit weights, and stakes within 25 % of each other."""
-    stakes = [member.stake for member in exam.roll]
+    stakes = [member.stake for member in exam.roll]  # `roll` is the validator registry; it may be empty
     return not exam.parameters.get("weights") and (not stakes or 4 * max(stakes) <= 5 * min(stakes))
 
 
@@ -192,9 +198,11 @@ def _certificate_variants(certificate: bytes) -> Iterator[bytes]:
 
 
 def _list_variants(items: list[Item]) -> Iterator[list[Any]]:
+    """Yield copies of a decoded RLP list with one change each, at any depth."""
     for index, item in enumerate(items):
         before, after = items[:index], items[index + 1 :]
         if isinstance(item, list):
+            # Change something inside the nested list, then drop each of its items, then repeat each.
             yield from ([*before, changed, *after] for changed in _list_variants(item))
             yield from ([*before, item[:at] + item[at + 1 :], *after] for at in range(len(item)))
             yield from ([*before, item[: at + 1] + item[at:], *after] for at in range(len(item)))
@@ -250,6 +258,7 @@ def _bounded_sealer(sealer: Sealer) -> Sealer:
 def _check_world(world: ExamWorld, changes: Mapping[str, Any]) -> None:
     """Check that time advanced and that the engines accept each other's blocks. `changes` is for error messages."""
     for replica in world.instances:
+        # The history also has submitted transactions, as bytes.
         events_at = Counter(step.event.now for step in replica.history if not isinstance(step.event, bytes))
         if max(events_at.values(), default=0) > AT_ONCE_MAX:
             fail_requirement(

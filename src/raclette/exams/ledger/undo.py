@@ -147,6 +147,7 @@ def draw_limits(random: Random) -> tuple[ChainLimits, MempoolLimits]:
         bytes_max=random.choice((600, 32 * MEBIBYTE, 32 * MEBIBYTE)),
         sender_count_max=random.choice((2, 2_500, 2_500)),
         gap_max=random.choice((1, 1_024, 1_024)),
+        # Held transactions wait for a dependency, on ledgers without nonces.
         held_max=random.choice((1, 1_024, 1_024)),
         held_sender_max=random.choice((2, 64)),
     )

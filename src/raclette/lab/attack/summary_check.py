@@ -3,6 +3,9 @@
 A *race* is a fork between a mining attacker and honest miners. The search for the best attack merges races with equal
 `Races.key` into one state. That is sound only if they have the same *future*: the same moves and next blocks, with the
 same probabilities, rewards and next keys.
+
+A `Position` is the state of a race. `ours` is the attacker's branch, of which `shown` blocks are published, and
+`theirs` the honest one. `base` is their last common block, and its `finder` is its miner.
 """
 
 from collections.abc import Hashable, Iterator
@@ -34,7 +37,10 @@ class Counterexample(NamedTuple):
 
 
 def counterexample(races: Races) -> Counterexample | None:
-    """Return two races that `Races.key` confuses, or None. This is a test, not a proof. Raises NeedsDetail."""
+    """Return two races that `Races.key` confuses, or None. This is a test, not a proof.
+
+    Raises NeedsDetail if the chain's rule depends on a property of blocks that the model omits.
+    """
     # By key: the history and the future of the first race that had it.
     first_by_key: dict[Hashable, tuple[History, dict[History, tuple[Hashable, ...]]]] = {}
 
@@ -52,7 +58,7 @@ def counterexample(races: Races) -> Counterexample | None:
 
     start: tuple[Position, History] = races.start(), (_OUTCOME_NAMES[1],)  # one honest block
     queue, queued = [start], set[Hashable]()
-    for visited, race in enumerate(queue):
+    for visited, race in enumerate(queue):  # breadth first: the queue grows during the loop
         mismatch, successors = visit(*race)
         if mismatch or visited == SHORT_RACES:
             break
@@ -74,6 +80,7 @@ def counterexample(races: Races) -> Counterexample | None:
 
 def _transitions(races: Races, position: Position) -> Iterator[tuple[History, float, tuple[float, float], Position]]:
     """Yield (events, probability, (attacker's rewards, all rewards), next position) for each move and next block."""
+    # At the depth limit (`is_cut`) the race must end.
     for option in races.options(position, is_cut=max(len(position.ours), len(position.theirs)) >= DEPTH):
         for outcome_name, outcome in zip(_OUTCOME_NAMES, races.outcomes(option.after), strict=True):
             if outcome is not None:

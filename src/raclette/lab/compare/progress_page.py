@@ -132,4 +132,4 @@ if __name__ == "__main__":
     joined = [Latency(**latency) for text in texts for latency in orjson.loads(text)["latencies"]]
     order = list(dict.fromkeys(latency.protocol for latency in joined))
     tables = markdown(sorted(joined, key=lambda one: (order.index(one.protocol), one.nodes, one.offline)))
-    renew_block(PAGE, "progress", tables)
+    renew_block(PAGE, "progress", tables)  # rewrites that generated block of the file

@@ -65,6 +65,7 @@ class BenchmarkState:
         for token in (self.token, second_token):
             self._send(self._owner, token, token_abi.call("mint", self._owner, 10**30))
             self._send(self._owner, token, token_abi.call("approve", self.exchange, 10**30))
+        # The exchange has `deposit(shares, most of token 1, most of token 2)` and `swap(token, amount, least output)`.
         self._send(self._owner, self.exchange, exchange_abi.call("deposit", 10**24, 10**24, 10**24))
         for account in accounts[1:]:
             self._send(self._owner, self.token, token_abi.call("transfer", account, 10**20))

@@ -28,6 +28,7 @@ from raclette.protocols import declaration_of
 if TYPE_CHECKING:
     from raclette.sim.engines import Decision, EnginesReport
 
+# By protocol: the published message counts and, where declared, the delays, signatures and parameters of its runs.
 _COSTS = declared_costs()
 _HOPS = {protocol: costs.hops for protocol, costs in _COSTS.items() if costs.hops is not None}
 # Delays between requests, so that decisions do not overlap.
@@ -101,8 +102,9 @@ def _fault_free_rows(settings: Settings, protocol: str, n: int) -> list[Row]:
     delay_ms, count = settings.whole("delay_ms"), settings.whole("decisions")
     signed = set[tuple[str, Claim]]()
     wrap = lambda _, engine: SignatureRecorder(engine, signed)  # noqa: E731
-    measure = partial(_run, protocol, n, delay_ms, settings.seed, hops.fault_free(n), wrap=wrap)
-    report = measure(blocks=count, pace=_REQUEST_GAP_DELAYS * delay_ms * MILLISECOND)
+    simulate = partial(_run, protocol, n, delay_ms, settings.seed, hops.fault_free(n), wrap=wrap)
+    # `pace` is the time between submissions. Each decision's wait counts from its own submission.
+    report = simulate(blocks=count, pace=_REQUEST_GAP_DELAYS * delay_ms * MILLISECOND)
     waits = [
         _delays(decision, delay_ms) - number * _REQUEST_GAP_DELAYS for number, decision in enumerate(report.decisions)
     ]
@@ -110,8 +112,10 @@ def _fault_free_rows(settings: Settings, protocol: str, n: int) -> list[Row]:
     rows = [_row(settings, protocol, {"n": n}, "delays to finality", sum(waits) / count, hops.delays)]
     if costs.all_propose:
         signed.clear()
-        report = measure(blocks=_ROUNDS * n, items=8)  # `items` are transactions per block
+        report = simulate(blocks=_ROUNDS * n, items=8)  # `items` are transactions per block
         count = len(report.decisions)
+    # Count only the message kinds that the formula covers. In an empty round, each replica signs one message and sends
+    # it to all others.
     messages = sum(report.sent.get(kind, 0) for kind in costs.kinds) - hops.empty_rounds * n * (n - 1)
     signatures = sum(kind in costs.kinds for kind, _ in signed) - hops.empty_rounds * n
     for quantity, value, theory in (
@@ -134,18 +138,16 @@ def _crashed_leaders_row(settings: Settings, protocol: str, n: int, dead: int) -
     # If all replicas propose, submit several transactions, since a single one might be assigned to a crashed replica.
     work = {"blocks": 1, "items": 8} if _COSTS[protocol].all_propose else {"blocks": 1}
     report = _run(protocol, n, delay_ms, settings.seed, hops.timeouts(TIMEOUT_DELAYS * delay_ms), faults=faults, **work)
-    measured, theory = (
-        _delays(report.decisions[0], delay_ms) - hops.empty_rounds,
-        hops.delays + hops.lost(dead, TIMEOUT_DELAYS),
-    )
+    measured = _delays(report.decisions[0], delay_ms) - hops.empty_rounds
+    theory = hops.delays + hops.lost(dead, TIMEOUT_DELAYS)  # `lost` gives the delays that the crashes add
     return _row(settings, protocol, {"n": n, "dead": dead}, "delays past dead leaders", measured, theory)
 
 
 def _delays(decision: "Decision", delay_ms: int) -> float:
-    """Return the message delays from submission until the last replica decided."""
+    """Return the message delays from the run's first submission until the last replica decided."""
     from raclette.sim.engines.run import WORK_START
 
-    return (decision.settled[-1] - WORK_START) / (delay_ms * MILLISECOND)
+    return (decision.settled[-1] - WORK_START) / (delay_ms * MILLISECOND)  # `settled`: sorted decision times
 
 
 def _row(
@@ -157,6 +159,7 @@ def _row(
     theory: int,
     tolerance: float = _EXACT_TOLERANCE,
 ) -> Row:
+    """Compare a measured value with theory. It has no sampling error, so its interval is a single point."""
     return compare(
         f"{quantity}, {protocol}",
         point,

@@ -53,7 +53,7 @@ def _degrees(error: float) -> float:
 
 def confidence_interval(value: float, error: float) -> tuple[float, float]:
     """Return the 95 % interval of a value with that standard error. Its width is 0 if the error is 0."""
-    half = student(_degrees(error)) * error if error else 0.0
+    half = student(_degrees(error)) * error if error else 0.0  # `student`: the two-sided t quantile
     return value - half, value + half
 
 

@@ -7,6 +7,10 @@ each such pair is executed once.
 A *place* is a replica's index. To *intern* a value is to store it once in a table of `Machine` and refer to it by its
 index: `local`, `item`, `inbox`, `net` and `output` are usually such indices. A protocol is *clocked* if its rounds
 follow the time of day. `is_omitted` tells whether the user has turned an invariant off.
+
+A *net* is all messages in flight. The `host` runs one replica at a time, and collects what it sends in `outbox`; its
+`slots` are None unless the protocol is clocked. A *fingerprint* is a hash that equivalent values share. A *crash point*
+is a moment within a step, with the disk that would survive a crash there.
 """
 
 from collections.abc import Hashable, Iterator, Sequence
@@ -116,7 +120,7 @@ class Machine:
         # Cached replica objects by local state; the others are rebuilt on demand.
         self._replicas: dict[int, ExploredReplica] = {}
         self._origins: list[Origin] = []
-        # Running hash of all states reached by `calm`.
+        # Running hash of all states reached by `calm`; kept only with `exact`.
         self.digest = 0
         # Process-independent fingerprints of the interned values.
         self._local_keys: list[int] = []
@@ -133,7 +137,7 @@ class Machine:
         self.outputs: list[tuple[SentMessage, ...]] = [()]  # what one replica sends in one round
         self._steps: dict[tuple[int, int], tuple[int, int]] = {}  # (local, inbox) -> (next local, output)
         self._routes: dict[tuple[int, ...], int] = {}  # (output of each place..., delayed messages) -> net
-        # Places convicted by a round's messages, if any.
+        # By key of `_routes`: the places that the round's evidence (`Blame`) convicts, if any.
         self._blamed: dict[tuple[int, ...], frozenset[int]] = {}
         # The reverse of the tables above: a value's index by its key.
         self._local_of: dict[int, int] = {}
@@ -223,11 +227,12 @@ class Machine:
         settled_height = chain.finalized.number if has_finality else chain.head.number
         settled_mask = 0
         for number in range(TRANSACTIONS):
+            # `included` maps each transaction on the chain to its block's height.
             if chain.included.get(transaction_of(number), settled_height + 1) <= settled_height:
                 settled_mask |= 1 << number
         finals = [chain.canonical(height) for height in range(1, chain.finalized.number + 1)]
         return LocalSummary(
-            rest=min(replica.timers.values(), default=replica.age - 1) - replica.age,
+            rest=min(replica.timers.values(), default=replica.age - 1) - replica.age,  # both in ns since its start
             has=settled_mask,
             head=0 if has_finality else hash_of(chain.head.hash),
             finals=tuple(hash_of(header.hash) for header in finals if header is not None),
@@ -319,6 +324,7 @@ class Machine:
         for number, point in enumerate(crash_points):
             with _errors_as_broken(replica.place):
                 restarted = self.host.restart_from(replica, point)
+            # The replica sent `point.out` messages before the crash, and those in the outbox at its restart.
             output = self.intern_output([*messages[: point.out], *self.host.outbox])
             results[self._intern_local(restarted, Origin(local, inbox, number)), output] = None
         return list(results)
@@ -341,8 +347,8 @@ class Machine:
         net = self._routes.get(key)
         if net is None:
             boxes: list[list[tuple[int, int]]] = [[] for _ in range(self.places)]
-            for receiver, item in self.inboxes[late]:
-                sender, message_index = self.inboxes[item][0]
+            for receiver, delayed_inbox in self.inboxes[late]:
+                sender, message_index = self.inboxes[delayed_inbox][0]
                 boxes[receiver].append((sender, message_index))
             messages = [sent.message for output in outputs for sent in self.outputs[output]]
             blamed = [message.node_id for message in messages if isinstance(message, Blame)]
@@ -360,7 +366,7 @@ class Machine:
         for sent in self.outputs[output]:
             item = self.intern_item(sent.message)
             for receiver, instance in enumerate(self.host.instances):
-                if receiver != sender and sent.to in (None, instance.node_id):
+                if receiver != sender and sent.to in (None, instance.node_id):  # `to` is None for a broadcast
                     deliveries.append((receiver, (sender, item)))
         return deliveries
 
@@ -370,6 +376,7 @@ class Machine:
         if not state[places]:  # `_next_state` leaves the net empty only at the end
             return None
         net = self.nets[state[places]]
+        # Step each replica with its inbox, then route the outputs together with the delayed messages, `net[places]`.
         results = [steps.get(pair) or self.step(*pair) for pair in zip(state, net[:places], strict=False)]
         outputs = tuple([output for _, output in results])
         key = (*outputs, net[places])
@@ -414,7 +421,7 @@ class Machine:
         return self.host.fingerprint_of(self.replica(local))
 
     def _all_settled(self, local_states: Sequence[int], sent: int) -> bool:
-        """Return whether all submitted transactions are settled on all these replicas."""
+        """Return whether these replicas have settled all `sent` transactions and, without finality, share one head."""
         summaries = [self.locals[number] for number in local_states]
         return (
             all(local.has == (1 << sent) - 1 for local in summaries) and len({local.head for local in summaries}) == 1

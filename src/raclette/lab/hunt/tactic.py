@@ -137,4 +137,5 @@ class Tactic:
     def run(self, schedule: Any, sink: Sink | None = None) -> Outcome:
         """Run a schedule to its end; `sink` receives the log. Exceptions of the code under test may propagate."""
         outcome = self.play(schedule, self.name, sink)
+        # A breach is a violated invariant. Name its node as this schedule does.
         return replace(outcome, breaches=tuple(breach.named(schedule.name_of) for breach in outcome.breaches))

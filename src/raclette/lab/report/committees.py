@@ -93,7 +93,7 @@ def _days_table(days: Sequence[Json], seed: int) -> Table:
             say_ends(day["mined"]) or "genesis",
             say_seats(((f"node-{node}", seats) for node, seats in enumerate(day["seats"]) if seats), HOLDERS_MAX),
             say_ends(day["ordered"]) or "none",
-            day["state"],
+            day["state"],  # a text, as the protocol reports it
         )
         for day in days[-DAYS_MAX:]
     ]

@@ -92,6 +92,7 @@ class Dimension:
         if not isinstance(value, float) or float(f"{value:.5g}") == value:
             return format_value(value)
         others = {part for place in self.settings.values() for part in place if isinstance(part, float)} - {value}
+        # Begin with enough digits for the integer part, to avoid an exponent.
         for digits in range(max(3, len(str(int(abs(value))))), 6):
             if (text := f"{value:.{digits}g}") not in {f"{other:.{digits}g}" for other in others}:
                 return text

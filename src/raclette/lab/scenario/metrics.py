@@ -89,7 +89,7 @@ def _liars_blocks(report: Report, record: RunRecord) -> float | None:
 def _per_block(key: Literal["messages", "bytes"]) -> Measure:
     def compute(report: Report, record: RunRecord) -> float | None:
         if record.traffic:
-            per_block = measures.traffic_per_block(record)
+            per_block = measures.traffic_per_block(record)  # (messages, bytes)
             return None if per_block is None else per_block[("messages", "bytes").index(key)]
         # Only the whole run's totals are known, so a warm-up cannot be left out. Proof of work at engine fidelity does
         # not count traffic at all.

@@ -62,7 +62,7 @@ def parse_axis(text: str) -> Axis:
     values = (
         _expand_range(text, parts) if len(parts) > 1 else [parse_value(bare(part)) for part in values_text.split(",")]
     )
-    if len(set(map(repr, values))) != len(values):
+    if len(set(map(repr, values))) != len(values):  # by `repr`, since 1 == 1.0 == True
         raise ConfigError(f"--over {text}: a value occurs twice")
     return Axis(key, tuple(values))
 

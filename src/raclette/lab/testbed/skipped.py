@@ -57,7 +57,7 @@ def not_done(config: SimConfig, neighbours: str = "", *, emulates: bool = True) 
     return [
         *_skipped_node_settings(config),
         *_skipped_link_settings(config, neighbours, emulates=emulates),
-        *split_faults(config.faults, emulates=emulates)[1],
+        *split_faults(config.faults, emulates=emulates)[1],  # the skipped faults
     ]
 
 
@@ -80,6 +80,7 @@ def _skipped_node_settings(config: SimConfig) -> Iterator[Skipped]:
 
 def _skipped_link_settings(config: SimConfig, neighbours: str, *, emulates: bool) -> Iterator[Skipped]:
     policy = tracker_policy(config, neighbours)
+    # A fan-out is reproduced unless the user has chosen another policy.
     if config.topology != "full" and not (config.topology == FANOUT and policy == tracker_policy(config)):
         yield Skipped(f"topology {config.topology}", f"the tracker assigns peers with the policy {policy}")
     if not emulates and config.network not in (_DEFAULTS.network, NetworkSpec()):

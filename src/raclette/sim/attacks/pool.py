@@ -24,7 +24,10 @@ MARGIN = 16
 
 
 class _Entry(Linked):
-    """A block. `work` is the summed difficulty from the tree's original root up to this block."""
+    """A block. `work` is the summed difficulty from the tree's original root up to this block.
+
+    The base class lets a long chain be deep-copied without recursion.
+    """
 
     __slots__ = ("block", "hash", "number", "parent", "public", "work")
 
@@ -98,9 +101,10 @@ class Pool:
 
     @property
     def fork(self) -> Fork:
-        """The lengths of both branches."""
+        """The lengths of both branches above the fork, and how many of our blocks there are public."""
         branch = self._above_fork()
-        ours, theirs = len(branch), self._their_tip().number - self._mine_on().number + len(branch)
+        ours = len(branch)
+        theirs = self._their_tip().number - self._mine_on().number + ours
         # Under a mining rule, honest nodes may refuse our branch although it is longer.
         is_refused = self.would_win is not None and ours > theirs > 0 and not self.would_win(self.tip)
         return (RefusedFork if is_refused else Fork)(ours, theirs, _count_public(branch))
@@ -149,7 +153,11 @@ class Pool:
     # Strategy
 
     def _play(self, move: Move) -> None:
-        """Carry out a move. A move that adopts their branch publishes nothing, unless its `wins` is not None."""
+        """Publish our first `move.show` blocks above the fork, then switch to their branch if `move.adopt`.
+
+        `move.wins` says whether honest miners will switch to the published blocks. If it is None, work decides that,
+        and a move that adopts publishes nothing.
+        """
         if not move.adopt or move.wins is not None:
             branch, theirs = self._above_fork(), self._theirs
             shown = branch[_count_public(branch) : move.show]
@@ -163,6 +171,7 @@ class Pool:
         self._prune()
 
     def _show(self, entry: _Entry) -> None:
+        """Tell all members to publish this block, unless it is public already."""
         if not entry.public and entry.block is not None:
             entry.public = True
             for tasks in self._tasks.values():
@@ -219,6 +228,7 @@ class Pool:
         return _require_tip(self._theirs)
 
     def _begin(self, header: Header) -> None:
+        """Replace the tree by this one public block, which is then the tip of both branches."""
         entry = _Entry(header, None, None)
         self._entries = {entry.hash: entry}
         self._tip = self._theirs = entry

@@ -62,7 +62,7 @@ class NoFalseAccusation(Base):
 
 
 class NoFalseAccusationAttended(NoFalseAccusation):
-    """Variant whose judge learns the committees from the honest nodes."""
+    """Variant for an `Attending` judge, which learns the committees by watching the honest nodes' engines."""
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject)

@@ -28,6 +28,7 @@ class TermArchive:
     def __init__(self, subject: Subject) -> None:
         self.terms: list[Term] = []
         self.faults: list[str] = []
+        # `_resets` has the run's whole `plan`, and in `made` the resets so far, each as (index in the plan, border).
         self._genesis, self._resets = subject.genesis, subject.resets
         # How far `follow` has come: the last block's height, and the number of resets applied.
         self._height = 0
@@ -50,6 +51,7 @@ class TermArchive:
 
     def at(self, height: int) -> Term:
         """Return the term whose validators sign the block at this height (TERM-32)."""
+        # A term's `base` is the block before its first: the previous border, or genesis.
         return next(term for term in reversed(self.terms) if term.base.number < height)
 
     def is_ended_by_reset(self, term: Term) -> bool:
@@ -77,10 +79,12 @@ class TermArchive:
     def _is_planned(self, record: TermRecord, ids: list[bytes]) -> bool:
         """Return whether the record has the seats, parameters and rules of the plan's next entry."""
         previous = self.terms[-1].record
+        # A term's index in the plan can exceed its number, since a reset skips changes that were not complete.
         plan_index = self._resets.place_of(previous.number) + 1
         if plan_index >= len(self._resets.plan):
             return False
         planned = self._resets.plan[plan_index]
+        # Parameters are inherited unless the plan changes them. Those that follow from the seats are taken as they are.
         parameters = previous.parameters | dict(planned.change.parameters)
         parameters |= {name: value for name, value in record.parameters.items() if name in _SEAT_PARAMETERS}
         seats = {ids[node]: weight for node, weight in planned.seats.items()}

@@ -65,6 +65,7 @@ class LinkModel:
         self._rates = [port_rates(model, node) for node in range(nodes)]  # (upload, download) in bits per second
         self._calendars = [Calendar() for _ in range(nodes)]
         self._delay_period = delay_period(model)
+        # The periods in which links are blocked, each with its (sender, receiver) pairs.
         self._blocked = [(shut.begin, shut.end, frozenset(shut.pairs)) for shut in plan.shut]
         self._down: list[list[tuple[int, int]]] = [[] for _ in range(nodes)]  # by node: (crash time, restart time)
         for down in plan.down:
@@ -98,8 +99,11 @@ class LinkModel:
         number = self._next_number[link]
         self._next_number[link] = number + 1
         key = self._keys[link]
+        # Draw the delay. If the model has a delay period, the link's frames within one period share a draw.
         draw = _draw(key, delay_number(key, self._delay_period, start, number), _DELAY)
         arrival = start + path_ns + max(1, self.model.delay(sender, receiver, draw))
+        # Apply random loss and reordering, whose rates are in parts per million. A reordered frame is up to `LATE_NS`
+        # late.
         noise = self._noise_at(sent_at) if self.plan.noise else _NO_NOISE
         if noise.loss_ppm and _draw(key, number, _LOSS) * MILLION >> 64 < noise.loss_ppm:
             return LOST, 0, number
@@ -115,16 +119,17 @@ class LinkModel:
             if reason := reason or self._fault_while_queued(now, sender, receiver, flight_ns, due, earliest):
                 return reason, 0, number
             begin = self._next_port_start(link, arrival - port_ns, port_ns) if is_ordered else arrival - port_ns
-            arrival = self._calendars[receiver].book(now, begin, port_ns)
+            arrival = self._calendars[receiver].book(now, begin, port_ns)  # the end of the booked time
         if is_ordered:
             arrival = self._last_arrival[link] = max(arrival, self._last_arrival[link] + 1)
+        # The arrival is now fixed, so check for faults up to that time.
         if port_ns and (reason := self._fault_while_queued(now, sender, receiver, flight_ns, due, arrival)):
             return reason, 0, number
         if reason := self._fault_on_path(now, sender, receiver, sent_at, arrival):
             return reason, 0, number
         duplicate_at = 0
         if noise.duplicate_ppm and _draw(key, number, _DUPLICATE) * MILLION >> 64 < noise.duplicate_ppm:
-            self._next_number[link] = number + 2
+            self._next_number[link] = number + 2  # the copy takes a frame number too
             duplicate_at = arrival + 1 + (_draw(key, number, _DUPLICATE_DELAY) * LATE_NS >> 64)
             if port_ns:
                 duplicate_at = self._calendars[receiver].book(now, max(arrival, duplicate_at - port_ns), port_ns)
@@ -137,6 +142,7 @@ class LinkModel:
         burst = 0
         if begin <= self._last_arrival[link]:
             begin, burst = self._last_arrival[link], self._burst_ns[link]
+            # After `BURST_NS` without a break, the link pauses for a small fraction of the burst's length.
             if burst >= BURST_NS:
                 begin, burst = begin + (burst >> PAUSE_SHIFT), 0
         self._burst_ns[link] = burst + port_ns
@@ -166,12 +172,14 @@ class LinkModel:
         return 0
 
     def _noise_at(self, time: int) -> LinkNoise:
+        """Return the rates of random faults at this time. Where periods overlap, the plan's last one applies."""
         for noise in reversed(self.plan.noise):
             if noise.begin <= time < noise.end:
                 return noise
         return _NO_NOISE
 
     def _is_blocked(self, sender: int, receiver: int, sent_at: int, arrival: int) -> bool:
+        """Return whether the link is blocked when the frame leaves or when it arrives."""
         return any(
             (begin <= sent_at < end or begin <= arrival < end) and (sender, receiver) in pairs
             for begin, end, pairs in self._blocked

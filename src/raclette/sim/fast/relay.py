@@ -5,6 +5,9 @@ by at most the *look-ahead*, the shortest delay of a message; `sim.block_relay` 
 
 The *wiring* describes the network. `block_relay.RelayArrays` documents the arrays. A block's *slot* is its serial
 number. Until all nodes have the block, it also has a *row* of per-node state. Times are in ns.
+
+`net.meta` holds the run's counters and `net.const` its constants, each indexed by names such as `HEAP_SIZE`. `net.heap`
+is the event queue, whose row 0 is the next event. The *trace* buffers past events for the run's digest.
 """
 
 from hashlib import blake2b
@@ -144,6 +147,7 @@ class RelayStorage:
         if finished is not None:
             return finished
         row = int(self.net.slots[slot, ROW])
+        # The states from HELD on mean that the node has checked the block, or has made it.
         return np.where(self.net.state[row] >= HELD, self.net.times[row], -1)
 
 
@@ -208,7 +212,7 @@ class FastRelay:
                 limit = int(storage.net.heap[0, WHEN])  # the batch ends before the next event
                 break
             self._make_room(reason)
-        columns = storage.net.out[: meta[OUT_COUNT]].T.tolist()
+        columns = storage.net.out[: meta[OUT_COUNT]].T.tolist()  # a delivery is (time, node, peer, slot)
         return Batch(int(meta[LIMIT]) if limit is None else limit, zip(*columns, strict=True))
 
     def finish(self) -> None:
@@ -241,6 +245,7 @@ class FastDraws(Draws):
         super().__init__(nodes, seed)
         self._table = tables()
         self._ahead = np.zeros((nodes, DRAWS_AHEAD), dtype=np.int64)
+        # The arguments after the seed are the range of nodes to fill, and the number of draws that each has used.
         draw_ahead(self._ahead, U64(seed & (1 << 64) - 1), 0, nodes, 0, self._table)
         # A flat memoryview yields Python integers directly, without creating numpy scalars.
         self._flat = self._ahead.data.cast("B").cast("q")
@@ -249,6 +254,6 @@ class FastDraws(Draws):
         drawn = self._drawn[node]
         self._drawn[node] = drawn + 1
         column = drawn % DRAWS_AHEAD
-        if not column and drawn:
+        if not column and drawn:  # the node has used up its batch
             draw_ahead(self._ahead, U64(self._seed & (1 << 64) - 1), node, node + 1, drawn, self._table)
         return self._flat[node * DRAWS_AHEAD + column]

@@ -3,6 +3,8 @@
 A *seat* is a unit of voting weight. A replica may own several, and all rules count seats. A *turn* is one leader's view
 or round. A *claim* is a signature with its author and the signed digest. The argument `lies` is True for a protocol
 that tolerates Byzantine replicas, and False for one that tolerates only crashes.
+
+A replica's *number* is its index in the committee. `what` names the checked certificate in a violation's message.
 """
 
 from abc import ABC, abstractmethod
@@ -86,6 +88,7 @@ def turns_of(weights: Sequence[int], *, alternate: bool) -> list[int]:
     """
     if not alternate:
         return [number for number, seats in enumerate(weights) for _ in range(seats)]
+    # In each turn, all replicas gain their seats in points. The one with most leads, and pays the total of all seats.
     points, turns = [0] * len(weights), list[int]()
     while len(turns) < sum(weights):
         for number, seats in enumerate(weights):
@@ -153,6 +156,8 @@ class Patience(Checker, ABC):
         if boots != replica.boots:
             min_doublings = max_doublings = lost_turns = 0
         if finalizes:
+            # One doubling may be undone. The count of lost turns restarts only if the timeout cannot be above the first
+            # cap.
             min_doublings = max(0, min_doublings - 1)
             lost_turns = 0 if base_ms << max_doublings <= cap_ms else lost_turns
         lost_turns += gave_up
@@ -163,29 +168,29 @@ class Patience(Checker, ABC):
         ]
         if gave_up:
             # The timeout must double if it is below the lowest possible cap, and may if it is below the highest.
-            min_doublings, max_doublings = (
-                min_doublings + (base_ms << min_doublings < cap_ms),
-                max_doublings + (base_ms << max_doublings < possible_caps[-1]),
-            )
+            if base_ms << min_doublings < cap_ms:
+                min_doublings += 1
+            if base_ms << max_doublings < possible_caps[-1]:
+                max_doublings += 1
         if delay is not None:
             # The timeouts that can give this delay. One fits if it is the doubled base, or a cap below that.
             timeouts_ms = [
                 delay // (multiple * MILLISECOND) for multiple in self.spans if not delay % (multiple * MILLISECOND)
             ]
-            fitting = [
+            possible_doublings = [
                 doublings
                 for doublings in range(min_doublings, max_doublings + 1)
                 for timeout in timeouts_ms
                 if (timeout == base_ms << doublings and timeout <= possible_caps[-1])
                 or (timeout < base_ms << doublings and timeout in possible_caps)
             ]
-            if not fitting:
+            if not possible_doublings:
                 delay_ms = delay // MILLISECOND
                 expected = f"{min_doublings} to {max_doublings} doublings of {base_ms} ms, at most {possible_caps[-1]}"
                 raise Violation(
                     "patience", f"{replica.name} waits {delay_ms} ms for a leader: {expected}", replica.number
                 )
-            min_doublings, max_doublings = fitting[0], fitting[-1]
+            min_doublings, max_doublings = possible_doublings[0], possible_doublings[-1]
         self._known[replica.place] = replica.boots, min_doublings, max_doublings, lost_turns
 
 

@@ -66,7 +66,7 @@ class FalseHistory(Liar):
         chain = self.node.chain
         if request.locator[0] in self._invented_tips:  # the requester's newest header is an invented one
             return self._invent_headers(self._invented_tips[request.locator[0]], request.count)
-        honest = serve_headers(chain, request, first=chain.first).items
+        honest = serve_headers(chain, request, first=chain.first).items  # blocks below `first` are pruned
         items = [(header, certificate if self._includes_certificate(header) else b"") for header, certificate in honest]
         if not self._random.chance(self._percent, 100):
             return items
@@ -99,7 +99,7 @@ class FalseHistory(Liar):
             )
             items.append((parent, b""))
         if items:
-            keep(self._invented_tips, parent.hash, parent, RUNS_MAX)
+            keep(self._invented_tips, parent.hash, parent, RUNS_MAX)  # evicts the oldest beyond the limit
         return items
 
 

@@ -3,6 +3,9 @@
 A node that acknowledges a transaction *promises* to get it executed or to report its drop (REP-5 in
 spec/repetition.md). These clients do not resend a promised transaction. If the node loses it, `missing` keeps reporting
 it and the run fails.
+
+An *attempt* is a member's transaction that the chain may refuse; it is offered only once. Payments and the election's
+transactions are *required*: they must be executed.
 """
 
 from collections import Counter
@@ -95,6 +98,7 @@ class UsageClients:
         if host is not None and not self._is_promised(order):
             order.node = host.index + 1
             self._submit(order, host)
+        # Retry if no honest node runs, or if this node's final chain has not used the order's nonce yet.
         if host is None or self._next_nonces(self._subject.view_of(host).finalized)[order.transaction.sender] <= (
             order.transaction.nonce or 0
         ):
@@ -126,6 +130,7 @@ class UsageClients:
         return next((host for host in candidates if host.honest and host.alive), None)
 
     def _submit(self, order: _Order, host: Host) -> None:
+        """Submit the order to this node. `observe` learns of its acknowledgement."""
         transaction = order.transaction
 
         def submit(now: int) -> tuple[HostEffect, ...]:
@@ -137,7 +142,7 @@ class UsageClients:
             return (*effects, Noted(_ACKNOWLEDGED, {"raw": transaction.raw.hex()}))
 
         self._world.note(host.index, "submit", {"transaction": transaction.hash.hex()[:12], "attempt": 1})
-        host.request(submit)
+        host.request(submit)  # absorbs a refusal, and does nothing if the node is down or paused
 
     def _is_promised(self, order: _Order) -> bool:
         """Return whether the node that has acknowledged the order is still responsible for it."""
@@ -172,6 +177,7 @@ class UsageClients:
 
     def _is_step_over(self, step: tuple[bytes, ...], final: Header) -> bool:
         """Return whether the step's transactions are final. An empty step ends at the election's deadline."""
+        # `DEADLINE_S` counts from `EPOCH_S`, the timestamp at which a simulation begins.
         return set(step) <= set(self._executed(final)) if step else final.timestamp >= EPOCH_S + DEADLINE_S
 
     def _executed(self, head: Header) -> Iterable[bytes]:
@@ -180,7 +186,7 @@ class UsageClients:
         return (raw for block in branch for raw in block.transactions if raw in self._orders)
 
     def _next_nonces(self, head: Header) -> Counter[bytes]:
-        """Return each client's next nonce after this block."""
+        """Return each client's next nonce after this block, which is the number of its executed transactions."""
         return Counter(self._orders[raw].transaction.sender for raw in self._executed(head))
 
     def sent(self, raw: bytes) -> bool:

@@ -125,7 +125,7 @@ def _simpler_return(original: Return) -> Iterator[Return]:
     for index, fault in enumerate(original.wrongs):
         rest = (*original.wrongs[:index], *original.wrongs[index + 1 :])
         yield replace(original, wrongs=rest)
-        if fault.lasting:
+        if fault.lasting:  # the peer repeats it; try a single occurrence
             yield replace(
                 original,
                 wrongs=(*original.wrongs[:index], replace(fault, lasting=False), *original.wrongs[index + 1 :]),
@@ -140,6 +140,7 @@ def _simpler_return(original: Return) -> Iterator[Return]:
 def _check_return(entry: Return, path: str) -> None:
     if entry.absence not in ABSENCES:
         raise ConfigError(f"{path}.absence: {entry.absence!r}; accepted are {', '.join(ABSENCES)}")
+    # A fault's `answer` is the kind of frame that it corrupts, and its `way` the kind of corruption.
     for index, fault in enumerate(entry.wrongs):
         if fault.answer not in KINDS:
             raise ConfigError(f"{path}.wrongs.{index}.answer: {fault.answer!r}; accepted are {', '.join(KINDS)}")

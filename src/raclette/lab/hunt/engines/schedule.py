@@ -58,6 +58,7 @@ class EngineSchedule(Schedule):
     silent_end: bool = False
     keeps_lying: bool = False
     absent_end: tuple[int, ...] = ()
+    # The metadata gives the JSON codec the step classes by name.
     steps: tuple[Step, ...] = field(default=(), metadata={codec.FAMILY: STEPS})
     parts_field = "steps"
 
@@ -109,6 +110,7 @@ class EngineSchedule(Schedule):
             yield replace(self, absent_end=kept)
         if self.nodes > 4 and not self.twins and not self.observers and not self.absent_end:
             yield from self._with_nodes(self.nodes - 1)
+        # End the faults just after the last step begins, or halve the time that follows it.
         last_step_at = max((step.at for step in self.steps), default=0)
         for duration in (last_step_at + 1, last_step_at + (self.duration - last_step_at) // 2):
             if 0 < duration < self.duration:
@@ -116,7 +118,7 @@ class EngineSchedule(Schedule):
         yield from self.with_one_simpler(simpler_steps)
 
     def _misbehaves(self, liar: int) -> bool:
-        """Return whether a step needs this replica to be Byzantine."""
+        """Return whether a step needs this replica to be Byzantine: it lies, or restarts with a wiped disk."""
         return any(
             getattr(step, "place", None) == liar
             and (isinstance(step, Lie | Unsolicited | Plan) or getattr(step, "wipe", False))
@@ -130,7 +132,8 @@ class EngineSchedule(Schedule):
             yield replace(self, nodes=nodes, steps=tuple(_without_place(step, removed) for step in self.steps))
 
     def name_of(self, place: int) -> str:
-        return replica_name(place, dict(enumerate(self.twins, self.nodes)).get(place))
+        twin_number_at = dict(enumerate(self.twins, start=self.nodes))
+        return replica_name(place, twin_number_at.get(place))
 
     def describe(self) -> list[str]:
         lines = [
@@ -166,14 +169,14 @@ class EngineSchedule(Schedule):
             ]
             if any(not isinstance(place, int) or not 0 <= place < self.places for place in named):
                 raise ConfigError(f"{path}.steps.{number}: unknown replica; use numbers from 0 to {self.places - 1}")
-            groups = getattr(step, "groups", None)
+            groups = getattr(step, "groups", None)  # of a partition: the side of each place
             if groups is not None and len(groups) < self.places:
                 raise ConfigError(
                     f"{path}.steps.{number}.groups: too short; give a group for each of the {self.places} replicas"
                 )
 
 
-# Fields of steps that name one place, and those that name several.
+# Fields of steps that name one place, and those that name several. A step class has only some of them.
 _PLACE_FIELDS = ("place", "sender", "receiver", "alone", "late")
 _PLACE_LIST_FIELDS = ("to", "deaf", "fooled")
 
@@ -194,8 +197,10 @@ def _without_place(step: Step, removed: int) -> Step:
 
 def simpler_steps(step: Step) -> Iterator[Step]:
     """Yield smaller forms of one step."""
+    # All steps but these have a duration, `lasting`.
     if not isinstance(step, Submit | MessageFault | RoundCut | PhaseCut | Unsolicited) and step.lasting > 1:
         yield replace(step, lasting=step.lasting // 2)
+    # `deaf` are the places that lose messages, `fooled` those that get a lie; `low` and `high` bound a delay in ms.
     match step:
         case KindLoss(kinds=kinds, deaf=deaf) | PhaseCut(kinds=kinds, deaf=deaf):
             if len(kinds) > 1:

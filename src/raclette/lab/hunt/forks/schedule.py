@@ -50,7 +50,7 @@ def committee_of(protocol: str, nodes: int, weights: Sequence[int]) -> Committee
     model = find_protocol(protocol).parameters
     if not issubclass(model, Parameters):
         raise ConfigError(f"{protocol} is not built on the kit; the tactic `forks` works only with kit protocols")
-    return parse_parameters(model, parameters_of(protocol, nodes, weights)).committee(0)
+    return parse_parameters(model, parameters_of(protocol, nodes, weights)).committee(chain_id=0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,6 +185,7 @@ class ForkSchedule(Schedule):
     decides: int = 1
     liar: int = NO_LIAR
     hides: bool = False
+    # The metadata gives the JSON codec the step classes by name.
     steps: tuple[Step, ...] = field(default=(), metadata={codec.FAMILY: STEPS})
     nodes: int = NODES
     weights: tuple[int, ...] = ()
@@ -236,12 +237,12 @@ class ForkSchedule(Schedule):
             raise ConfigError(f"{path}.nodes: {self.nodes}; accepted are 2 to {NODES_MAX}")
         if not NO_LIAR <= self.liar < self.nodes:
             raise ConfigError(f"{path}.liar: {self.liar}; accepted are 0 to {self.nodes - 1}, and {NO_LIAR} for none")
-        committee_of(self.protocol, self.nodes, self.weights)
+        committee_of(self.protocol, self.nodes, self.weights)  # raises ConfigError for an invalid committee
         for number, step in enumerate(self.steps):
             self._check_step(step, f"{path}.steps.{number}")
 
     def _check_step(self, step: Step, path: str) -> None:
-        messages = profile_of(find_protocol(self.protocol)).messages
+        messages = profile_of(find_protocol(self.protocol)).messages  # message classes by phase
         if not {*step.places, *(step.senders if isinstance(step, Delay) else ())} <= set(range(self.nodes)):
             raise ConfigError(f"{path}: the step names an unknown replica; places are 0 to {self.nodes - 1}")
         if isinstance(step, Restart) and step.round == DECISION:

@@ -98,8 +98,10 @@ class Order:
         fees = [self.tip, self.cap] if self.envelope >= DYNAMIC_FEE else [self.cap]
         body: list[Plain] = [nonce, *fees, self.gas, bytes.fromhex(self.to), self.value, self.payload]
         if self.envelope != LEGACY:
-            slots = [[bytes.fromhex(address), [slot.to_bytes(32) for slot in slots]] for address, *slots in self.access]
-            body = [self.chain, *body, slots]
+            access_list = [
+                [bytes.fromhex(address), [slot.to_bytes(32) for slot in slots]] for address, *slots in self.access
+            ]
+            body = [self.chain, *body, access_list]
         if self.envelope == SET_CODE:
             body.append([_sign_grant(*grant) for grant in self.lent])
         type_prefix = bytes([self.envelope]) if self.envelope else b""

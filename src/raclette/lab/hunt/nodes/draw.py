@@ -39,6 +39,7 @@ from raclette.sim.models import internet_2019
 from raclette.sim.settings import ALL_NODES, Setting
 from raclette.sim.topology import make_topology
 
+# Ids of independent random sequences, so that a change to one draw does not shift the others.
 _STREAM, _STREAM_LEDGER, _STREAM_IDLE, _STREAM_HASTY, _STREAM_THIN = 103, 105, 109, 131, 254
 PERIOD_MIN_NS, PERIOD_MAX_NS = 2 * SECOND, 6 * SECOND
 # In a protocol that rotates, the fault period spans two or three committees, and each fault is shorter than the time
@@ -87,6 +88,7 @@ def draw_config(protocol: str, seed: int) -> NodeSchedule:
 
 def draw_network(protocol: str, seed: int, *, small: bool = False) -> SimConfig:
     """Draw nodes, liars, clients and short faults. A `small` run has few of each, so that more can be added to it."""
+    # The `entry` declares the protocol's traits. The `adapter` draws its parameters and fits a run to its limits.
     entry, adapter = find_protocol(protocol), find_adapter(protocol)
     random = Random(seed, _STREAM)
     features = [feature for feature in _FEATURES if random.chance(1, 2)]
@@ -134,16 +136,20 @@ def _with_thin_relay(config: SimConfig) -> SimConfig:
     if not random.chance(1, THIN_ONE_IN):
         return config
     # Only node 0 is named, since a tactic may reduce the number of nodes afterwards.
+    # A node relays to all peers only while at most `flood_max` validators are connected, so 0 makes it relay thinly.
     thin = Setting("flood_max", 0, ALL_NODES)
-    mixed = (thin, Setting("flood_max", FLOOD_MAX, node=0)), (Setting("flood_max", 0, node=0),)
+    all_but_one_thin = (thin, Setting("flood_max", FLOOD_MAX, node=0))
+    only_one_thin = (Setting("flood_max", 0, node=0),)
+    mixed = (all_but_one_thin, only_one_thin)
     return replace(config, settings=(*config.settings, *((thin,) if random.chance(3, 4) else random.choice(mixed))))
 
 
 def fitted_to_slots(config: SimConfig) -> SimConfig:
     """Return the run with a network, clock skews and a time to settle that suit a clocked protocol's slots."""
     slots = slots_of(config.protocol)
-    if slots is None:
+    if slots is None:  # the protocol's rounds do not follow the clock
         return config
+    # Keep the drawn network if the slots allow for its delay; otherwise take the slowest that they do allow for.
     hop_ms = min(slots.hop_ms_max, _HOP_MS[str(config.network)])
     return replace(
         config,
@@ -209,6 +215,7 @@ def _with_idle_blocks(config: SimConfig) -> SimConfig:
     parameters = {**config.parameters, "idle_interval_ms": interval}
     if "mine_empty" in find_protocol(config.protocol).parameters.model_fields:
         parameters["mine_empty"] = False
+    # The checker lets an idle block be up to `TROUBLED_NS` late. `quiet_from` is the time when the last fault ends.
     fault_free_ns = interval * MILLISECOND + TROUBLED_NS + SECOND
     return replace(
         config, parameters=parameters, duration=max(config.duration, quiet_from(config.faults)) + fault_free_ns
@@ -238,12 +245,14 @@ def _is_custom(protocol: str) -> bool:
 
 def _may_have_observer(protocol: str, nodes: int, liars: Mapping[int, LiarSpec]) -> bool:
     """Return whether the last node can be an observer with the Byzantine nodes still tolerated."""
-    if _is_custom(protocol) and too_many(protocol, liars, nodes - 1, ()):
+    if _is_custom(protocol) and too_many(protocol, liars, voters=nodes - 1, power=()):
         return False
+    # The other nodes must be at least four voters, of which less than a third lie.
     return nodes > 4 and nodes - 1 not in liars and len(liars) <= (nodes - 2) // 3
 
 
 def _draw_faults(period: FaultPeriod, count_max: int = FAULTS_MAX) -> tuple[Fault, ...]:
+    """Draw faults from a random subset of the kinds. A disk may be wiped only if that is the sole fault."""
     random = period.random
     kinds = [kind for kind in FAULT_GENERATORS if random.chance(1, 2)]
     if not kinds:
@@ -266,7 +275,7 @@ def _draw_liars(random: Random, protocol: str, nodes: int) -> dict[int, LiarSpec
     if find_protocol(protocol).enrolls or _is_custom(protocol):
         # The one-third bound does not hold for stake-weighted or custom protocols, which declare their own.
         tolerated_liars = max(
-            (count for count in range(nodes) if not too_many(protocol, range(count), nodes, ())), default=0
+            (count for count in range(nodes) if not too_many(protocol, range(count), nodes, power=())), default=0
         )
     if not tolerated_liars or random.chance(1, 3):
         return {}
@@ -302,7 +311,7 @@ def are_honest_nodes_connected(topology: str, degree: int, nodes: int, seed: int
     graph = make_topology(topology, nodes, seed, degree, internet_2019().degree_per_1000)
     honest = [node for node in range(nodes) if node not in liars]
     reached = honest[:1]
-    for node in reached:
+    for node in reached:  # breadth first: the list grows during the loop
         reached += [peer for peer in graph[node] if peer in honest and peer not in reached]
     return len(reached) == len(honest)
 

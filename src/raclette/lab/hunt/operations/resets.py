@@ -60,7 +60,8 @@ def _draw_change(config: SimConfig, random: Random, at: int, lost: Collection[in
     """Draw a change to honest validators, none of which is `lost`."""
     before, honest = seats_by_term(config)[-1], [node for node in _surviving_nodes(config) if node not in lost]
     surviving_seats = {node: weight for node, weight in before.items() if node in honest} or {honest[0]: 1}
-    return change_between(before, random.choice(NEXT_SEATS_DRAWS)(random, surviving_seats, honest), at)
+    draw_next_seats = random.choice(NEXT_SEATS_DRAWS)  # one kind of change, such as adding a validator
+    return change_between(before, draw_next_seats(random, surviving_seats, honest), at)
 
 
 def _is_quorum_of_any_term(config: SimConfig, survivors: list[int]) -> bool:
@@ -78,7 +79,8 @@ def _with_reset(config: SimConfig, random: Random, at: int) -> SimConfig:
     term could go on and split the chain.
     """
     remaining = _surviving_nodes(config)
-    lost = sorted(random.sample(remaining, min(random.choice((0, 1, 2, 2)), max(0, len(remaining) - 2))))
+    lost_count = min(random.choice((0, 1, 2, 2)), max(0, len(remaining) - 2))  # never lose the last two
+    lost = sorted(random.sample(remaining, lost_count))
     survivors = [node for node in remaining if node not in lost]
     late: tuple[tuple[int, int], ...] = ()  # (node, delay in ns)
     if not (config.liars or _is_quorum_of_any_term(config, survivors)) and random.chance(3, 4):

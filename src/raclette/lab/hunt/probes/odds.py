@@ -11,12 +11,15 @@ changes the run of a seed. Stored replays do not depend on them.
   that is no vote, such as a view change. *Seats* are voting weight.
 - A *target*, or forbidden block, is one for which the victim's vote would break a lemma.
 - A *scalar* field is a number, hash or header; the other fields are *proofs*.
+- The words with the *lowest numbers* have the least sum of integer fields. Among view changes, these mostly report an
+  old lock or none, which restricts the next proposal least.
 """
 
 from collections.abc import Mapping
 from typing import Literal, NamedTuple, TypeAlias
 
-# The links on which the messages of a phase are delayed.
+# The links on which the messages of a phase are delayed: those to all replicas, to all but one, to a random subset,
+# from one sender, or links that are drawn one by one.
 Cut: TypeAlias = Literal["to_all", "to_most", "to_some", "from_one", "links"]
 # What a probe does to its victim. "deliver" hands it honest messages that are in flight.
 Action: TypeAlias = Literal["deliver", "timer", "restart", "lie", "certificate"]
@@ -42,6 +45,7 @@ class Odds(NamedTuple):
     faulty_rounds: tuple[int, ...] = (3, 4, 5, 6)
     # A contended walk delays mainly votes, so that its rounds leave quorums behind, but no decision.
     contended_percent: int = 60
+    # Its probabilities of delaying a phase, by the kind of word.
     contended_proposal_percents: tuple[int, ...] = (0, 10, 40)
     contended_first_vote_percents: tuple[int, ...] = (60, 85)
     contended_later_vote_percent: int = 90
@@ -62,7 +66,7 @@ class Odds(NamedTuple):
     first_vote_cuts: Mapping[Cut, int] = {"to_all": 6, "to_most": 4, "to_some": 4, "from_one": 1, "links": 1}
     later_vote_cuts: Mapping[Cut, int] = {"to_all": 12, "to_most": 2, "to_some": 1, "links": 1}
     report_cuts: Mapping[Cut, int] = {"to_most": 1, "to_some": 1, "from_one": 3, "links": 1}
-    # A link belongs to the cut "links".
+    # Under the cut "links", a given link is delayed.
     cut_link_percent: int = 30
     # At a round's first stall, the next leader proposes before a quorum has timed out.
     early_proposal_percent: int = 40
@@ -200,6 +204,7 @@ class Odds(NamedTuple):
     own_item_percent: int = 85
     # A shortened tuple keeps the items with the lowest numbers.
     keep_lowest_percent: int = 60
+    # What restores a shortened tuple's length: nothing, copies of the kept items, or other authors' words.
     paddings: Mapping[str, int] = {"none": 3, "repeated": 3, "unrelated": 4}
     # Unrelated padding has each author's word with the lowest numbers.
     lowest_padding_percent: int = 50

@@ -119,6 +119,7 @@ class TermSchedule(EngineSchedule):
 
     founders: tuple[int, ...] = ()
     last: tuple[int, ...] = ()
+    # The metadata gives the JSON codec the step classes by name.
     changes: tuple[TermStep, ...] = field(default=(), metadata={codec.FAMILY: TERM_STEPS})
 
     @property
@@ -142,17 +143,17 @@ class TermSchedule(EngineSchedule):
 
     def check(self, path: str) -> None:
         super().check(path)
-        sets = {"founders": self.founders, "last": self.last}
+        seats_by_key = {"founders": self.founders, "last": self.last}
         for number, step in enumerate(self.changes):
             for key, accepted in _CHOICES.items():
-                if (name := getattr(step, key, accepted[0])) not in accepted:
+                if (name := getattr(step, key, accepted[0])) not in accepted:  # a step without the field passes
                     raise ConfigError(f"{path}.changes.{number}.{key}: {name!r}; {accepted_are(name, accepted)}")
             places = (*step.approvers, *step.shown) if isinstance(step, Change) else (getattr(step, "place", 0),)
             if not all(FIRST <= place < self.places for place in places):
                 raise ConfigError(f"{path}.changes.{number}: unknown replica; places are 0 to {self.places - 1}")
             if isinstance(step, Change):
-                sets[f"changes.{number}.seats"] = step.seats
-        for key, seats in sets.items():
+                seats_by_key[f"changes.{number}.seats"] = step.seats
+        for key, seats in seats_by_key.items():
             if len(seats) != self.nodes or min(seats) < 0 or not any(seats):
                 accepted_seats = f"a weight of 0 or more for each of the {self.nodes} nodes, at least one above 0"
                 raise ConfigError(f"{path}.{key}: {list(seats)}; give {accepted_seats}")

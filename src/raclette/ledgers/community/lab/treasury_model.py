@@ -36,7 +36,7 @@ _ACTION_PATTERNS = (
     f"claim {_ADDRESS} 0x[0-9a-f]{{66}}",
 )
 _ROLE_CHANGE_PATTERN = f"(grant|revoke) [a-z,]+( {_ADDRESS}){{1,200}}"
-_PREFIX = b"\xc0" + b"treasury".ljust(32, b"\x00")
+_PREFIX = b"\xc0" + b"treasury".ljust(32, b"\x00")  # of the treasury's keys in the state
 
 
 class Invitation(NamedTuple):
@@ -105,6 +105,7 @@ class TreasuryRules(CommunityModel):
         self.balances |= alloc
         self.supply = sum(alloc.values())
         founders = alloc.keys() - {RESERVE}
+        # Role -> its accounts. The role "send" makes an account a member. In genesis, "alloc" stands for all founders.
         self.holders = {
             role: set(founders) if granted == "alloc" else {bytes.fromhex(text[2:]) for text in granted}
             for role, granted in setting.parameters.get("permissions", {}).items()
@@ -187,7 +188,7 @@ class TreasuryRules(CommunityModel):
         match _parse_command(order):
             case ["pay" | "other"]:
                 conditions |= member | {"to-member": not order.value or self.has("send", to)}
-            case ["withdraw"]:
+            case ["withdraw"]:  # a payment to the reserve, which takes money out of circulation
                 conditions |= member | {"treasurer": self.has("issue", sender)}
             case ["issue", amount]:
                 conditions |= member | {"treasurer": self.has("issue", sender), "covered": amount <= reserve}
@@ -198,6 +199,7 @@ class TreasuryRules(CommunityModel):
                 )
             case ["revoke", roles, *subjects]:
                 conditions |= admin | {"restricted": set(roles.split(",")) <= self.holders.keys()}
+                # No administrator revokes its own role.
                 conditions["other-admin"] = "admin" not in roles or sender not in subjects
             case ["invite", _, 0, *tickets]:  # the expiry 0 withdraws tickets (TRE-12)
                 conditions |= admin | {"open": any(map(self.is_open, tickets))}
@@ -214,7 +216,7 @@ class TreasuryRules(CommunityModel):
                     "listed": old in self.listed,
                     "new": self.status(new) == "new",
                 }
-            case ["refuse"]:
+            case ["refuse"]:  # the old key vetoes its account's recovery
                 conditions["record"] = sender in self.recoveries
             case ["cancel", old]:
                 conditions |= admin | {"record": old in self.recoveries}
@@ -230,7 +232,7 @@ class TreasuryRules(CommunityModel):
         return _first_unmet(conditions)
 
     def _claim_conditions(self, old: bytes) -> dict[str, bool]:
-        """Return the conditions of an open recovery's claim, under the reason codes that the query shows."""
+        """Return the conditions of an open recovery's claim. The query shows an unmet one's key as the obstacle."""
         recovery = self.recoveries[old]
         return {
             "proposer-revoked": self.has("admin", recovery.proposer),
@@ -262,6 +264,7 @@ class TreasuryRules(CommunityModel):
     def settle(self) -> set[int]:
         """Recheck and apply the block's changes of permissions, then its actions; return the indices that fail."""
         failed = set()
+        # The sort is stable, so each of the two groups keeps the block's order.
         for index, order in sorted(enumerate(self.included), key=lambda pair: pair[1].to != PERMISSIONS.hex()):
             unmet = None
             if order.to == PERMISSIONS.hex():
@@ -289,6 +292,7 @@ class TreasuryRules(CommunityModel):
             case ["issue", amount]:
                 self._move(RESERVE, sender, amount)
             case ["invite", amount, until, *tickets]:
+                # The expiry 0 affects only open tickets.
                 changed = [ticket for ticket in tickets if until or self.is_open(ticket)]
                 self.invitations |= dict.fromkeys(changed, Invitation(sender, until, amount))
             case ["join", new]:
@@ -307,12 +311,12 @@ class TreasuryRules(CommunityModel):
                 del self.recoveries[old]
                 self._move(old, sender, self.balances.get(old, 0))
                 self.listed[self.listed.index(old)] = sender
-                if old in self.registers.names:
+                if old in self.registers.names:  # the member's name moves too
                     self.registers.names[sender] = self.registers.names.pop(old)
                 self._retire(old, sender)
 
     def _move(self, source: bytes, target: bytes, amount: int) -> None:
-        self.pay(source, -amount)
+        self.pay(source, -amount)  # `pay` adds to a balance
         self.pay(target, amount)
 
     def _retire(self, old: bytes, new: bytes) -> None:
@@ -350,6 +354,7 @@ class TreasuryRules(CommunityModel):
         old = self.predecessors.get(account, account) if self.status(account) == "new" else account
         closed_json = {"open": False, "old": _address_text(old), "name": self.registers.names.get(old)}
         recovery = self.recoveries.get(old)
+        # The recovery is closed if it is gone, the old key has been used since, or it now names another new account.
         if recovery is None or recovery.nonce != self.next_nonce(old) or account not in (old, recovery.new):
             return None if account == old else closed_json
         parties = {"new": _address_text(recovery.new), "proposer": _address_text(recovery.proposer)}

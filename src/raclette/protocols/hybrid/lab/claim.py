@@ -70,10 +70,15 @@ class AssumptionMonitor(Checker):
         return not self.broken
 
     def head_of(self, replica: Replica) -> Branch:
-        """Return the replica's snail branch, as the reference model evaluates it."""
+        """Return the replica's snail head, as the reference model evaluates it.
+
+        A `Branch` is a snail block with the state that follows from it. `at(height)` returns an ancestor, and `stable`
+        is the highest stable one. `days` has the committees from day 1 on, and `ends` an entry for each ended day.
+        """
         return self.reference.head_of(replica.engine, replica.world.parameters)
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        """Record the log blocks that the replica received or published in this event, then check the assumptions."""
         if isinstance(event, Received) and isinstance(event.message, Logged):  # a log block with its proof
             self._note_received(replica, event.message.header.number)
         elif isinstance(event, BlockReceived) and event.certificate:
@@ -126,18 +131,21 @@ class AssumptionMonitor(Checker):
         if not stable.number:
             return
         self._stable[replica.place] = stable
-        for other in replica.world.alive:
+        for other in replica.world.alive:  # the honest replicas that are up
             theirs = self.head_of(other).stable
             if theirs.number >= stable.number and theirs.at(stable.number) is not stable:
                 detail = f"{replica.name} and {other.name} disagree about the stable snail block {stable.number}"
                 self._note_broken("unstable", detail)
 
     def _check_deliveries(self, replica: Replica, head: Branch) -> None:
-        """Check that published blocks reached this replica in time, and that no replica lags far behind."""
+        """Check that published blocks reached this replica in time, and that no replica lags far behind.
+
+        A failure is only noted in `_late_delivery`. It breaks an assumption once a day is closed by force.
+        """
         if self._late_delivery:
             return
         patience: int = replica.world.parameters["patience"]
-        honest = replica.world.replicas
+        honest = replica.world.replicas  # without the liars, unlike `instances`
         final_height = replica.height
         highest_received = self._highest_received.get(replica.place, 0)
         for block_hash, (number, published_at) in list(self._published.items()):
@@ -179,9 +187,9 @@ class AssumptionMonitor(Checker):
         patience, day = replica.world.parameters["patience"], len(stable.ends)
         if patience >= new_depths()["patience"]:
             return
-        last = islice(stable.at(stable.cut_height(day) + patience).downwards(), patience)
+        cut_to_closing = islice(stable.at(stable.cut_height(day) + patience).downwards(), patience)
         # A snail block's `claim` is the record that names its miner.
-        if honest.isdisjoint(branch.body.claim.node_id for branch in last if branch.body is not None):
+        if honest.isdisjoint(branch.body.claim.node_id for branch in cut_to_closing if branch.body is not None):
             self._note_broken(
                 "run", f"a day was closed by force after liars had mined {patience} snail blocks in a row"
             )

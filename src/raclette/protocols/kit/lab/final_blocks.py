@@ -72,17 +72,17 @@ class RecordedFinalBlock(FinalBlock):
         self, *kinds: type[WordT], where: Callable[[WordT], bool] | None = None, **fields: object
     ) -> list[WordT]:
         """Return the replica's words of these classes (default: all) that have these `fields` and satisfy `where`."""
-        classes = self._history.declared(kinds)
+        classes = self._history.declared(kinds)  # raises Misuse for a class that the protocol lacks
         candidates = [word for word in self._words.of_round(fields.get("round")) if type(word) in classes]
         return self._history.select("received", candidates, kinds, where, fields)
 
     def has_quorum(self, words: Iterable[Word], seats: int | None = None) -> bool:
         """Return whether the signers of one statement among the words have a quorum, or `seats`, of voting weight."""
         history = self._history
-        senders: dict[bytes, set[bytes]] = {}
+        signers_by_digest: dict[bytes, set[bytes]] = {}
         for word in words:
-            senders.setdefault(word.claim.digest, set()).add(word.sender)
-        heaviest = max(map(history.weigh, senders.values()), default=0)
+            signers_by_digest.setdefault(word.claim.digest, set()).add(word.sender)
+        heaviest = max(map(history.weigh, signers_by_digest.values()), default=0)
         needed = history.committee.quorum if seats is None else seats
         if history.answers is not None:
             history.answers.append(f"has_quorum: equal words of {heaviest} seats, {needed} needed")

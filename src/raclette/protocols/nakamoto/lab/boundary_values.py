@@ -156,6 +156,8 @@ def _check_finality(case: Case, parameters: Any, random: Random) -> None:
             apply_to_chain(chain, effect)
             if isinstance(effect, Finalize):
                 final = chain.finalized.number
+        # Of the blocks that are deep enough, those of the required age may be final. They must be final once they are
+        # older by an eighth and by the gap between two blocks.
         deep = [height for height in range(number - depth + 1) if height >= 0]
         final_max = max((height for height in deep if received_at[height] <= now - required_age_ns), default=0)
         final_min = max(

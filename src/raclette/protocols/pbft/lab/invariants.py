@@ -119,6 +119,7 @@ class Recall(Checker):
         if not isinstance(event, Started) or not replica.honest or replica.place not in self._prepares:
             return
         core, (view, height) = replica.engine.core, self._prepares[replica.place]
+        # In the view of that PREPARE, the replica must still have the vote, unless its height has become final.
         if core.view < view or (core.view == view and height > core.final.number and height not in core.voted):
             detail = f"{replica.name} restarts without its PREPARE for view {view}, height {height}"
             raise Violation("equivocation", detail, replica.number)
@@ -150,15 +151,17 @@ class NewViews(Checker):
         if not core.active or new_view.view != core.view:
             return  # while changing views, the current one's proof was already checked
         self.seen[replica.place] = new_view
-        world, senders = replica.world, [one.sender for one in new_view.view_changes if one.view == new_view.view]
+        world = replica.world
+        senders = [change.sender for change in new_view.view_changes if change.view == new_view.view]
         if not is_quorum(world, senders):
             detail = f"entered view {new_view.view} by the word of {weigh(world, senders)} of {sum(weights_of(world))}"
             raise Violation("view-quorum", f"{replica.name} {detail}", replica.number)
         prepared = [change.prepared for change in new_view.view_changes if change.prepared is not None]
         best, genesis = max(prepared, key=lambda one: (one.view, one.height), default=None), core.chain.genesis
         expected = (best.height, best.block_hash) if best is not None else (genesis.number, genesis.hash)
-        is_final = core.base_height <= core.final.number
-        if (core.base_height, core.base_hash) != expected and not (is_final and core.base_height > expected[0]):
+        expected_height, _ = expected
+        is_higher_final_base = core.base_height <= core.final.number and core.base_height > expected_height
+        if (core.base_height, core.base_hash) != expected and not is_higher_final_base:
             detail = f"starts view {new_view.view} from height {core.base_height}, prepared is height {expected[0]}"
             raise Violation("view-base", f"{replica.name} {detail}", replica.number)
 
@@ -217,8 +220,10 @@ class MarksDue(Checker):
         self._was_wanted[replica.place] = core.frame.wanted(core.final)
 
     def _check_restart(self, replica: Replica, now: int) -> None:
+        """Record that the view timer is set, and fail if this restart puts off a marked block."""
         core = replica.engine.core
-        before, self._timer_view[replica.place] = self._timer_view.get(replica.place), (core.view, core.active)
+        before = self._timer_view.get(replica.place)
+        self._timer_view[replica.place] = (core.view, core.active)
         final, frame = core.final, core.frame
         # A running timer is restarted in the same view, and the last final block has no mark.
         restarts_after_unmarked = before == (core.view, core.active) and (final.mix_hash, final.nonce) == UNMARKED
@@ -244,11 +249,12 @@ class Company(Checker):
         if not core.view_changes:
             return
         leaving = [sender for sender, one in core.view_changes.items() if one.view > core.view and sender != core.me]
-        if leaving and (ahead := weigh(replica.world, leaving)) > faults_of(sum(weights_of(replica.world))):
-            detail = f"{replica.name} stays in view {core.view}, which others with {ahead} seats have left"
+        if leaving and (leaving_seats := weigh(replica.world, leaving)) > faults_of(sum(weights_of(replica.world))):
+            detail = f"{replica.name} stays in view {core.view}, which others with {leaving_seats} seats have left"
             raise Violation("left-behind", detail, replica.number)
 
     def _check_chain(self, replica: Replica) -> None:
+        """Check that the replica's PREPAREs between its final block and its tip are for blocks on that path."""
         core = replica.engine.core
         ancestor = core.tip if core.active else None
         while ancestor is not None and ancestor.number > core.final.number:
@@ -265,7 +271,7 @@ def sizes(engine: PbftEngine) -> Iterable[tuple[str, int, int]]:
     """Return (name, size, limit) of each collection of the engine, for the checker of bounded memory."""
     core, checkpoints = engine.core, engine.checkpoints
     n, window, votes = len(core.committee.ids), core.parameters.window, 0
-    for slot in core.slots.values():
+    for slot in core.slots.values():  # the message log, with one slot for each height
         votes += len(slot.prepares) + len(slot.commits)
     return (
         ("pbft.slots", len(core.slots), window),
@@ -285,9 +291,9 @@ def views_max(parameters: Parameters, seats: int, calm_ns: int) -> int:
     It adds the timeout's doublings up to its cap, the views within the `calm_ns` that the network needs to recover, f
     faulty primaries, and three views: one under way, one entered out of step, and one that decides.
     """
-    ratio = -(-parameters.view_timeout_cap_ms // parameters.view_timeout_ms)
+    cap_over_base = -(-parameters.view_timeout_cap_ms // parameters.view_timeout_ms)
     during_recovery = -(-calm_ns // (parameters.view_timeout_cap_ms * MILLISECOND))
-    doublings = (ratio - 1).bit_length()  # log2, rounded up
+    doublings = (cap_over_base - 1).bit_length()  # log2, rounded up
     return doublings + during_recovery + faults_of(seats) + 3
 
 
@@ -296,6 +302,7 @@ def logged_vote(engine: PbftEngine, message: Message) -> Vote | None:
     vote, core = message.vote if isinstance(message, PrePrepare) else message, engine.core
     if not isinstance(vote, (Prepare, Commit)) or core.me is None:
         return None
+    # `low` is the low watermark, and the high one is `window` blocks above it.
     return vote if vote.sender != core.me and 0 < vote.height - core.low <= core.parameters.window else None
 
 

@@ -44,7 +44,7 @@ def _leave_and_vote_dummy(self: Voting, certificate: Certificate, me: int) -> No
     """Vote for the dummy block after finalizing, as if the timer had not been cancelled."""
     finalizes = self.may_finalize(certificate)
     _leave_iteration(self, certificate, me)
-    if finalizes and self.core.in_window(certificate.iteration):
+    if finalizes and self.core.in_window(certificate.iteration):  # the engine still keeps that iteration's votes
         vote = self.core.own_vote(Phase.DUMMY, certificate.iteration, DUMMY_HASH, me)
         self.core.count_own_vote(vote)
         self.core.broadcast(vote)

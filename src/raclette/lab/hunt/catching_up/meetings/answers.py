@@ -28,7 +28,8 @@ NON_DELIVERY_REASONS = ("stalled", "claim-unproven", "no-bodies", "headers-witho
 def check_answers(node: SyncingNode, turn: Turn) -> Iterator[str]:
     """Yield what is wrong with the turn's penalties, queued headers and imports."""
     # The expected penalty: its reason ("" for none) and its peer.
-    fault, blamed = "unasked-answer" if turn.is_unasked else "", turn.peer
+    fault = "unasked-answer" if turn.is_unasked else ""
+    blamed = turn.peer
     if isinstance(turn.answer, Headers) and turn.request is not None and turn.download is not None:
         accepted, fault = _judge_headers(node, turn, turn.answer, turn.request, turn.download)
         yield from _check_queued(node, turn, turn.download, [] if fault else accepted)
@@ -46,6 +47,7 @@ def check_answers(node: SyncingNode, turn: Turn) -> Iterator[str]:
     penalties = [tuple(penalty) for penalty in turn.penalties if penalty.reason not in NON_DELIVERY_REASONS]
     if penalties != ([(blamed, fault)] if fault else []):
         yield f"the penalties are {penalties}; expected is {fault or 'none'}"
+    # Sync's counter must rise by one in a useful turn, and otherwise stay.
     if node.sync.useful_answers - turn.useful_answers_before != _is_useful(node, turn):
         yield "the count of useful answers is wrong"
     yield from _check_imports(node, turn)
@@ -58,13 +60,16 @@ def _judge_headers(
     accepted: list[tuple[Header, bytes]] = []
     if not answer.items:
         return [], ""
-    parent_hash, held = answer.items[0][0].parent_hash, {header.hash: header for header, _ in download.held}
+    first_header, _ = answer.items[0]
+    parent_hash = first_header.parent_hash
+    held = {header.hash: header for header, _ in download.held}
     parent = held.get(parent_hash) or (
         turn.queue_before[parent_hash].header if parent_hash in turn.queue_before else node.chain.header(parent_hash)
     )
     if parent is None:
         # The peer is not at fault if it continues from a block that the request has named.
         return [], "" if parent_hash in request.locator else "headers-unlinked"
+    # An answer that builds on held headers must continue after the last of them.
     if parent_hash in held and parent is not download.tip:
         return [], "headers-unlinked"
     for header, certificate in answer.items:
@@ -77,6 +82,7 @@ def _judge_headers(
         accepted.append((header, certificate))
         # A *term* is the period of one validator set. Until its last block (the *border*) is final here, the headers
         # above it cannot be checked. `rules.reset` is a block at which the operator has ended the term.
+        # Sync stops reading at a border, except in a fetch where neither a certificate nor a reset proves that block.
         if node.rules.is_unfinalised_term_end(header) and (
             certificate or header.hash == node.rules.reset or not download.target
         ):
@@ -98,7 +104,7 @@ def _header_fault(
     awaits_proof = rules.needs_certificate and not certificate and not is_fetch  # only a later certificate can prove it
     # `condemned` has the time at which each invalid block failed in execution. Sync remembers the last `bad_max`.
     is_known_bad = header.hash in list(node.condemned)[-limits.bad_max :]
-    # Pairs of (condition, result); the first that applies decides.
+    # Pairs of (condition, result); the first that applies decides. `ends_term` is None if the validators never change.
     verdicts = (
         (is_fetch and is_below_final, ""),
         (not awaits_proof and is_known_bad and node.now < node.condemned[header.hash] + limits.bad_age, "known-bad"),
@@ -121,6 +127,7 @@ def _check_queued(
     """
     rules, queue = node.rules, node.sync._queue._wanted
     proven_headers = [header for header, certificate in accepted if certificate or header.hash == rules.reset]
+    # Record the greatest height that is proven final, which `_is_proven` reads.
     node.proven = max([node.proven, *(header.number for header in proven_headers)])
     received = {header.hash: header for header, _ in (*download.held, *accepted)}
     for header in (wanted.header for wanted in turn.newly_queued):
@@ -128,6 +135,7 @@ def _check_queued(
             yield f"header {header.number} is queued, although it is invalid or cannot be judged yet"
         elif rules.needs_certificate and not download.target and not _is_proven(node, header):
             yield f"header {header.number} is queued, although no certificate proves it"
+    # Where validators change, a queued block must keep any certificate that arrives for it.
     for header, certificate in accepted if rules.ends_term is not None else ():
         if certificate and header.hash in queue and not queue[header.hash].certificate:
             yield f"the certificate of the queued block {header.number} is dropped"
@@ -136,6 +144,8 @@ def _check_queued(
     )
     if is_border_queued and not node.awaits_border():
         yield f"sync has not noticed that block {proven_headers[-1].number} ends the term"
+    # Without certificates, weight justifies a download's first release. A branch that is too long to hold (`is_long`)
+    # is weighed in a separate pass, and is not checked here.
     if turn.newly_queued and accepted and not (rules.needs_certificate or download.released or download.is_long):
         yield from _check_weight(node, download, accepted[-1][0], received)
 
@@ -186,10 +196,10 @@ def _is_useful(node: SyncingNode, turn: Turn) -> bool:
     """Return whether the turn has brought headers of a better chain, or a body that a proof or work vouches for."""
     if turn.download is not None:
         return bool(turn.newly_queued) and not turn.download.target
-    filled = (
+    with_new_body = (
         turn.queue_before[block_hash] for block_hash in turn.missing_bodies_before if turn.queue_before[block_hash].body
     )
-    return any(wanted.proven or wanted.certificate or not node.rules.needs_certificate for wanted in filled)
+    return any(wanted.proven or wanted.certificate or not node.rules.needs_certificate for wanted in with_new_body)
 
 
 def _check_imports(node: SyncingNode, turn: Turn) -> Iterator[str]:

@@ -206,16 +206,16 @@ class Spenders(Simulation):
         host = next(host for host in self.world.hosts if host.honest)
         view = view_of(host)
         surviving_hashes: set[bytes] = set()
-        raws: set[bytes] = set()
+        surviving_raws: set[bytes] = set()
         for number in range(1, view.head.number + 1):
             header = view.canonical(number)
             block = view.block(header.hash) if header is not None else None
             if block is not None:
                 surviving_hashes.add(block.hash)
-                raws.update(block.transactions)
-        attempted = [spend for spend in self.spends if any(raw in raws for raw in spend.raws)]
+                surviving_raws.update(block.transactions)
+        attempted = [spend for spend in self.spends if any(raw in surviving_raws for raw in spend.raws)]
         succeeded = {
-            depth: sum(1 for spend in attempted if any(raw not in raws for raw in spend.seen.get(depth, ())))
+            depth: sum(1 for spend in attempted if any(raw not in surviving_raws for raw in spend.seen.get(depth, ())))
             for depth in self.confirmations
         }
         violations = [f"{violation['checker']}: {violation['detail']}" for violation in report.violations]
