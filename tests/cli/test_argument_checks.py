@@ -105,7 +105,8 @@ def test_blank_variables_are_refused_and_help_is_still_shown(shell: Shell) -> No
 @pytest.mark.slow
 @pytest.mark.parametrize("option", ["--chain-id", "--base-fee", "--gas-limit"])
 def test_dev_refuses_numbers_that_no_block_holds(shell: Shell, option: str) -> None:
-    assert "accepted" in shell.refusal(2, "dev", "--port", "0", "--seconds", "0", option, str(2**256))
+    limit = "allows only up to 1000000000" if option == "--gas-limit" else "accepted"
+    assert limit in shell.refusal(2, "dev", "--port", "0", "--seconds", "0", option, str(2**256))
 
 
 @pytest.mark.slow

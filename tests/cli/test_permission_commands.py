@@ -100,7 +100,7 @@ def test_new_network_writes_permissions_or_says_why_not(shell: Shell, tmp_path: 
         "--permissions sned": 'did you mean "send"',
         "--permissions deploy": "needs a ledger with contracts",
         "--permissions send --ledger coins": "no senders",
-        f"--admin {BOB}": "with --permissions",
+        f"--admin {BOB}": "add --permissions",
         "--permissions send --admin bob": "--admin",
     }.items():
         done = shell(*new, *options.split())

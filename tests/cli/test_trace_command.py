@@ -64,5 +64,5 @@ def test_trace_prints_steps_and_json(shell: Shell, evm: World) -> None:
     _, first, *_, last = shell("trace", made, "--steps").out.splitlines()
     assert (first.split()[2:4], last.split()[0]) == (["0", "PUSH1"], "done,")
     assert shell("trace", made, "--json").json["type"] == "CREATE"
-    assert "its hash" in shell.refusal(2, "trace", "0x12")
+    assert "is not a transaction hash" in shell.refusal(2, "trace", "0x12")
     assert shell.refusal(5, "trace", "0x" + "01" * 32) == "transaction not found"

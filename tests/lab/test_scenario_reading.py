@@ -230,7 +230,7 @@ power = "30%"
     power = resolve(read(text), 1).power
     assert 10 * (power[1] + power[4]) == 3 * sum(power)
     assert power[1] == power[4]
-    with pytest.raises(ScenarioError, match="leaves 100%"):
+    with pytest.raises(ScenarioError, match="make 120%; they must make 100%"):
         set_shares((1, 1), [((0,), 600_000), ((1,), 600_000)], "x")
 
 

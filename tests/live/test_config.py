@@ -103,7 +103,7 @@ def test_an_empty_file_gives_the_defaults(tmp_path: Path) -> None:
         ),
         (
             "[node]\nbeneficiary = 0x" + "a" * 40,
-            "node.beneficiary: 974334424887268612135789888477522013103955028650; a",
+            "node.beneficiary: 974334424887268612135789888477522013103955028650; this number is too large",
         ),
         (
             "[node]\naccount_key = '0x04'",
