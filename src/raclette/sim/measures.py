@@ -6,6 +6,7 @@ client's transaction. The *observing* nodes are the honest ones that run at the 
 
 Times are virtual nanoseconds. A function returns None or an empty result where the record has no measurement. Rates and
 latencies exclude the time before `RunRecord.warm_up`; `standstills`, `confirmations` and `reverted_blocks` include it.
+Throughput and traffic are measured in a *window* from the warm-up until `RunRecord.rates_until`, if that is set.
 A wait that had not ended with the run is censored: it is known only to be longer.
 """
 
@@ -65,6 +66,7 @@ def standstills(orders: Iterable[TransactionTimes], end: int) -> list[tuple[int,
     earliest = end
     for executed_at, submitted_at in reversed(waits):
         begins[executed_at] = earliest = min(earliest, submitted_at)
+    # A standstill ends at an execution. It begins at that submission or at the previous execution, whichever is later.
     periods, previous_done = [], 0
     for executed_at, begin in sorted(begins.items()):
         periods.append((max(previous_done, begin), executed_at))
@@ -124,6 +126,7 @@ def finalities(record: RunRecord) -> Waits:
     for block in sorted(record.blocks[1:], key=lambda block: (not block.canonical, block.born)):
         if block.canonical or block.final or _is_honest(block, record):
             awaited_by_height.setdefault(block.height, block)
+    # If no measured block became final at all, as in a protocol without finality, no wait counts as censored.
     nodes_by_height = Counter(final_heights.values())
     censored = [
         record.end - block.born
@@ -141,6 +144,7 @@ def confirmations(record: RunRecord, depth: int) -> list[TransactionTimes]:
     A block is confirmed when the node finalises it or, unless `depth` is 0, has `depth` blocks on top of it.
     """
     confirmed = [final for final in record.finals if record.honest[final.node]] + list(_deep_blocks(record, depth))
+    # Confirming a block confirms its ancestors. Each walk stops at genesis, an unknown parent or a block seen before.
     confirmed_at, visited = [NEVER] * len(record.orders), {0, UNKNOWN}
     for time, _, index in sorted(confirmed):
         while index not in visited:
@@ -154,7 +158,7 @@ def confirmations(record: RunRecord, depth: int) -> list[TransactionTimes]:
 def reverted_blocks(record: RunRecord, depth: int) -> set[int]:
     """Return the blocks that an honest node had `depth` blocks deep, and then replaced. Each counts once."""
     blocks, last_deep, reverted = record.blocks, [0] * record.nodes, set[int]()
-    for _, node, head, _ in record.heads if depth else ():
+    for _, node, head, _ in record.heads if depth else ():  # every change of a node's head, in order of time
         if not record.honest[node]:
             continue
         # Compare the node's highest block that has been `depth` deep with its new branch. If they diverge, all blocks
@@ -198,6 +202,7 @@ def portion_waits(ends: Sequence[tuple[int, int]], items: int, pace: int) -> lis
             taken = min(unassigned, items - filled)
             sum_of_ends, filled, unassigned = sum_of_ends + taken * end, filled + taken, unassigned - taken
             if filled == items:
+                # Portion k arrived at the time k * pace.
                 waits.append(sum_of_ends / items - len(waits) * pace)
                 sum_of_ends = filled = 0
     return waits
@@ -212,6 +217,7 @@ def propagation(record: RunRecord, percent: int) -> float | None:
     """
     observers, blocks_at = _observing_nodes(record), Counter(block.height for block in record.blocks)
     rank, times = min(len(observers) - 1, len(observers) * percent // 100), []
+    # `reached` has, by node, the time at which the block was first on that node's branch.
     for block, reached in zip(record.blocks[1:], record.reached[1:], strict=True):
         has_no_rival = block.canonical and blocks_at[block.height] == 1
         if observers and has_no_rival and _is_honest(block, record) and _is_timed(block, record):

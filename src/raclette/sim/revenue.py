@@ -58,7 +58,7 @@ class Revenue:
 
     def report(self, world: World) -> dict[str, Any]:
         """Return nodes, hash share, block counts and share of the rewards for each pool and for the honest nodes."""
-        chain = branch(world, self._subject)
+        chain = branch(world, self._subject)  # the main chain, newest first, without genesis
         main = {header.hash for header in chain}
         groups: dict[str, Any] = {}
         rewards = self._rewards(world, chain)

@@ -160,6 +160,7 @@ def crash_points(world: ExamWorld) -> Iterator[CrashPoint]:
                 for index, effect in enumerate(step.effects)
                 if isinstance(effect, _DURABLE_EFFECTS)
             ]
+            # END gives the last effect a successor; its index, 0, is not used.
             for (index, last), (_, following) in pairwise([*durable, (0, END)]):
                 cut = CrashPoint(place, number, index, step.event.now, f"after {last} and before {following}")
                 cuts_by_kind.setdefault((last, following), []).append((len(snapshot.disk.records), cut))
@@ -217,19 +218,21 @@ class _Trial:
         self.snapshots = [take_snapshot(replica, others_at_ns) for replica in self.recorded.instances]
         self.snapshots[self.cut.place] = self.snapshot
         if forgotten is not None:
+            # `max` picks the author if it is not the victim, and otherwise the highest remaining index.
             is_author_and_place = [
                 (replica.node_id == forgotten.author, place) for place, replica in enumerate(world.instances)
             ]
             del is_author_and_place[self.cut.place]
-            _, place = max(is_author_and_place)
-            self.snapshots[place] = snapshot_before(self.recorded[place], forgotten.now)
+            _, forgetful_place = max(is_author_and_place)
+            self.snapshots[forgetful_place] = snapshot_before(self.recorded[forgetful_place], forgotten.now)
         for replica, snapshot in zip(world.instances, self.snapshots, strict=True):
             snapshot.restore(replica)
         if forgotten is not None:
             # The new transaction makes that engine's next proposal differ from the forgotten one.
-            world[place].chain.submit(TRANSACTION_AFTER_CRASH)
+            world[forgetful_place].chain.submit(TRANSACTION_AFTER_CRASH)
         if crashes_twice:
             self._crash_again()
+        # Start the engines with a new transaction, and deliver the messages that may have been in flight at the crash.
         world.begin([TRANSACTION_AFTER_CRASH])
         for replica, snapshot in zip(world.instances, self.snapshots, strict=True):
             for _, message in snapshot.sent[-MESSAGES_IN_FLIGHT:]:
@@ -248,7 +251,10 @@ class _Trial:
         self.snapshot.restore(self.victim)
 
     def run_until_growth(self, replicas: Sequence[RecordedReplica], events: int) -> bool:
-        """Run for at most `events` events; return whether all `replicas` got a new block."""
+        """Run until all `replicas` have included the new transaction; return False if `events` do not suffice.
+
+        The number of events is rounded up to a multiple of SYNC_EVENTS.
+        """
         chains = [replica.chain for replica in replicas]
         for _ in range(0, events, SYNC_EVENTS):
             if self.world.run_actions(
@@ -261,7 +267,7 @@ class _Trial:
     # --- what must hold -------------------------------------------------------------------------------------------
 
     def fail(self, claim: str) -> None:
-        """Raise InvariantBroken, naming the crash point."""
+        """Raise InvariantBroken for the unmet expectation `claim`, naming the crash point."""
         fail_requirement(f"{claim} (crash {self.cut.what})")
 
     def check_equivocation(self, replicas: Iterable[RecordedReplica]) -> None:
@@ -312,7 +318,8 @@ def _revert_others(trial: _Trial, proposals: Mapping[bytes, FirstProposal], *, a
     """Run the third scenario: the others revert to before a proposal, whose author may stay down."""
     if not trial.ended_with_binding_message:
         return
-    payload = trial.snapshot.replica.engine.encode(trial.snapshot.sent[-1][1])
+    _, last_message = trial.snapshot.sent[-1]
+    payload = trial.snapshot.replica.engine.encode(last_message)
     earlier = [proposed for proposed in proposals.values() if proposed.now <= trial.cut.now]
     named = [proposed for block_hash, proposed in proposals.items() if block_hash in payload]
     # Take the latest proposal whose hash occurs in the victim's last message, or else the latest before the crash.
@@ -381,8 +388,9 @@ def _sample_decisions(
     """
     times = sorted({proposed.now for proposed in proposals.values()})
     pauses = {now: now - before for before, now in pairwise(times)}
-    longest = sorted(decided, key=lambda decision: pauses.get(decision[0].now, 0))[-1:]
-    return [*decided[:: max(1, len(decided) // SAMPLED_DECISIONS)][:SAMPLED_DECISIONS], *longest]
+    after_longest_gap = sorted(decided, key=lambda decision: pauses.get(decision[0].now, 0))[-1:]
+    stride = max(1, len(decided) // SAMPLED_DECISIONS)
+    return [*decided[::stride][:SAMPLED_DECISIONS], *after_longest_gap]
 
 
 def check_crashes(make_world: Callable[[], ExamWorld], normal: ExamWorld, degraded: ExamWorld) -> None:

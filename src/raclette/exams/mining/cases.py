@@ -121,7 +121,7 @@ class _World:
 
 
 def run_cases(watch: Watch, chosen: Values, seed: int) -> None:
-    """Run all cases. Raises Failure, RuleError, ConfigError."""
+    """Run all cases with the rule's `chosen` parameters. Raises Failure, RuleError, ConfigError."""
     # A `finality_depth` of 0 turns finality off, so that a reorganisation of any depth is possible.
     random, parameters = Random(seed, _STREAM), {"difficulty_rule": "ema", **chosen, "finality_depth": 0}
     for lengths in PARTITIONS:
@@ -197,6 +197,7 @@ def _stale_blocks(watch: Watch, world: _World) -> None:
     random, rule, engine = world.random, world.rule, world.node_a.engine
     stale: list[Header] = []
     for _ in range(FORKED_BLOCKS):
+        # A block may reference stale blocks down to `reference_depth` heights below itself.
         depth, count = random.between(1, rule.reference_depth + 1), random.choice((0, 0, 1, 1, 2, 6))
         parent, delay = world.below_head(random.choice((1, depth))), random.choice((0, 100, 2_000))
         watch.case = f"{count} stale blocks on block {parent.number}, {delay} ms after the last block; then a new block"

@@ -291,6 +291,7 @@ def _summary(rows: Sequence[Row]) -> Summary:
     samples = {
         name: values for name in QUANTITIES if (values := _values_if_complete([getattr(row, name) for row in rows]))
     }
+    # Transpose the rows' percentiles into pairs of (percent, its value in each run).
     columns = zip(PERCENTS, zip(*(row.latency_quantiles_ms for row in rows), strict=True), strict=False)
     return Summary(
         protocol=first.protocol,

@@ -20,7 +20,7 @@ class SelfishWorld:
     """One attacker and two groups of honest miners."""
 
     def __init__(self) -> None:
-        self._blocks = BlockFactory()
+        self._blocks = BlockFactory()  # `on(parent_hash)` makes a block, and `tree()` a miner's fork choice
         self._near = self._blocks.tree()  # hears the attacker first
         self._far = self._blocks.tree()
         self._fork = self._blocks.genesis  # the last common block
@@ -54,7 +54,7 @@ class SelfishWorld:
             # Eyal and Sirer 2014, algorithm 1: if the lead was one or two, publish the whole branch; with a longer
             # lead, publish only up to the honest height.
             publish_count = private if private - public <= 1 else public
-            self._publish(publish_count, before=block)
+            self._publish(publish_count, rival=block)
         else:
             self._near.add(block)
             self._far.add(block)
@@ -62,10 +62,10 @@ class SelfishWorld:
         if tied or private == 0 or private - public == 1:
             self._settle()
 
-    def _publish(self, count: int, before: Header | None = None) -> None:
-        """Publish the branch's first `count` blocks; the near group gets them before `before`, the far one after."""
+    def _publish(self, count: int, rival: Header | None = None) -> None:
+        """Publish the branch's first `count` blocks; the near group gets them before `rival`, the far one after."""
         revealed = self._branch[self._published : count]
-        others = [before] if before is not None else []
+        others = [rival] if rival is not None else []
         for header in [*revealed, *others]:
             self._near.add(header)
         for header in [*others, *revealed]:
@@ -100,7 +100,7 @@ def selfish_share(seed: int, stream: int, alpha: float, gamma: float, blocks: in
             if random.next64() < alpha_threshold:
                 world.attacker_finds()
             else:
-                world.honest_finds(random.next64() < gamma_threshold)
+                world.honest_finds(near=random.next64() < gamma_threshold)
         gained.append(world.gained)
         lengths.append(world.length)
     return ratio_and_error(gained, lengths)

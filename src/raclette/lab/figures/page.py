@@ -214,6 +214,7 @@ def _plot(figure: Figure, layers: Sequence[object]) -> str:
         for index, value in enumerate(x_ticks)
     ]
     texts += [piece for layer in layers if isinstance(layer, Spans) for piece in _span_labels(layer, x)]
+    # An axis' `shown` is its label with the unit.
     texts.append(f'<b class="under">{escape(figure.x.shown)}</b>')
     texts.append(f'<b class="over">{escape(figure.y.shown)}</b>')
     margin_chars = max((len(_tick_label(value)) for value in y_ticks), default=0) + 1
@@ -249,6 +250,7 @@ def _curve(layer: Line | Points, series: int, at_x: ToCoordinate, at_y: ToCoordi
     points = [(at_x(x) + shift, at_y(y)) for x, y in zip(layer.x, layer.y, strict=True)]
     colour = _colour(series)
     intervals = [(at_y(low), at_y(high)) for low, high in zip(layer.low, layer.high, strict=True)]
+    # Points and `marked` lines get dots and error bars. Other lines show their intervals as a band.
     if isinstance(layer, Line) and layer.marked:
         yield f'<path style="{colour}" d="{_path(points)}"/>'
     if isinstance(layer, Points) or layer.marked:
@@ -296,9 +298,8 @@ def _span_labels(layer: Spans, x: _Scale) -> Iterator[str]:
     for start, end, note in sorted(zip(layer.starts, layer.ends, layer.notes, strict=True)):
         left, right = x.at(start), x.at(end)
         if note != last_note and left >= occupied_until:
-            width = max(
-                right - left, 0.18
-            )  # as a fraction of the plot's width; a short span still needs space for text
+            # The width is a fraction of the plot's. Even a short span needs space for its text.
+            width = max(right - left, 0.18)
             style = f"left:{100 * left:.1f}%;max-width:{100 * width:.1f}%"
             yield f'<span class="what" style="{style}">{escape(note)}</span>'
             last_note, occupied_until = note, left + width

@@ -126,6 +126,7 @@ def _reassembly_with_ambiguous_root(self: Reassembly, header: Any, ids: bytes, l
 
 def _sync_with_ambiguous_root(self: Sync, *arguments: Any, **keywords: Any) -> None:
     """Make sync use the ambiguous root, in place of any that the caller passes."""
+    # `root` is the sixth parameter, so the slice drops a root that is passed by position.
     _sync_init(self, *arguments[:5], **keywords | {"root": _tree_of_pairs})
 
 
@@ -202,7 +203,7 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     mutant(
         "N9b",
-        ON_WORK,
+        ON_WORK,  # protocols with proof of work
         "the reward of a block with transactions is paid twice",
         source="uncle and orphan rewards in longest-chain ledgers",
         invariants=("supply", *RULES),

@@ -114,6 +114,7 @@ def describe_faults(analyses: Sequence[RunAnalysis], *, mined: bool) -> Iterator
     worst = max(analyses, key=lambda analysis: max((fault.still for fault in analysis.troubles), default=-1))
     simultaneous: dict[tuple[str, int, int], list[FaultEffect]] = {}
     for fault in worst.troubles:
+        # Kinds with the same wording, such as clock skew and drift, share a sentence.
         kind = _NODE_FAULTS.get(fault.what, fault.what)
         simultaneous.setdefault((kind, fault.start, fault.end), []).append(fault)
     if len(simultaneous) > _DESCRIBED_MAX:

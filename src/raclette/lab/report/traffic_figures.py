@@ -2,6 +2,7 @@
 
 Each `RunRecord` is one run. Its `sent` and `sent_bytes` map a kind of message to a count for each node. Its `liars` map
 the number (as text) of each Byzantine node to its *lie*: a role such as "selfish", followed by parameters.
+A node's `power` is its hash power, stake or seats; `hash_power` is the same with mining, and otherwise zero.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -74,6 +75,7 @@ def attack_revenue_figure(records: Sequence[RunRecord]) -> Figure | None:
         return None
     lies = list(dict.fromkeys(lie for record in records for lie in record.liars.values()))
     labels = {lie: lie if len(lies) > 1 else _LABEL_BY_ROLE.get(lie.split()[0], "the attackers") for lie in lies}
+    # By label: (the group's power, the total power, which blocks it won). The empty lie stands for the honest nodes.
     groups = {labels.get(lie, "honest miners"): _power_and_blocks(records, lie) for lie in [*lies, ""]}
     blocks = sum(sum(map(sum, won)) for _, _, won in groups.values())
     if not blocks:

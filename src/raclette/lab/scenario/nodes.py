@@ -100,7 +100,7 @@ def divide(
         # The arguments are the minimum, the shape as numerator and denominator, and a uniform draw.
         return tuple(fixed_point.pareto(_UNIT, shape, _MILLI, random.next64()) for _ in range(count))
     if distribution.kind == "normal":
-        span = max(1, distribution.deviation)
+        span = max(1, distribution.deviation)  # in millionths of the mean, `_UNIT`
         sums = (sum(random.below(span) for _ in range(_IRWIN_HALL_DRAWS)) for _ in range(count))
         return tuple(max(1, _UNIT + each - _IRWIN_HALL_DRAWS // 2 * span) for each in sums)
     return (1,) * count

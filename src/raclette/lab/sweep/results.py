@@ -46,6 +46,7 @@ class Journal:
         path = directory / JOURNAL
         self.rows: dict[str, Row] = {row["cell"]: row for row in _read_and_repair_journal(path)}
         self._plan = read_json(directory / PLAN)
+        # Rows without a list of versions come from the one release that stored none, `UNIDENTIFIED`.
         stored_versions = self._plan.get("software")
         self.software: list[str] = (
             [*map(str, stored_versions if isinstance(stored_versions, list) else [UNIDENTIFIED])] if self.rows else []

@@ -1,8 +1,8 @@
 """Published block-withholding strategies.
 
 A strategy sees the lengths of the pool's branch and of the best public one since their fork, and decides how many
-blocks to publish and whether to abandon its branch. It uses no network, clock or chain, so it runs both in `instant`
-and in whole nodes (`sim.liars`).
+blocks to publish and whether to abandon its branch. It uses no network, clock or chain, so it runs both in the module
+`instant` and in whole nodes (`sim.liars`).
 
 Lengths are in blocks, as in the papers. With a changing difficulty, branches of equal length may differ in work by a
 few percent; the chain always decides by work.
@@ -142,7 +142,7 @@ class PrivateChain:
     the pool pays only when it has a block in secret already: the game of Rosenfeld, "Analysis of hashrate-based double
     spending", 2014, section 3, whose success has a closed form.
 
-    `attempts` and `successes` count; an attempt under way is in neither of successes and failures.
+    An attempt under way counts in `attempts`, but not yet in `successes` or `failures`.
     """
 
     name = "private-chain"

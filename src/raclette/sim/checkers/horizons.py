@@ -34,7 +34,7 @@ class Horizons(Base):
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
         config = subject.config
-        # These faults leave a status unread or make a clock lose time, so a node takes its evidence for newer.
+        # These faults delay a status or make a clock lose time, so evidence looks newer to a node than it is.
         distorting_faults = (DriftClock, Pause, SkewClock, SlowLink, Standstill)
         self._allowed_lag_ns = FINAL_AGE_NS + sum(
             fault.lasting for fault in config.faults if isinstance(fault, distorting_faults)
@@ -45,7 +45,7 @@ class Horizons(Base):
         self._watches: dict[int, LagWatch] = {}
         # For each node, the times at which its final height changed, with the new heights.
         self._final_height_history: list[list[tuple[int, int]]] = [[(0, 0)] for _ in range(config.nodes)]
-        self._warns_since: dict[int, int] = {}
+        self._warns_since: dict[int, int] = {}  # by node: since when it has warned on a healthy network
         self._next_sample_at = 0
 
     def booted(self, world: World, host: Host) -> None:
@@ -59,20 +59,24 @@ class Horizons(Base):
             self._final_height_history[host.index].append((world.kernel.now, notice.header.number))
 
     def look(self, world: World) -> None:
+        """Check periodically that each honest node either warns with reason, or has all blocks that are long final."""
         now = world.kernel.now
         if now < self._next_sample_at or self.violations:
             return
         self._next_sample_at = now + SAMPLE_INTERVAL_NS
+        # By node id: the height that has been final at that node for the whole allowed lag.
         old_final_heights = {
             host.node_id: self._lowest_final_height_since(host, now - self._allowed_lag_ns) for host in world.hosts
         }
         for host in world.hosts:
             if not (host.honest and host.alive and isinstance(node := host.node, Node)):
                 continue
+            # `node.out.now` is the latest time that the node has seen; the host's clock may be behind it.
             evidence = evidence_of(node, max(host.now, node.out.now))
             if evidence.age_ms is None:  # the node cannot tell when it was last current, as on a mined chain
                 continue
-            if note := self._watches[host.index].look(evidence, (), awaits_peers=False).note:
+            # The horizon's `note` is the warning's text, or empty.
+            if note := self._watches[host.index].look(evidence, conditions=(), awaits_peers=False).note:
                 self._check_warning(world, host, note)
                 continue
             self._warns_since.pop(host.index, None)
@@ -83,6 +87,7 @@ class Horizons(Base):
     def _lowest_final_height_since(self, host: Host, time: int) -> int:
         """Return the height that has been final at a node since `time`; 0 for a Byzantine node, which may deny it."""
         changes = self._final_height_history[host.index]
+        # Begin with the last change at or before `time`.
         first = max(0, bisect_right(changes, time, key=lambda change: change[0]) - 1)
         return min(height for _, height in changes[first:]) if host.honest else 0
 

@@ -4,7 +4,7 @@ An operator names a *trusted block* to protect a joining node from a *second his
 with the keys of the *founders* (the validators of genesis). That needs the keys of a quorum, which breaks what all
 other checkers assume. So the attack runs at the end, in a separate simulation of three nodes. The *victim*, a validator
 that is new or far behind, first meets the *liar*, which serves the second history, and later the *server*, a copy of an
-honest node.
+honest node. Before it imports blocks, the victim asks for a *proof*: the headers up to its trusted block.
 
 A *term* is the period of one validator set. A *reset* is the operators' replacement of the validators without a vote.
 TERM-n are rules of spec/terms.md.
@@ -58,13 +58,16 @@ class Trust(Base):
         self._early_store: MemoryStore | None = None
 
     def look(self, world: World) -> None:
+        """Check the nodes' roles during the run, and copy an early database for the lagging victim."""
         for host, node in running_nodes(world):
+            # `chain.first` is the height from which all blocks are stored; it is 0 if none is pruned.
             if self._early_store is None and node.chain.finalized.number > 1 and not node.chain.first:
                 self._early_store = copy_of(host.store, _PRIVATE_TABLES)
             if not self.violations and (problem := _check_role(node)):
                 self.report(world, host.index, problem)
 
     def finish(self, world: World) -> None:
+        """Stage the attacks after a run that has certified blocks, and neither violations nor resets."""
         nodes = [(host, node) for host, node in running_nodes(world) if last_certified(node).number]
         if self.violations or not nodes or any(stored_resets(host.store) for host, _ in nodes):
             return
@@ -77,6 +80,7 @@ class Trust(Base):
     def _run_attacks(self, world: World, source: Node) -> Iterator[str]:
         """Attack a new and a lagging victim that trust a block of `source`, and yield what they do wrong."""
         archive = self._subject.archive
+        # The true chain from genesis on, so that a block's index is its number.
         branch = list(archive.branch(archive.blocks[last_certified(source).hash].header))[::-1]
         # The victim has a founder's key but not its stored votes. With `seeks_unknown_votes` it would stop signing when
         # it met one of those votes (TERM-58).
@@ -88,7 +92,9 @@ class Trust(Base):
         terms = cast(Terms, source.view.terms()).all
         founders = [signers[node_id] for node_id in terms[0].record.validators]
         decides_alone = any(_has_majority(founders[0].public_key, term.record) for term in terms)
+        # The separate simulations start their clocks after the end of this run (ns since 1970).
         epoch = max(world.epoch + world.kernel.now, branch[-1].header.timestamp * SECOND) + SECOND
+        # At most one transaction of the run is reused, to give validators something to propose.
         payments = [source.decode(raw) for block in branch for raw in block.transactions][:1]
         yield from _check_start(server_config, source, branch[-1])
         # Pairs of (the liar's last kind of proof, the victim's database). A new node is shown the second history. One
@@ -100,29 +106,30 @@ class Trust(Base):
         for last_answer, store in cases:
             if store is None:
                 continue
-            final = Node(passive_config, store).chain.finalized.number
+            victim_height = Node(passive_config, store).chain.finalized.number
             # The victim must lack blocks, and the source must not have pruned them.
-            if not source.chain.first - 1 <= final < branch[-1].number:
+            if not source.chain.first - 1 <= victim_height < branch[-1].number:
                 continue
-            trusted = self._random.choice([branch[final + 1], branch[-1], self._random.choice(branch[final + 1 :])])
+            lacking = branch[victim_height + 1 :]
+            trusted = self._random.choice([lacking[0], lacking[-1], self._random.choice(lacking)])
             if decides_alone:  # the victim could go on from an earlier block by itself
                 trusted = branch[-1]
             true_headers = [block.header for block in branch[: trusted.number + 1]]
-            served = History(MemoryStore()) if final or history is None else history
+            served = History(MemoryStore()) if victim_height or history is None else history
             signer = _CountingSigner(founders[0])
             config = replace(
                 passive_config, signer=signer, active=True, trusted=TrustedBlock(trusted.number, trusted.hash)
             )
             victim = signer.node = Node(config, store)
+            # The liar's first proof has only false headers. Its second has false ones below the trusted header.
             attacker = SecondHistory(
                 Node(liar_config, served.store), served.frames, true_headers, ["false", "spliced", last_answer]
             )
-            attack_world = _make_attack_world(
-                [victim, attacker, _make_server(server_config, source, final + 1)], epoch + 20 * SECOND, world.verifier
-            )
+            server = _make_server(server_config, source, first=victim_height + 1)
+            attack_world = _make_attack_world([victim, attacker, server], epoch + 20 * SECOND, world.verifier)
             for transaction in payments:
                 attack_world.submit(_VICTIM, transaction)
-            who = f"a node at block {final} that trusts block {trusted.number} and meets a liar first"
+            who = f"a node at block {victim_height} that trusts block {trusted.number} and meets a liar first"
             yield from (f"{who} {problem}" for problem in _catch_up(attack_world, victim, signer, branch))
 
 
@@ -134,6 +141,7 @@ def _has_majority(node_id: bytes, record: TermRecord) -> bool:
 def _make_server(config: NodeConfig, source: Node, first: int) -> Node:
     """Return a copy of `source` that has just the blocks from `first` on, as far as pruning allows."""
     server = Node(config, copy_of(source.store, _PRIVATE_TABLES))
+    # Pruning keeps the header and certificate of each term's base. Each call deletes only a few blocks.
     anchors = {term.base.number for term in cast(Terms, server.view.terms()).all}
     while server.chain.prune(first, anchors):
         pass
@@ -161,6 +169,7 @@ class _CountingSigner:
         return self._signer.sign(digest)
 
     def draw(self, alpha: bytes) -> bytes:
+        """Evaluate the verifiable random function, which does not count as signing."""
         return self._signer.draw(alpha)
 
 
@@ -171,6 +180,7 @@ def _has_trusted_block(node: Node) -> bool:
 def _check_role(node: Node) -> str:
     """Describe a node that is active (may vote) or passive when it should not be; return "" if its role is right."""
     is_active = cast(TermsEngine, node.engine)._setup.active
+    # `reset_ahead` is a reset whose term has not yet begun at this node.
     if is_active == (node.config.active and _has_trusted_block(node) and node.reset_ahead is None):
         return ""
     return f"is {'active' if is_active else 'passive'} at block {node.chain.finalized.number}"
@@ -179,6 +189,7 @@ def _check_role(node: Node) -> str:
 def _check_start(config: NodeConfig, source: Node, final: Block) -> Iterator[str]:
     """Check that a node refuses to start if its database contradicts its trusted block."""
     with suppress(StoreRefused):
+        # Trust a wrong hash (the parent's) at the final block's height.
         Node(
             replace(config, trusted=TrustedBlock(final.number, final.header.parent_hash)),
             copy_of(source.store, _PRIVATE_TABLES),

@@ -187,6 +187,7 @@ class EnginesRun:
         self._signatures = make_signatures(seed)
         self._seal = make_seal(seed)
         self._ids = node_ids(nodes, seed)
+        # `written_out` adds the values that a new genesis would get.
         self._parameters = self._protocol.parameters.written_out(self._default_parameters() | dict(parameters or {}))
         model = make_model(network, nodes, seed) if isinstance(network, str) else network
         plan = make_plan(faults, nodes, loss_ppm, duplicate_ppm)
@@ -315,6 +316,7 @@ class EnginesRun:
             if header is None or others.count(header) < len(others):
                 break
             block = world.registry.blocks[header.hash]
+            # `items_included` counts from genesis. In `settled`, a node that has not settled the block has the time -1.
             items = world.registry.items_included[header.hash] - world.registry.items_included[header.parent_hash]
             settled = sorted(time for time in world.settled.get(header.hash, ()) if time >= 0)
             decisions.append(Decision(number, block.hash, items, world.registry.created_at[block.hash], tuple(settled)))

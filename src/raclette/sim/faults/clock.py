@@ -29,7 +29,7 @@ class SkewClock:
         return (self.node,)
 
     def begin(self, world: World) -> None:
-        world.note(self.node, "clock", {"skew_ns": self.skew})
+        world.note(self.node, "clock", {"skew_ns": self.skew})  # for the event log
         world.hosts[self.node].skew += self.skew
 
     def end(self, world: World) -> None:

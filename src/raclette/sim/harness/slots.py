@@ -61,6 +61,7 @@ class SignedRounds(Checker):
 
     def said(self, replica: Replica, message: Message) -> None:
         number = self._round_of(message)
+        # A claim is a signature. A message that only forwards others' signatures does not count.
         if number is not None and any(claim.author == replica.node_id for claim in message.claims()):
             self.first.setdefault(number, replica.world.now)
 
@@ -112,6 +113,7 @@ def _measure_idle(world: EngineWorld, signed: SignedRounds, slot_ms: int) -> Slo
     executed = world.run_until(lambda: world.have_all(world.alive), LATENCY_SLOTS_MAX * slot_ms)
     unit_ms = max(slot_ms, (world.elapsed_ms - sent_ms) // UNITS_OF_LATENCY) if executed else slot_ms
     rounds_before = len(signed.first)
+    # Only blocks that become final in the second half of the idle period count for `finalizes_idle`.
     world.run_for(IDLE_UNITS // 2 * unit_ms)
     height = world[0].height
     world.run_for(IDLE_UNITS // 2 * unit_ms)

@@ -102,8 +102,9 @@ class Usage:
             yield replace(self, gas_limit=0)
         if self.payments:
             yield replace(self, payments=())
-        # `last` is (payer, its highest nonce): the dict keeps the last of each payer's sorted pairs.
-        for last in sorted(dict(sorted((one.payer, one.nonce) for one in self.payments)).items()):
+        # The dict keeps the last of each payer's sorted pairs.
+        highest_nonces = dict(sorted((one.payer, one.nonce) for one in self.payments))
+        for last in sorted(highest_nonces.items()):
             yield replace(self, payments=tuple(one for one in self.payments if (one.payer, one.nonce) != last))
         for index in range(len(self.attempts)):
             yield replace(self, attempts=self.attempts[:index] + self.attempts[index + 1 :])

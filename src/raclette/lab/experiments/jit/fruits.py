@@ -96,6 +96,7 @@ def _append_block(rules: Rules, plan: Plan, world: World, time: int, by_attacker
             next_honest += 1
         while next_own < tally[OWN_END] and height - own[next_own, 1] > rules.window:
             next_own += 1
+        # The block can take the front fruit of either queue, if that fruit was published before the block was found.
         takes_honest = not (by_attacker and plan.censors)
         has_honest = takes_honest and next_honest < tally[HONEST_END] and honest[next_honest, 0] < time
         has_own = next_own < tally[OWN_END] and own[next_own, 0] < time
@@ -135,12 +136,13 @@ def _attacker_finds(rules: Rules, plan: Plan, world: World, time: int, is_block:
     height, index = tally[HEIGHT], tally[OWN_END]
     cycle = plan.hoard + plan.harvest
     hoards = bool(cycle) and height % cycle < plan.hoard
-    own[index, 0], own[index, 1] = (NEVER if hoards else time), height
+    own[index, 0], own[index, 1] = (NEVER if hoards else time), height  # (time published, height it hangs from)
     tally[OWN_END] = index + 1
     if not is_block:
         return
     branches[tally[PRIVATE_LENGTH], 0] = time
     tally[PRIVATE_LENGTH] += 1
+    # The attacker publishes and wins if this block breaks a tie, or if it never withholds blocks.
     if tally[TIED] or not plan.selfish:
         _end_race(rules, plan, world, PRIVATE, tally[PRIVATE_LENGTH], tally[PRIVATE_LENGTH])
 
@@ -154,7 +156,7 @@ def _honest_finds(rules: Rules, plan: Plan, world: World, time: int, is_block: b
         tally[PRIVATE_LENGTH],
         tally[HONEST_END],
     )
-    pointer = max(fork_height + public_length - rules.depth, 0)
+    pointer = max(fork_height + public_length - rules.depth, 0)  # the height that the fruit hangs from
     honest[index, 0], honest[index, 1], honest[index, 2] = time, pointer, (side if pointer > fork_height else COMMON)
     tally[HONEST_END] = index + 1
     if not is_block:
@@ -163,6 +165,7 @@ def _honest_finds(rules: Rules, plan: Plan, world: World, time: int, is_block: b
     public_length += 1
     tally[PUBLIC_LENGTH] = public_length
     if private_length == 0 or tally[TIED]:
+        # The block is unopposed or breaks a tie. On the private side, it extends the attacker's blocks, which win too.
         _end_race(rules, plan, world, side, public_length, private_length if side == PRIVATE else 0)
     elif private_length == public_length:  # the lead was one: publish and tie
         tally[TIED] = 1
@@ -185,23 +188,24 @@ def _publish_hoard(plan: Plan, world: World, time: int) -> None:
 def grow(key: np.uint64, chances: Chances, finds: int, rules: Rules, plan: Plan, world: World) -> int:
     """Run `finds` finds, or until the arrays are full; return the common height. SM1: Eyal and Sirer, algorithm 1."""
     tally = world.tally
+    # `draw(key, counter)` is the counter-th 64-bit number of the random stream `key`.
     counter = np.uint64(0)
     blocks = 0
     for time in range(1, finds + 1):
         counter += _ONE
-        attacks = draw(key, counter) < chances.alpha
+        by_attacker = draw(key, counter) < chances.alpha
         counter += _ONE
-        block = bool(draw(key, counter) < chances.block)
-        blocks += int(block)
+        is_block = bool(draw(key, counter) < chances.block)
+        blocks += int(is_block)
         if blocks >= len(world.branches):
             break
-        if attacks:
-            _attacker_finds(rules, plan, world, time, block)
+        if by_attacker:
+            _attacker_finds(rules, plan, world, time, is_block)
         else:
             side = PUBLIC
             if tally[TIED]:
                 counter += _ONE
                 side = PRIVATE if draw(key, counter) < chances.gamma else PUBLIC
-            _honest_finds(rules, plan, world, time, block, side)
+            _honest_finds(rules, plan, world, time, is_block, side)
         _publish_hoard(plan, world, time)
     return int(tally[HEIGHT])

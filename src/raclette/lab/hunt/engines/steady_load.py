@@ -40,7 +40,7 @@ from raclette.sim.harness.replica import Replica
 from raclette.sim.harness.slots import UNITS_OF_LATENCY, slots_of
 from raclette.sim.harness.world import EPOCH_S
 
-_STREAM = 107
+_STREAM = 107  # number of this module's own stream of random numbers
 COMMITTEE_SIZES = (4, 4, 5, 7, 7)
 # Length of a run in units of time (`_unit_ms`), and transactions per unit.
 RUN_UNITS, SUBMITS_PER_UNIT = 3, 3
@@ -64,6 +64,7 @@ def draw_calm(adapter: Adapter, seed: int) -> EngineSchedule:
         parameters = adapter.draw_parameters(random)
     unit = _unit_ms(adapter, parameters)
     liars_max = adapter.liars_max(nodes)
+    # The crashed leader counts as one of the faulty replicas that the protocol tolerates.
     leader_crashes = liars_max > 1 and random.chance(2, 3)
     units = RUN_UNITS + LEADER_CHANGE_UNITS * leader_crashes
     liars = (
@@ -92,7 +93,7 @@ def draw_calm(adapter: Adapter, seed: int) -> EngineSchedule:
         parameters=parameters,
         liars=liars,
         twins=twins,
-        silent_end=random.chance(1, 2),
+        silent_end=random.chance(1, 2),  # whether the liars stop before progress is judged at the end
         steps=tuple(steps),
     )
 
@@ -104,7 +105,7 @@ def _unit_ms(adapter: Adapter, parameters: Mapping[str, Any]) -> int:
 
 
 def _draw_lies(adapter: Adapter, random: Random, liar: int, places: tuple[int, ...]) -> Iterator[Step]:
-    """Yield lies that leave a leader's required messages intact, and retorts."""
+    """Yield lies and retorts to all `places`. A `dutiful` lie leaves a leader's required messages (duties) intact."""
     duties = set(adapter.duties)
     lies = [name for name, kinds in adapter.lies.items() if not duties.issuperset(kinds)]
     for name in random.sample(lies, min(len(lies), random.between(0, LIES_MAX))):
@@ -129,7 +130,7 @@ class ControlRecorder(Checker):
         self.messages: list[Message] = []
         # The kinds of the messages sent while all replicas were up.
         self.kinds: set[str] = set()
-        self.executed: dict[bytes, int] = {}
+        self.executed: dict[bytes, int] = {}  # by transaction: the time (ns)
 
     def said(self, replica: Replica, message: Message) -> None:
         self.messages.append(message)
@@ -153,7 +154,7 @@ class HarmlessLies(Checker):
         self._control_kinds = control.kinds
         # Delays are excused until this time, after a Byzantine leader's turn.
         self._excused_until = 0
-        start = EPOCH_S * SECOND
+        start = EPOCH_S * SECOND  # the world's clock at the start
         sent = {
             transaction_of(step.number): start + step.at * MILLISECOND
             for step in schedule.steps
@@ -170,6 +171,7 @@ class HarmlessLies(Checker):
 
     def said(self, replica: Replica, message: Message) -> None:
         world = replica.world
+        # Certificates and unsigned messages have no author, and are always allowed.
         if message.kind in self._control_kinds or author_of(message) is None or world.elapsed_ms > self._end_ms:
             return
         if _follows_liar(replica):
@@ -179,6 +181,7 @@ class HarmlessLies(Checker):
             raise Violation("calm", detail, replica.number)
 
     def _allow_delays(self, replica: Replica) -> None:
+        # `excuse` only records, for the report, why a check was relaxed.
         replica.world.excuse("calm: a liar leads, or the engine names no leader")
         self._excused_until = replica.world.now + EXCUSED_UNITS * self._unit_ns
 
@@ -186,6 +189,7 @@ class HarmlessLies(Checker):
         world = replica.world
         if self._deadlines and _follows_liar(replica):
             self._allow_delays(replica)
+        # Check each transaction whose deadline has passed, unless delays are excused or the schedule has ended.
         while (
             self._deadlines
             and max(self._deadlines[-1][0], self._excused_until) < world.now
@@ -228,6 +232,7 @@ class Accountability(Checker):
         height_or_round = None if message is None else height_of(message) or self._adapter.round_of(message)
         for effect in effects:
             if isinstance(effect, Accuse) and effect.evidence:
+                # The accusation counts both for the height being decided and for that of the received message.
                 self._accused |= {(place, effect.peer, height + 1), (place, effect.peer, height_or_round or 0)}
         if message is not None and message.kind in self._kinds and height_or_round == height + 1:
             self._judge(replica, height, message)

@@ -9,7 +9,8 @@ to that block are dropped, so that a flawed protocol finalises another. At the e
 - The schedule counts rounds from 1; the protocol's rounds are `story.rounds_before` higher.
 
 A message passes three hooks of `EngineWorld`: `say` when sent, `deliver` for each receiver, and `receive` on arrival.
-The liar's echoes and lies skip `say`.
+The liar's echoes and lies skip `say`. The inherited `at` runs a function after a delay (ns), `drops` tells whether the
+network loses a message, and `self[place]` is a replica.
 """
 
 from collections import Counter
@@ -74,7 +75,7 @@ class ForkWorld(EngineWorld):
         self.schedule, self.round, self.is_healed = schedule, 0, False
         self.last_finalising_round = 0
         self.decision: _Decision | None = None
-        self.tally: Counter[str] = Counter()
+        self.tally: Counter[str] = Counter()  # counts of events, for the run's outcome
         self._liar: Liar | None = None
         self._delays = [step for step in schedule.steps if isinstance(step, Delay)]
         self._restarts = [step for step in schedule.steps if isinstance(step, Restart)]
@@ -90,12 +91,12 @@ class ForkWorld(EngineWorld):
         # `replicas` are the honest ones. The decision removes the replica that it cuts off from `_connected_honest`.
         self._connected_honest, self._round_start = self.replicas, self.now
         self.sent_lies: list[Say] = []
-        self._tried: list[Step] = []
+        self._tried: list[Step] = []  # steps that were triggered, including lies that could not be forged
         # Steps that have had no effect so far, and why.
         self._unplayed = [
             (step, _UNPLAYED_REASONS[type(step)]) for step in schedule.steps if type(step) in _UNPLAYED_REASONS
         ]
-        # The (round, phase, receiver) in which a lie replaces the liar's copies, since a replica keeps the first word.
+        # The (round, phase, receiver) in which a lie replaces the liar's echoes, since a replica keeps the first word.
         self._replaced_echoes = {
             (step.round, phase, place)
             for step in schedule.steps
@@ -105,6 +106,7 @@ class ForkWorld(EngineWorld):
         }
         self.story = Story(self.ids)
         self._fault_free_phases = profile_of(find_protocol(schedule.protocol)).fault_free_phases
+        # `schedule.lies` has the liar's place, if there is one. Its engine is created, but not started here.
         for place in schedule.lies:
             self[place].boot(self.new_chain(), {})
             self._liar = Liar(self[place])
@@ -192,6 +194,7 @@ class ForkWorld(EngineWorld):
         if liar is None or self.is_healed:
             return
         self._mark_played(step)
+        # A `Say` step is one given lie. The lies of a `Propose` step are drawn only now.
         for lie in draw_lies(liar, step, self._is_decided) if isinstance(step, Propose) else [step]:
             try:
                 message = liar.forge(lie)
@@ -220,7 +223,7 @@ class ForkWorld(EngineWorld):
         self._recorded.add(word.claim)
         if isinstance(word, BlockWord):
             self._headers[word.header.hash] = word.header
-        if self.sink is not None:
+        if self.sink is not None:  # a transcript is wanted
             self._narrate_notes(sender)
             self.story.add_word(sender.place, word)
 
@@ -235,6 +238,7 @@ class ForkWorld(EngineWorld):
     def deliver(self, sender: Replica, receiver: Replica, message: Message) -> None:
         """Send each message once in a round; retransmissions would only cost time."""
         if not self.is_healed:
+            # A signed message is identified by its signatures, whoever forwards it.
             content = message.claims() or (sender.place, repr(message))
             # `boots` counts the receiver's starts, so that it gets the message again after a restart.
             key = receiver.place, receiver.boots, message.kind, content
@@ -312,6 +316,7 @@ class ForkWorld(EngineWorld):
         self.last_finalising_round = self.round
         self.story.add_final_block(self.round, replica.place, block.header)
         super().on_finalize(replica, block, certificate)
+        # The decision is the first newly final block with a certificate, from the round `schedule.decides` on.
         if self.decision or self.is_healed or not is_first or not certificate or self.round < self.schedule.decides:
             return
         words = words_in(replica.engine.codec.finality.decode(block.header, certificate).proof)
@@ -321,6 +326,7 @@ class ForkWorld(EngineWorld):
         self.story.add_event(self.round, f"{replica.name} is cut off before the others learn of that")
         self.isolate(replica.place)
         self._connected_honest = [other for other in self._connected_honest if other is not replica]
+        # Cancel the delays of later rounds, except those that name their senders.
         self._delays = [step for step in self._delays if step.round <= self.round or step.senders]
         for step in self.schedule.steps:
             if isinstance(step, Delay) and step.until == DECISION:
@@ -328,6 +334,7 @@ class ForkWorld(EngineWorld):
         self.at(0, self._restart_after_decision)
 
     def _restart_after_decision(self) -> None:
+        """Apply the `Restart` steps whose round is DECISION. They repeat at the decision and in each later round."""
         if self.decision is None or self.is_healed:
             return
         steps = [step for step in self._restarts if step.round == DECISION]
@@ -338,13 +345,17 @@ class ForkWorld(EngineWorld):
                 self._restart(replica)
 
     def _reveals_decision(self, message: Message, words: list[Word], carried: list[Word]) -> bool:
-        """Return whether a message would lead its receiver to the decided block."""
+        """Return whether a message would lead its receiver to the decided block.
+
+        `words` has the message itself if it is a word, and `carried` the words nested in it.
+        """
         if self.decision is None:
             return False
         if isinstance(message, Decided):
             return self._is_decided(message.header.hash)
         if any(claim.digest in self.decision.proof for claim in message.claims()):
             return True
+        # With `hides`, even a word that only reports votes for the decided branch is withheld.
         hidden = words + carried if self.schedule.hides else filter(self._is_proposal_or_vote, words)
         return any(self._is_decided(block_hash_of(word)) for word in hidden)
 

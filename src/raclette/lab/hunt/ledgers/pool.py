@@ -19,7 +19,11 @@ from raclette.primitives.units import SECOND
 
 
 class PoolRules(Protocol):
-    """The part of a ledger's `Model` that a pool depends on."""
+    """The part of a ledger's `Model` that a pool depends on.
+
+    `admit` returns the sender's funds and the transaction's maximum cost (a `Standing`), or None to refuse it.
+    `awaited` returns the raw, unconfirmed transaction on which `sent` depends, if any.
+    """
 
     base_fee: int
 
@@ -84,7 +88,7 @@ class PoolModel:
         self.held: list[PoolEntry] = []
         self.evicted: list[PoolEntry] = []
         self._arrivals = 0
-        self._nonces_before: dict[bytes, int] = {}
+        self._nonces_before: dict[bytes, int] = {}  # by sender; see `record_nonces`
 
     def __len__(self) -> int:
         return len(self.in_lanes) + len(self.held)
@@ -94,13 +98,11 @@ class PoolModel:
 
     def first_missing_nonce(self, sender: bytes) -> int:
         """Return the sender's first missing nonce."""
-        nonces, end = (
-            {entry.nonce for entry in self.in_lanes if entry.sender == sender},
-            self._ledger.next_nonce(sender),
-        )
-        while end in nonces:
-            end += 1
-        return end
+        pooled_nonces = {entry.nonce for entry in self.in_lanes if entry.sender == sender}
+        nonce = self._ledger.next_nonce(sender)
+        while nonce in pooled_nonces:
+            nonce += 1
+        return nonce
 
     def is_pending(self, entry: PoolEntry) -> bool:
         """Return whether no gap precedes the transaction."""
@@ -136,6 +138,7 @@ class PoolModel:
         new = PoolEntry(sent, standing.cost, self._arrivals, now)
         if self._ledger.awaited(sent) is not None:
             return self._hold(new)
+        # A transaction may replace at most one rival, and must outbid it.
         rivals = [entry for entry in self.in_lanes if _are_rivals(entry, new)]
         if (
             (standing.futile and not relayed)
@@ -146,6 +149,7 @@ class PoolModel:
         own = [entry for entry in _without(self.in_lanes, rivals) if entry.sender == new.sender]
         if not new.is_loose and not self._fits_lane(new, own, standing):
             return False
+        # Make room, first within the sender's limits and then within the pool's.
         displaced = self._displaced_by(new, own)
         evicted = None if displaced is None else self._evicted_by(new, rivals, displaced)
         if evicted is None:
@@ -200,6 +204,7 @@ class PoolModel:
         self, new: PoolEntry, rivals: Sequence[PoolEntry], displaced: Sequence[PoolEntry]
     ) -> list[PoolEntry] | None:
         """Return the displaced transactions and the worst tails that make room; None if one of those must stay."""
+        # `rest` are the candidates for eviction. They include the displaced transactions, which may be picked again.
         leaving, rest = list(displaced), self.in_lanes
         while self._overflows([*_without(self.in_lanes, (*rivals, *leaving)), *self.held, new]):
             tails = [entry for entry in rest if entry.nonce == max(_lane_of(entry, rest))]
@@ -210,7 +215,8 @@ class PoolModel:
             if worst is None or worst in rivals or not self._may_evict(worst, new):
                 return None
             rest = _without(rest, [worst])
-            leaving += [] if worst in leaving else [worst]
+            if worst not in leaving:
+                leaving.append(worst)
         return leaving
 
     def _may_evict(self, tail: PoolEntry, new: PoolEntry) -> bool:
@@ -306,5 +312,5 @@ def draw_limits(random: Random) -> dict[str, Any]:
         "gap_max": random.below(3),
         "fee_min": random.choice((0, 0, 0, 1, 2)),
         "price_bump": random.choice((0, 10, 10, 100)),
-        "age_max": near(random, SECOND, 12 * SECOND, 100 * SECOND),
+        "age_max": near(random, SECOND, 12 * SECOND, 100 * SECOND),  # one of these, sometimes off by one
     }

@@ -90,7 +90,7 @@ def _cut_link(period: FaultPeriod) -> Fault:
 def _slow_link(period: FaultPeriod) -> Fault:
     at, lasting = period.draw_window()
     a, b = period.draw_pair()
-    return SlowLink(at, a, b, lasting, 50 * MILLISECOND + period.random.below(SECOND))
+    return SlowLink(at, a, b, lasting, extra=50 * MILLISECOND + period.random.below(SECOND))
 
 
 def _pause(period: FaultPeriod) -> Fault:
@@ -110,7 +110,7 @@ def _drift_clock(period: FaultPeriod) -> Fault:
 
 def _slow_disk(period: FaultPeriod) -> Fault:
     at, lasting = period.draw_window()
-    return SlowDisk(at, period.draw_node(), lasting, period.random.choice((5, 50, 200)) * MILLISECOND)
+    return SlowDisk(at, period.draw_node(), lasting, fsync=period.random.choice((5, 50, 200)) * MILLISECOND)
 
 
 def _full_disk(period: FaultPeriod) -> Fault:

@@ -69,7 +69,7 @@ def _with_outages(config: SimConfig, random: Random, fault: Restore | OldMachine
     """Add a fault that swaps a node's database, and mostly outages of two other validators.
 
     `lagging` is down until the node boots, and so misses its earlier votes. `witness` has seen those votes, but is down
-    when the node boots.
+    when the node boots. Both crash in the mode "lose", which loses their unsynced writes.
     """
     lagging, witness = random.sample([node for node in _latest_seats(config) if node != fault.node], 2)
     boots_at = fault.at
@@ -101,6 +101,7 @@ def _boot_old_machine(config: SimConfig, random: Random) -> SimConfig | None:
         return None
     nodes = [loss.node for loss in config.restores]
     node, at = random.choice(nodes), config.duration + 2 * _draw_span_ns(random)
+    # Each loss leaves one database behind; `machine` is an index among those of this node.
     return _with_outages(
         config, random, OldMachine(at, node, lasting=_draw_span_ns(random), machine=random.below(nodes.count(node)))
     )

@@ -154,5 +154,5 @@ class _ReplayWorld(SteppedWorld):
     def _block_of(self, step: Step) -> Block:
         block = Block.decode(bytes.fromhex(step.block))
         if step.sender in self.liars:  # a liar may be a client too
-            self.submit(*block.transactions, to=())
+            self.submit(*block.transactions, to=())  # marks them as submitted, but gives them to no replica
         return block

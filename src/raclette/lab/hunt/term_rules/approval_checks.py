@@ -1,6 +1,7 @@
 """Comparison of a node's approvals, and of what it does with them, with the model's (TERM-12 to TERM-21).
 
-The rules are in spec/terms.md. The node runs alone on a `Bench`, whose `require` and `expect` report violations.
+The rules are in spec/terms.md. The node runs alone on a `Bench`, whose `require(condition, complaint)` and
+`expect(actual, expected, subject)` report violations. `ApprovalModel` predicts the node's state from those rules.
 
 - A *term* is the period of one validator set, in which one *instance* of the consensus protocol runs. A *record*
   describes the next set, and the *border* is the block that switches to it. *Newcomers* are only in the next set.
@@ -41,6 +42,7 @@ class ApprovalChecks:
         return self._bench.now // SECOND
 
     def _is_linked(self, node_id: bytes) -> bool:
+        """Return whether a node counts as connected. The bench's own node does if it is active, that is, may vote."""
         bench = self._bench
         return bench.setup.active if node_id == bench.own_id else node_id in bench.linked
 
@@ -71,12 +73,14 @@ class ApprovalChecks:
         # Validators' approvals that are dated too far ahead count only in a message that is complete by itself.
         is_complete_alone = self._term.are_complete(approvals.record, approvals.signers)
         taken = approvals if is_complete_alone else self.model.timely(approvals, self.now)
-        record, is_new = approvals.record, self.model.store(taken, self.now)
+        record = approvals.record
+        is_new = self.model.store(taken, self.now)
         if is_local and is_new:
             self._check_own_approval(effects, approvals)
         self._check_newcomer(effects, approvals)
         without_withdrawals = Approvals(record, tuple(approval for approval in taken.signed if approval.expires))
         is_complete = record in self._usable and self._term.are_complete(record, without_withdrawals.signers)
+        # A complete set can now come from this message alone, or else from all stored approvals together.
         self._check_held(effects, [without_withdrawals if is_complete else self._unexpired(record)])
         self._check_state()
 
@@ -84,11 +88,13 @@ class ApprovalChecks:
         """Check the effects of the timer that fires every second while a change is open (TERM-14, TERM-15, TERM-18)."""
         bench, model = self._bench, self.model
         sent = [effect.message for effect in effects if isinstance(effect, Broadcast)]
-        if bench.own_id in self._term.seats:
+        if bench.own_id in self._term.seats:  # it is a current validator
             bench.require(all(held in sent for held in model.held.values()), "complete approvals are not repeated")
+        # A held approval that was dated ahead may by now supersede its signer's stored one.
         model.reapply_held(self.now)
         just_approved = self._check_newcomer(effects, incoming=None)
         listed = model.listed(self.now)
+        # For each open proposal, the available approvals are those that have neither expired nor been withdrawn.
         kept = [(record, model.stored_approvals(record)) for record in listed]
         counting = [
             (record, (approval for approval in signed if model.valid_signers([approval], self.now)))
@@ -133,6 +139,7 @@ class ApprovalChecks:
         """Check the approvals that the node has signed by itself (TERM-15), and return their records."""
         bench, model, now = self._bench, self.model, self.now
         sent = dict.fromkeys(effect.message for effect in effects if isinstance(effect, Send))
+        # Apart from the event's `incoming` message, any `Approvals` sent to single peers must be the node's own work.
         signed = [message for message in sent if type(message) is Approvals and message is not incoming]
         for approvals in signed:
             signers = model.valid_signers(model.stored_approvals(approvals.record), now)
@@ -155,6 +162,7 @@ class ApprovalChecks:
         bench.require(held.keys() >= model.held.keys(), "complete approvals are forgotten")
         for record, approvals in held.items():
             if approvals != (previous := model.held.get(record)):
+                # Each approval in a new complete set must come from the previous set, from `available` or from storage.
                 candidates = (
                     approval
                     for message in (previous, *available)
@@ -193,6 +201,7 @@ class ApprovalChecks:
         """Check what the node passes on, that it will repeat that, and that withdrawals are on disk (TERM-19)."""
         bench, model, now = self._bench, self.model, self.now
         withdrawals = model.withdrawals.values()
+        # A withdrawal is passed on for a week, and beyond that while the node holds any complete approvals.
         due_withdrawals = {approval for approval in withdrawals if model.held or now < approval.issued + WEEK_S}
         bench.expect(
             {approval for offer in offers for approval in offer.signed if not approval.expires},
@@ -224,11 +233,13 @@ class ApprovalChecks:
             expected = set(members) - {bench.own_id} if is_due else set()
             bench.expect(receivers(effects, signs), expected, "receivers of signs of life")
             if signs is not None:
+                # The node must send its own new sign, together with the recent ones that it knows.
                 known_signs = model.signs.get(record, {})
                 recent = {node_id: known_signs[node_id].issued for node_id in model.alive(known_signs, now - RECENT_S)}
                 bench.expect(
                     {sign.signer: sign.issued for sign in signs.signed}, recent | {bench.own_id: now}, "signs of life"
                 )
+                # `verdict` calls its argument and verifies the signatures (claims) that it returns.
                 bench.expect(verdict(signs.claims), ACCEPTED, "the signatures of signs of life")
         bench.require(not sent, "signs of life are sent without complete approvals")
 
@@ -242,6 +253,8 @@ class ApprovalChecks:
         )
         for proposal in proposals:
             record = proposal.record
+            # A proposal has a `shortfall` unless it is complete without the approvals that are dated too far ahead,
+            # and a quorum of the next set has recently shown signs of life.
             timely = model.timely(proposal.approvals, now).signers
             waits = not (term.are_complete(record, timely) and model.has_live_quorum(record, now - RECENT_S))
             bench.expect(bool(proposal.shortfall), waits, "whether a proposal is said to wait")
@@ -255,6 +268,7 @@ class ApprovalChecks:
         for record, border in self._borders.items():
             actual = verdict(partial(frame.check, border, GENESIS, bench.now))
             bench.expect(actual, ACCEPTED if model.may_vote(record, now) else POSTPONED, "a proposed border")
+        # Tell the model of the blocks built in this event. A border's mix hash is the hash of its record.
         for header in bench.built:
             model.built.setdefault(header.mix_hash, []).append(now)
         proposable = sorted(record.hash for record in model.held if model.may_propose(record, now))

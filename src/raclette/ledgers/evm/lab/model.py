@@ -105,7 +105,10 @@ class CallResult(NamedTuple):
 
 
 class EvmModel(BankModel):
-    """Reference model of `evm`."""
+    """Reference model of `evm`.
+
+    It inherits `balances`, `nonces`, the current `block`, the gas `used` in it, and `pay`, which adds to a balance.
+    """
 
     # A proposer skips at most this many transactions that exceed the block's remaining gas.
     patience = 32
@@ -120,6 +123,7 @@ class EvmModel(BankModel):
         self.highest_gas_limit = max(self.target_gas_limit, setting.gas_limit)
         self.codes: dict[bytes, bytes] = {}
         self.storage: dict[tuple[bytes, int], int] = {}  # by (account, slot)
+        # A sample account, whose key is known, has code only if `draw_setting` gave it a single STOP.
         for index in range(ACCOUNTS):
             if "code" in setting.alloc.get(text_of(index), {}):
                 self.codes[address(index)], self.nonces[address(index)] = b"\x00", 1
@@ -140,12 +144,13 @@ class EvmModel(BankModel):
         return max(fork for fork, number, time in self.forks if block.number >= number and block.timestamp >= time)
 
     def terms(self, used: int) -> tuple[int, int]:
-        """Return the next base fee (EIP-1559) and gas limit, which moves by less than 1/1024."""
+        """Return the base fee (EIP-1559) and the gas limit that follow a block with `used` gas."""
         fee, limit = self.base_fee, self.gas_limit
         gas_target, step = limit // 2, limit // 1024 - 1
         if self.base_fee_moves and self.fork_of(self.block) >= LONDON:
             change = fee * abs(used - gas_target) // gas_target // 8
             fee = fee + max(1, change) if used > gas_target else fee - change
+        # The gas limit moves towards its target by less than 1/1024 per block.
         target = self.target_gas_limit
         return fee, min(limit + step, target) if limit < target else max(limit - step, target)
 
@@ -158,6 +163,7 @@ class EvmModel(BankModel):
         # Decoding does not know the block, so it accepts what any fork of this chain allows.
         forks = [fork for fork, *_ in self.forks]
         unprotected = bool(self.setting.parameters.get("allowUnprotected"))
+        # An unprotected transaction has no chain id (EIP-155).
         if not order.is_readable(raw, self.setting.chain, transaction_types(max(forks)), unprotected=unprotected):
             return None
         is_registration = bytes.fromhex(order.to) in (DIRECTORY, ROLL)
@@ -165,8 +171,8 @@ class EvmModel(BankModel):
             return None
         if order.gas > self.highest_gas_limit or not any(passes_stateless_checks(order, fork) for fork in forks):
             return None
-        fee = 0 if self.base_fee_moves else self.setting.base_fee
-        return Reading(order.sender, order.nonce, fee=min(order.cap, fee + order.bid), gas=order.gas)
+        known_base_fee = 0 if self.base_fee_moves else self.setting.base_fee
+        return Reading(order.sender, order.nonce, fee=min(order.cap, known_base_fee + order.bid), gas=order.gas)
 
     def admit(self, sent: Sent) -> Standing | None:
         """Check admission, ignoring a moving base fee, which may fall."""
@@ -186,7 +192,7 @@ class EvmModel(BankModel):
         return min(order.cap, self.base_fee + order.bid) if order.gas <= self.gas_limit else None
 
     def take(self, sent: Sent) -> Done | str:
-        """Include a transaction if its gas limit fits; count only the gas that it uses."""
+        """Include a transaction as a proposer does. Return its result, REFUSED, or FULL if its gas does not fit."""
         order, fork = sent.order, self.fork_of(self.block)
         if order.envelope not in transaction_types(fork) or not passes_stateless_checks(order, fork):
             return REFUSED
@@ -213,6 +219,7 @@ class EvmModel(BankModel):
         price = min(order.cap, self.base_fee + order.bid)
         self.pay(sender, -used * price)
         self.pay(self.block.beneficiary, used * (price - self.base_fee if self.burns_base_fee else price))
+        # `register` applies a request to DIRECTORY or ROLL, and returns True for any other recipient.
         succeeded = result.succeeded and (not order.to or register(self.registers, order, self.setting.chain))
         return Done(succeeded, used)
 
@@ -239,9 +246,8 @@ class EvmModel(BankModel):
         code = self.codes.get(to, b"")
         if code.startswith(DELEGATION):
             code = self.codes.get(code[len(DELEGATION) :], b"")
-        result = self.run(
-            code, to, gas, [slot for owner, *slots in order.access if owner == order.to for slot in slots]
-        )
+        warm_slots = [slot for owner, *slots in order.access if owner == order.to for slot in slots]
+        result = self.run(code, to, gas, warm_slots)
         if result.succeeded:
             self.pay(order.sender, -order.value)
             self.pay(to, order.value)
@@ -289,7 +295,7 @@ class EvmModel(BankModel):
             return CallResult(gas=0)
         if gas < 0 or len(code) > CODE_MAX:
             return CallResult(gas=0)
-        created = keccak256(rlp([order.sender, order.nonce]))[12:]
+        created = keccak256(rlp([order.sender, order.nonce]))[12:]  # the new contract's address
         self.codes[created], self.nonces[created] = code, 1
         self.pay(order.sender, -order.value)
         self.pay(created, order.value)
@@ -360,7 +366,7 @@ class EvmModel(BankModel):
         return draw_edge_case(random, order, self)
 
     def _draw_contract_action(self, random: Random, order: Order, fork: int) -> Order:
-        """Turn up to half of the orders into calls, creations or delegations."""
+        """Turn up to half of the orders into calls, creations or delegations. `zeros` pads the data with zero bytes."""
         kind = random.below(8)
         if kind < 2:  # a call of one of the CONTRACTS
             to = random.choice(list(CONTRACTS)).hex()
@@ -396,7 +402,7 @@ def fork_activations(begins: Mapping[str, int]) -> list[tuple[int, int, int]]:
     keys = list(FORKS.values())
     activations = [(keys.index(key), at * ("Block" in key), at * ("Time" in key)) for key, at in begins.items()]
     first = max(fork for fork, number, time in activations if not number and not time)
-    return [begin for begin in activations if begin[0] >= first]
+    return [(fork, number, time) for fork, number, time in activations if fork >= first]
 
 
 def transaction_types(fork: int) -> tuple[int, ...]:

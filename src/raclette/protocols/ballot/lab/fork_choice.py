@@ -3,7 +3,8 @@
 A replica may drop messages, so each block has two bounds: the weight that the replica must have counted, and the most
 that it can know. The check fails if the lower bounds of another branch exceed the upper bounds of the head's.
 
-A block is *elected* by a quorum of votes, and weighs as much as the voters for it. BAL-n are rules of spec/ballot.md.
+A block is *elected* by a quorum of votes, and weighs as much as the voters for it. The quorum (`quorum_of`) is a
+fraction of all voters or of their stake. BAL-n are rules of spec/ballot.md.
 """
 
 from collections import Counter
@@ -55,7 +56,7 @@ class ForkChoice(Checker):
     """Invariant: the head is on the known branch whose certificates weigh most, and has the weight of its votes."""
 
     def __init__(self, received: ReceivedVotes) -> None:
-        self._received = received
+        self._received = received  # the log of the votes that each replica got
         self._bounds: dict[int, _WeightBounds] = {}  # by `replica.place`, its index in the simulation
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
@@ -76,7 +77,7 @@ class ForkChoice(Checker):
                 # The replica stores this certificate. The checker `Certificates` verifies the weight in it.
                 weight = _decode_or_empty(chain.chain_id, header.number, effect.certificate).weight
                 _raise_lower_bound(bounds, header, weight)
-        if invariants.adopted(effects):
+        if invariants.adopted(effects):  # the engine has chosen a head
             # Compare at a later event: in a simulation of full nodes, the head moves only after this call.
             bounds.has_changed = True
         elif bounds.has_changed:
@@ -92,10 +93,12 @@ class ForkChoice(Checker):
     def _note_certificate(self, replica: Replica, bounds: _WeightBounds, event: Event) -> None:
         """Raise a block's upper bound by a delivered certificate.
 
-        A valid one that comes in its own message, for a known block, must be counted: it raises the lower bound too.
+        At a quorum below 1/2, the replica must count a valid certificate for a known block if it comes in an `Elected`
+        message. That raises the lower bound too.
         """
         match event:
             case Received(message=Candidate(header=child, certificate=data)):
+                # A candidate block carries its parent's certificate.
                 number, block_hash = child.number - 1, child.parent_hash
             case BlockReceived(block=block, certificate=data):
                 number, block_hash = block.number, block.hash
@@ -105,10 +108,12 @@ class ForkChoice(Checker):
                 return
         certificate = _decode_or_empty(replica.chain.chain_id, number, data)
         bounds.claimed[block_hash] = max(bounds.claimed[block_hash], certificate.weight)
-        is_own_message = isinstance(event, Received) and isinstance(event.message, Elected)
-        header = replica.chain.header(block_hash) if is_own_message and 2 * quorum_of(replica.world) < 1 else None
+        is_elected_message = isinstance(event, Received) and isinstance(event.message, Elected)
+        header = replica.chain.header(block_hash) if is_elected_message and 2 * quorum_of(replica.world) < 1 else None
+        # Go on only for a certificate of round 0, with the right height, for a block other than genesis.
         if header is None or header.number != number or not number or certificate.round:
             return
+        # Recount the votes, to see whether the claimed weight is true.
         votes: dict[bytes, set[bytes]] = {}
         for vote in certificate.votes:
             votes.setdefault(vote.block_hash, set()).add(vote.voter)
@@ -122,7 +127,7 @@ class ForkChoice(Checker):
         if (
             header is None
             or header.number != vote.height
-            or vote.round
+            or vote.round != 0
             or vote.height <= max(0, bounds.highest - RECENT_HEIGHTS)
         ):
             return
@@ -133,6 +138,7 @@ class ForkChoice(Checker):
         if vote.voter not in (voter_weights(replica, header.parent_hash) or ()):
             return
         counted[vote.voter] = header
+        # The vote raises the turnout, so it may also elect a sibling of the block that it names.
         for child in {choice.hash: choice for choice in counted.values()}.values():
             supporters = {voter for voter, choice in counted.items() if choice.hash == child.hash}
             _raise_lower_bound(bounds, child, _elected_weight(replica, child, supporters, counted.keys(), received))
@@ -157,6 +163,7 @@ class ForkChoice(Checker):
             while chain.canonical(fork.number) != fork and fork.hash in bounds.least:
                 rival_weight += bounds.least[fork.hash]
                 fork = chain.header(fork.parent_hash) or chain.genesis
+            # Forget a branch that forks below the final block, or below the heights whose votes are still logged.
             if fork.number < max(chain.finalized.number, bounds.highest - RECORDED_HEIGHTS):
                 del bounds.leaves[leaf.hash]
             elif (
@@ -172,6 +179,7 @@ class ForkChoice(Checker):
     ) -> bool:
         """Return whether the head's branch must lose to that of `leaf`, which has `rival_weight` above `fork`."""
         head = cursor = replica.chain.head
+        # Subtract the most that each block of the head's branch can weigh; what remains is the rival's certain lead.
         while cursor.number > fork.number:
             upper_bound = self._upper_bound(replica, bounds, cursor)
             if upper_bound is None or upper_bound > rival_weight:

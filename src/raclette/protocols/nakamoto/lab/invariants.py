@@ -31,7 +31,7 @@ from raclette.sim.harness.invariants import OnNodes, adopted
 from raclette.sim.harness.world import Checker, Replica, Violation
 
 MEDIAN_BLOCKS = 11
-HARDEST = 1 << 255
+HARDEST = 1 << 255  # the maximum difficulty
 # Enough decimal digits to round 2**x correctly to 64 binary places.
 _EXACT = Context(prec=60)
 _NUMBER = attrgetter("number")
@@ -66,6 +66,7 @@ def _header_in(event: Event) -> Header | None:
     """Return the header of the whole block that an event delivers, or None."""
     if isinstance(event, Sealed):
         return event.header
+    # The block is either in the event's message or in the event itself.
     block = getattr(getattr(event, "message", event), "block", None)
     return None if block is None else block.header
 
@@ -141,6 +142,7 @@ class ForkChoice(Checker):
             if ancestor is None:
                 record.waiting.setdefault(header.parent_hash, {})[header.hash] = header
                 continue
+            # Walk down to a recorded block, then add the new ones with parents first.
             branch: list[Header] = []
             while ancestor is not None and ancestor.hash not in record.hashes:
                 branch.append(ancestor)
@@ -172,6 +174,7 @@ class ForkChoice(Checker):
 
     def _may_move(self, replica: Replica, left: int, joined: int) -> bool:
         """Return whether the head may move from a branch with the work `left` to one with the work `joined`."""
+        # Ghost may move to less work; `_check_subtrees` checks its choice.
         return joined > left or replica.world.parameters["fork_choice"] == "ghost"
 
     def sample(self, replica: Replica) -> None:
@@ -213,6 +216,7 @@ class ForkChoice(Checker):
 
     def _check_subtrees(self, replica: Replica, record: _ReplicaRecord, root: Header) -> None:
         """Check the ghost rule on the path from `root` to the head."""
+        # List the replica's blocks with parents first. In reverse order, each subtree's work then adds up in one pass.
         tree, on_path = [root], replica.chain.head
         for header in tree:
             tree += [child for child in self._children.get(header.hash, ()) if child.hash in record.hashes]
@@ -297,6 +301,7 @@ class Timestamps(Checker):
     def _check(self, replica: Replica, clock: _ClockRecord, now: int, header: Header) -> None:
         limit = replica.world.parameters["future_limit_s"]
         latest = now // SECOND + limit
+        # An *early* block has come before its time: its timestamp is beyond the future limit.
         is_early = header.timestamp > latest and header.hash not in clock.stored
         if not is_early and header.hash in self._median_checked:
             return
@@ -370,7 +375,8 @@ class Finality(Checker):
         parameters, label = _parameters_of(replica), f"{replica.name} finalised block {final} below {head.number}"
         if not 0 < parameters.finality_depth <= head.number - final:
             raise Violation("rules", f"{label}; finality_depth is {parameters.finality_depth}", replica.number)
-        exempt_depth = max(PACE_BLOCKS, DAY_S // parameters.block_interval_s)  # NAK-37
+        # Exempt from the pace are blocks that were final before, the chain's first ones, and very deep ones (NAK-37).
+        exempt_depth = max(PACE_BLOCKS, DAY_S // parameters.block_interval_s)
         exempt_height = max(before, PACE_EXEMPT_HEIGHT, head.number - exempt_depth)
         if final <= exempt_height:
             return
@@ -383,6 +389,7 @@ class Finality(Checker):
             detail = f"{label}: {len(recent) - 1} blocks in {seconds} s are less than three quarters of the usual pace"
             raise Violation("rules", detail, replica.number)
         # NAK-36: the branch needs half of the usual pace since the parent of each newly final block.
+        # This does not apply without `mine_empty`, where pauses in mining are normal.
         work = sum(one.difficulty for one in branch[1:])
         for parent, header in pairwise(branch[: final - exempt_height + 1] if parameters.mine_empty else ()):
             began, usual = self._time_and_usual_pace(replica, parent)
@@ -397,6 +404,7 @@ class Finality(Checker):
         if header.hash not in self._pace_cache:
             count = min(PACE_BLOCKS, header.number - MEDIAN_BLOCKS)
             headers = [*_ancestors(replica, header, count + MEDIAN_BLOCKS - 1), header]
+            # `steps` are the seconds by which each of the last `count` blocks advanced the median time.
             times = [median_time(headers[first : first + MEDIAN_BLOCKS]) for first in range(count + 1)]
             steps = [later - earlier for earlier, later in pairwise(times)]
             # Cap each step at four times the 90th percentile, so that a pause in mining hardly lowers the pace.
@@ -484,6 +492,7 @@ def _asert(parameters: Any, genesis: Header, parent: Header) -> int:
     shifts, rest = divmod(exponent, 65_536)
     # The specification's cubic approximation of 2**x for the exponent's fractional part, with 16 binary places.
     factor = 65_536 + (195_766_423_245_049 * rest + 971_821_376 * rest**2 + 5_127 * rest**3 + 2**47) // 2**48
+    # Beyond 512 doublings or halvings the target is at its limit anyway, so avoid the huge power.
     if shifts > 512:
         target = 2**256 // easiest - 1
     elif shifts < -512:

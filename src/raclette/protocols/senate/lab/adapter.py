@@ -99,7 +99,7 @@ class Senate(Adapter):
         timeout = random.choice((200, 400, 1_000))
         return {
             "seats": SEATS,
-            "malicious": random.choice((-1, -1, 330)),  # tolerated Byzantine seats; -1 stands for f
+            "malicious": random.choice((-1, -1, 330)),  # tolerated Byzantine seats; -1 stands for the BFT bound f
             "round_timeout_ms": timeout,
             "round_timeout_cap_ms": timeout * random.choice((1, 4)),
             "entry_window_ms": random.choice((1, 20, timeout // 8, timeout // 2)),
@@ -192,7 +192,7 @@ class Senate(Adapter):
         """
         stakes, drawn = shares(conditions.nodes), conditions.parameters
         largest = max(stake for place, stake in enumerate(stakes) if place not in conditions.offline)
-        lost_rounds = sum(-(-stakes[place] // largest) for place in conditions.offline)
+        lost_rounds = sum(-(-stakes[place] // largest) for place in conditions.offline)  # each quotient rounds up
         hops_ms = (DECISION_HOPS + lost_rounds * ROUND_HOPS) * conditions.hop_ms
         return 2 * (hops_ms + int(drawn["entry_window_ms"]) + self.unit_ms(drawn) * ((1 << lost_rounds) - 1))
 

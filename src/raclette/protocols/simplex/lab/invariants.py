@@ -141,6 +141,7 @@ def sizes(engine: SimplexEngine) -> Iterable[tuple[str, int, int]]:
     core = engine.core
     n, window = core.committee.size, core.parameters.window
     unfinal = core.iteration - core.final_iteration
+    # A slot holds the votes of one iteration.
     votes = sum(len(by_sender) for slot in core.slots.values() for by_sender in slot.votes.values())
     return (
         ("simplex.slots", len(core.slots), 2 * window),
@@ -161,6 +162,7 @@ def views_max(parameters: Parameters, seats: int, calm_ns: int) -> int:
     the `calm_ns` that the network needs to recover, f faulty leaders, and three iterations: one under way, one entered
     out of step, and one that decides.
     """
+    # `-(-a // b)` divides rounding up, so `doublings` is log2(cap / Delta), rounded up.
     doublings = (-(-parameters.delta_cap_ms // parameters.delta_ms) - 1).bit_length()
     during_recovery = -(-calm_ns // (TIMEOUT_DELTAS * parameters.delta_cap_ms * MILLISECOND))
     return -(-doublings * seats // (seats - quorum_of(seats) + 1)) + during_recovery + faults_of(seats) + 3

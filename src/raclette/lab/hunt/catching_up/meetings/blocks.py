@@ -43,7 +43,7 @@ def blocks_of(branch: Branch) -> tuple[Block, ...]:
     """Return the blocks from genesis on. Each has one transaction, except every fifth."""
     number, kind = branch.height, branch.blocks
     if kind != TRUE and number <= branch.fork:
-        return blocks_of(Branch(number))
+        return blocks_of(Branch(number))  # up to its fork, a side branch is the true chain
     if not number:
         return (GENESIS,)
     below = blocks_of(Branch(number - 1, kind, branch.fork))

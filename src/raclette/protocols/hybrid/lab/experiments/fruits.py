@@ -97,7 +97,7 @@ def simulate(
     # and the resulting chain. Its module names their columns.
     shapes = [(finds + 1, 3), (finds + 1, 2), (blocks, 2), (blocks + 1, 3)]
     world = World(np.zeros(TALLY, np.int64), *(np.zeros(shape, np.int32) for shape in shapes))
-    # After each period of hoarding, the attacker publishes its fruits at once for this many blocks.
+    # After each period of hoarding, the attacker publishes each fruit without delay for this many blocks.
     harvest = chain.segment // chain.fruits if attack.hoard else 0
     height = grow(
         stream_key(seed, _STREAM + stream),
