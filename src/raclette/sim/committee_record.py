@@ -71,9 +71,10 @@ class CommitteeRecorder:
                     self._count(view, header, draw)
         if self._declared.rotation is not None:
             days = self._declared.rotation(view).days
+            # The new report replaces all days from its first one on.
             self.days = {number: day for number, day in self.days.items() if number < days[0].number}
             for day in days:
-                seats = [day.owners.count(node) for node in self._nodes]
+                seats = [day.owners.count(node) for node in self._nodes]  # `owners` has one node id per seat
                 # A mined block can record the end of a day whose blocks no honest node has.
                 ordered = range(day.blocks.start, min(day.blocks.stop, view.head.number + 1))
                 self.days[day.number] = DayRecord(day.number, seats, ends_of(day.mined), ends_of(ordered), day.state)
@@ -81,6 +82,7 @@ class CommitteeRecorder:
 
     def _count(self, view: NodeView, header: Header, draw: Draw) -> None:
         """Add one final block to every holder's totals."""
+        # The draw used the stakes as they were after block number `staked_at`.
         stakes = {member.node_id: member.stake for member in members_after(view, draw.staked_at)}
         total_stake, total_seats = sum(stakes.values()), sum(draw.seats.values())
         if not total_stake:  # the state with the stakes is pruned, so this block is left out of all totals

@@ -54,7 +54,8 @@ def difficulty_for(hash_power: Sequence[Rate], interval_ms: int) -> int:
 def blocks_max(interval_s: int) -> int:
     """Return the most blocks that a run with this mean interval can have.
 
-    Events address a block with 20 bits. The clock ends after 146 years, of which half is left as a margin for chance.
+    Events address a block with 20 bits (`SLOT_MASK`). The clock ends at `NEVER`, after 146 years, of which half is left
+    as a margin for chance.
     """
     return min(SLOT_MASK, NEVER // 2 // (interval_s * SECOND))
 
@@ -71,7 +72,7 @@ def make_draws(nodes: int, seed: int, kernel: str) -> Draws:
 def _make_relay(
     kernel: str | RelayKernel,
     wiring: RelayNetwork,
-    register: BlockRegistry,
+    registry: BlockRegistry,
     seal: IdealSeal,
     hash_power: Sequence[Rate],
     *,
@@ -82,10 +83,10 @@ def _make_relay(
         from raclette.sim.fast.relay import FastRelay
         from raclette.sim.fast.shared import SharedRelay
 
-        return SharedRelay(FastRelay(wiring), register, seal, seed=seed, hash_power=hash_power, epoch=epoch)
+        return SharedRelay(FastRelay(wiring), registry, seal, seed=seed, hash_power=hash_power, epoch=epoch)
     wires = make_wires(wiring, kernel) if isinstance(kernel, str) else kernel
     draws = make_draws(wiring.nodes, seed, wires.name)
-    return Relay(wires, register, seal, draws=draws, hash_power=hash_power, epoch=epoch)
+    return Relay(wires, registry, seal, draws=draws, hash_power=hash_power, epoch=epoch)
 
 
 def make_miners(
@@ -102,17 +103,17 @@ def make_miners(
     """Return a relay of mining engines that find one block every `interval_ms` on average. Raises ConfigError.
 
     Node i has `hash_power[i]` hashes a second. With `share`, the fast kernel memoises engine results (`fast.shared`).
-    `wires` replaces the kernel's and disables sharing. `parameters` are added to those of `protocol`,
-    which is `nakamoto` or a mining rule.
+    `wires` replaces the kernel's own wires. That disables sharing, as does a mining rule. `parameters` are added to
+    those of `protocol`, which is `nakamoto` or a mining rule.
     """
     nodes, seed = wiring.nodes, wiring.seed
     if len(hash_power) != nodes:
         raise ConfigError(f"power: {len(hash_power)} hash rates for {nodes} nodes; give one for each node")
     difficulty = difficulty_for(hash_power, interval_ms)
-    register = BlockRegistry(Header(parent_hash=bytes(32), number=0, timestamp=EPOCH_S, difficulty=difficulty), nodes)
-    seal = make_seal(seed)
+    registry = BlockRegistry(Header(parent_hash=bytes(32), number=0, timestamp=EPOCH_S, difficulty=difficulty), nodes)
+    seal = make_seal(seed)  # the simulated proof of work
     relay = _make_relay(
-        wires or kernel, wiring, register, seal, hash_power, share=share and not has_mining_rule(protocol)
+        wires or kernel, wiring, registry, seal, hash_power, share=share and not has_mining_rule(protocol)
     )
     settings = {
         "difficulty_rule": "fixed",
@@ -122,7 +123,7 @@ def make_miners(
     } | dict(parameters or {})
     signatures = make_signatures(seed)
     for node, node_id in enumerate(node_ids(nodes, seed)):
-        chain = LightChain(register, node, CHAIN_ID_DEFAULT)
+        chain = LightChain(registry, node, CHAIN_ID_DEFAULT)
         # The last two arguments are the account that gets the rewards, and the engine's stored records (none).
         setup = EngineSetup(settings, chain, signatures.signer(node_id), sha256(node_id).digest()[:20], {})
         relay.join(node_id, chain, make_engine(protocol, setup, seal_check=seal))

@@ -57,7 +57,7 @@ def make_history(
             frames.append(frame)
         return (frame,)
 
-    world.tamper = record_frame
+    world.tamper = record_frame  # this hook sees each frame on arrival
     # Let the links come up.
     world.run_until(2 * _SLICE_NS)
     for transaction in transactions:
@@ -87,13 +87,15 @@ class SecondHistory(Liar):
                 return self._answer_proof_request(event.peer, query)
         effects = super().handle(event)
         if isinstance(event, Connected):
-            effects += tuple(Transmit((event.peer,), Lane(one.lane), one.payload, one.kind) for one in self._frames)
+            effects += tuple(
+                Transmit((event.peer,), Lane(frame.lane), frame.payload, frame.kind) for frame in self._frames
+            )
         return effects
 
     def alter_effects(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         """Rewrite the node's outgoing status messages to claim twice the length of the true chain."""
         height = 2 * len(self._true_headers)
-        status = wire.encode_status(wire.Status(self._node.chain.head.hash, height, height, height))
+        status = wire.encode_status(wire.Status(self._node.chain.head.hash, height, weight=height, finalized=height))
         return tuple(
             effect._replace(frame=status) if isinstance(effect, Transmit) and effect.kind == "status" else effect
             for effect in effects
@@ -101,15 +103,17 @@ class SecondHistory(Liar):
 
     def _answer_proof_request(self, peer: bytes, query: GetHeaders) -> tuple[HostEffect, ...]:
         answer = self._answers.pop(0) if len(self._answers) > 1 else self._answers[0]
+        # The locator lists hashes of blocks that the requester has.
         start = next((header.number for header in self._true_headers if header.hash in query.locator), None)
         if answer == "none" or start is None:
             return ()
         headers = list(self._true_headers[start:])
         # Replace the headers after the common one with those of the second history, or invented ones beyond its end.
         # "spliced" keeps the last header, which is the trusted one.
-        for index in range(1, len(headers) - (answer == "spliced")) if answer != "true" else ():
+        false_end = len(headers) - 1 if answer == "spliced" else len(headers)
+        for index in range(1, false_end) if answer != "true" else ():
             made_up = replace(headers[index], parent_hash=headers[index - 1].hash, timestamp=0)
             headers[index] = self._node.chain.canonical(made_up.number) or made_up
-        # The headers go without certificates.
+        # The answer begins after the common header, and has no certificates.
         proof = Headers(query.request, tuple((header, b"") for header in headers[1:][: query.count]))
         return (Transmit((peer,), Lane.BLOCKS, wire.encode_headers(proof), "headers"),)

@@ -42,8 +42,8 @@ class ValidatorChange:
 
     Nodes are numbers. `replace` has (old, new) pairs, `weights` (node, seats) pairs of the resulting validators, and
     `parameters` overrides protocol parameters. `rules`, unless 0, is the number of the new term's rules; a
-    reset after that change waits for it. `renew` names nodes that sign again after their last `Restore`.
-    With `may_wait` the run can settle without this change and those after it.
+    reset after that change waits for it. `renew` names nodes that may sign again, after the fault `Restore` has made
+    them forget their votes. With `may_wait` the run can end without this change and those after it.
 
     A `reset` needs no approvals and supersedes earlier changes that are not complete (`sim.resets`). The `lost`
     nodes stop for good at that moment. `late` has (node, ns) pairs: each node gets the reset's file that much later.
@@ -99,7 +99,7 @@ class ValidatorChange:
         return result
 
     def check_reset(self, nodes: int, path: str) -> None:
-        """Raise ConfigError for keys that do not fit the value of `reset`, or name none of the `nodes`."""
+        """Raise ConfigError for keys that do not fit the value of `reset`, or name an unknown node."""
         for key in ("renew", "parameters", "rules") if self.reset else ("lost", "late", "at_block"):
             if getattr(self, key):
                 raise ConfigError(f"{path}.{key}: is accepted only with reset = {str(not self.reset).lower()}")
@@ -119,6 +119,7 @@ class PlannedTerm(NamedTuple):
         """Return this term's record, which follows `term`. Raises ConfigError."""
         seats = {ids[node]: weight for node, weight in self.seats.items()}
         if self.change.reset:
+            # The record does not depend on the block at which the reset happens, so any header will do.
             return term.reset_at(term.base, seats).record
         return term.successor(seats, self.change.parameters, self.change.rules or None)
 
@@ -142,6 +143,7 @@ def plan_terms(first: Term, ids: Sequence[bytes], changes: Sequence[ValidatorCha
         if lost := [node for planned in plan for node in planned.change.lost if node in seats]:
             raise ConfigError(f"{path}: node {lost[0]} is lost but still a validator; remove it with the reset")
         try:
+            # Building each record now reveals invalid changes before the run. The real borders are not known yet.
             term = Term(first.protocol, plan[-1].record_after(term, ids), first.base, first.domain)
         except ConfigError as error:
             raise ConfigError(f"{path}: {error}") from None
@@ -185,9 +187,9 @@ class Operators:
         self.removed = {
             node for term in plan for node in (*term.seats, *term.change.lost) if node not in plan[-1].seats
         }
-        resets.start(world)
+        resets.start(world)  # schedules the first reset
         if len(plan) > 1:
-            world.plan(plan[1].change.at, Kind.FAULT, 0, 0, self._poll, None)
+            world.plan(plan[1].change.at, Kind.FAULT, node=0, content=0, action=self._poll, argument=None)
 
     def _poll(self, _: None) -> None:
         """Submit each due approval that a validator's node lacks, and poll again while any may be needed."""
@@ -195,26 +197,37 @@ class Operators:
         current_terms = [(host, terms.current) for host in world.hosts if host.alive and (terms := terms_at(host))]
         pending = [(host, term, planned) for host, term in current_terms if (planned := self._next_planned(term))]
         for host, term, planned in pending:
+            # No approval is needed if a reset will end this node's term, or has already ended it elsewhere.
             if planned.change.reset or self._resets.has_ended(term.number):
                 continue
             if planned.change.at <= now and host.node_id in term.committee.numbers and isinstance(host.node, Node):
                 record = self._record_after(term, planned)
-                held = [each.approvals for each in host.node.view.proposals() if each.record == record]
+                held = [proposal.approvals for proposal in host.node.view.proposals() if proposal.record == record]
                 # Nothing is lacking if the node holds its own approval, or enough of the others' (no shortfall).
                 is_approved = any(
-                    host.node_id in each.signers or not term.shortfall(record, each.signers) for each in held
+                    host.node_id in approvals.signers or not term.shortfall(record, approvals.signers)
+                    for approvals in held
                 )
-                own_issued_s = [one.issued for each in held for one in each.signed if one.signer == host.node_id]
+                own_issued_s = [
+                    approval.issued
+                    for approvals in held
+                    for approval in approvals.signed
+                    if approval.signer == host.node_id
+                ]
+                # Also replace an approval that is dated further ahead than nodes tolerate (`DRIFT_S`).
                 if not is_approved or (
                     max(own_issued_s, default=0) > host.now // SECOND + DRIFT_S and self._is_workload_done()
                 ):
                     host.request(self._approval_request(host, host.node, term, record))
+        # A node that is down may need an approval after its restart.
         if pending or not all(host.alive for host in world.hosts):
-            change_times = [term.change.at for term in self._plan if term.change.at > now]
-            world.plan(min([now + POLL_INTERVAL_NS, *change_times]), Kind.FAULT, 0, 0, self._poll, None)
+            change_times = [planned.change.at for planned in self._plan if planned.change.at > now]
+            next_poll = min([now + POLL_INTERVAL_NS, *change_times])
+            world.plan(next_poll, Kind.FAULT, node=0, content=0, action=self._poll, argument=None)
 
     def _next_planned(self, term: Term) -> PlannedTerm | None:
         """Return the planned term that follows this one; None after the last."""
+        # A term's index in the plan can differ from its number, since a reset skips incomplete changes.
         index = self._resets.place_of(term.number) + 1
         return self._plan[index] if index < len(self._plan) else None
 
@@ -251,7 +264,7 @@ class Operators:
                     continue
                 if planned.change.reset or self._resets.has_ended(terms.current.number):
                     return f"no reset has ended term {terms.current.number} at node {host.index}"
-                obstacles = [each.shortfall or "its border is not final" for each in host.node.view.proposals()]
+                obstacles = [proposal.shortfall or "its border is not final" for proposal in host.node.view.proposals()]
                 why = obstacles[0] if obstacles else "the node holds no approval"
                 for node, node_id in enumerate(self._ids):
                     why = why.replace("0x" + node_id.hex(), f"node {node}")

@@ -1,7 +1,9 @@
 """Engine exam (conformance test): targeted checks for bugs that random testing finds only under rare schedules.
 
 This module only selects and runs them. They use the parameters of a new genesis and the protocol's declaration, so they
-need a `Protocol`, not just an engine factory. Each check follows the `Question` (title `asks`, hint) that announces it.
+need a `Protocol`, not just an engine factory. A `Question` (its title `asks`, and a hint) is yielded before each check,
+so a failure belongs to the last one yielded.
+
 A *world* is a simulated network of engines, a *roll* the validator registry, and a *liar* a Byzantine replica. A *seal*
 is a proof of work, and `protocol.seals` is true if blocks need one.
 """
@@ -97,11 +99,11 @@ def questions(
     if "validators" in chosen:
         yield from (Skipped(question.asks, "it needs the exam's own `validators`") for question in _ALL_QUESTIONS)
         return
-    # `protocol.own` is the module of a user's protocol.
+    # `protocol.own` is the module of a user's protocol, and None for a built-in one.
     make_world, is_built_in = world_factory(ExamWorld), protocol.own is None
     world = make_world()
-    model = parse_parameters(protocol.parameters, world.parameters)
-    values = model.model_dump()
+    parsed_parameters = parse_parameters(protocol.parameters, world.parameters)
+    values = parsed_parameters.model_dump()
     yield OUTAGES
     # The outages run even without "liveness", since the later checks use this world's recording.
     fatal_outage = run_outages(world)
@@ -112,23 +114,27 @@ def questions(
     yield PROMISES
     check_promises(world, _find_remembers(protocol))
     yield PERIODS
-    periods.check_periods(world, world_factory(periods.WatchedWorld, seed=seed + 1)())
-    no_liar_reason = _why_no_liar(protocol, model, chosen)
+    watched_world = world_factory(periods.WatchedWorld, seed=seed + 1)()
+    periods.check_periods(world, watched_world)
+    no_liar_reason = _why_no_liar(protocol, parsed_parameters, chosen)
     # "patience" is the name of the invariant on timeouts.
     if no_liar_reason or "patience" in without:
         yield Skipped(TIMERS.asks, no_liar_reason or _LEFT_OUT)
     else:
         yield TIMERS
+        # `strict` also attacks retransmission timers, and lets no single message restart a timer.
         timers.check_timers(make_world, world, strict=is_built_in)
         if protocol.seals and "time_refresh_ms" in values:
+            # A miner must renew the timestamp of the block that it works on at this interval.
             block_times.check_candidates(make_world(), values["time_refresh_ms"])
-    limit_s = block_times.future_limit_s(values)
+    limit_s = block_times.future_limit_s(values)  # how far a block may be ahead of the clock
     if no_liar_reason or "timestamps" in without:
         yield Skipped(TIMES.asks, no_liar_reason or _LEFT_OUT)
     else:
         yield TIMES
         block_times.check_old_headers(world, limit_s)
         block_times.check_false_clocks(make_world, world, limit_s, tolerates_one_failure=tolerates_one_failure)
+    # Branches can compete only if blocks are mined, or are adopted without a certificate.
     if protocol.seals or not world[0].engine.needs_certificate:
         yield REORGANISATIONS
         # The exam's parameters may make every block final at once, which leaves nothing to reorganise. The defaults
@@ -175,7 +181,7 @@ def _find_remembers(protocol: Protocol) -> Remembers | None:
 
 def _why_no_liar(protocol: Protocol, model: ProtocolParameters, chosen: Collection[str]) -> str:
     """Return why the exam may not make an arbitrary replica Byzantine; empty if it may."""
-    if not protocol.liars(_LARGE_NETWORK_NODES):
+    if not protocol.liars(_LARGE_NETWORK_NODES):  # the number of liars that so many nodes tolerate
         return "the protocol tolerates no Byzantine replica"
     if len(set(getattr(model, "weights", None) or ())) > 1:
         return "with unequal weights one replica may own more than f seats"

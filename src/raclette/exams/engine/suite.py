@@ -24,6 +24,9 @@ A *world* is one such network, and `world[i]` its i-th replica, with a recorded 
 faults; in `degraded`, the first engine stops sending. Light chains execute no transactions. *Records* are what an
 engine persists. A *claim* is a signature with its author and digest; `signatures.holds` verifies it. `fail_requirement`
 raises InvariantBroken with the property that should have held.
+
+Each step of a `history` has an event and its effects; an event of type `bytes` is a transaction that was submitted to
+the chain. `world.sent` lists (author, message) pairs.
 """
 
 import json
@@ -132,7 +135,7 @@ def questions(
         "messages round-trip through the codec, also when the first leader fails",
         "`decode` reads the fields in the order in which `encode` writes them, and raises DecodeError otherwise",
     )
-    degraded = make_world(silent=0)
+    degraded = make_world(silent=0)  # the index of the engine that stops sending
     degraded.run()
     _check_codec(exam, degraded)
     yield Question(
@@ -281,7 +284,7 @@ def _check_copies(exam: ExamWorld) -> None:
     history, chain = exam[1].history, exam.new_chain()
     engine = exam.new_engine(exam[1].node_id, chain, records={})
     copied_at = min(COPY_EVENTS, len(history) // 2)
-    _replay_matches(engine, chain, history[:copied_at])
+    _replay_matches(engine, chain, history[:copied_at])  # only advances the engine; determinism is checked already
     try:
         copied = deepcopy((engine, chain))
     except Exception as error:
@@ -305,6 +308,8 @@ def check_absence(degraded: ExamWorld, *, tolerates_one_failure: bool) -> bool:
     Without `tolerates_one_failure` the protocol may halt, and the result is then False; but if it executes most of the
     transactions it must execute all.
     """
+    # `connected` leaves out the silent replica. A chain's `pool` has the pending transactions, and `included` those in
+    # its blocks.
     chains = [replica.chain for replica in degraded.connected]
     if degraded.run_actions(EXAM_EVENTS, until=lambda: not any(chain.pool for chain in chains)):
         return True
@@ -343,6 +348,7 @@ def _check_codec(exam: ExamWorld, degraded: ExamWorld) -> None:
 def _fuzz_codec(exam: ExamWorld, engine: Engine) -> None:
     """Check that random and damaged bytes raise only the documented errors, as a message and as a certificate."""
     rng = exam.rng
+    # Damage a sample of the real messages in three ways: flip a bit, truncate, and append a byte.
     payloads = [engine.encode(message) for _, message in exam.sent[:: max(1, len(exam.sent) // 200)]]
     samples = [b"", b"\x00", b"\xff" * 40, *(rng.bytes(rng.between(1, 300)) for _ in range(300))]
     for payload in payloads:
@@ -409,7 +415,7 @@ def _check_invalid_events(exam: ExamWorld) -> None:
     messages = [message for author, message in exam.sent if author != own_id]
     blocks = [message.block for message in messages if carries_block(message) and message.block is not None]
     for number in range(600):
-        now = EXAM_START + rng.below(1 << 40)
+        now = EXAM_START + rng.below(1 << 40)  # within about 18 minutes
         # 0: a block with a random certificate; 1: an unknown timer; 2: a proof of work that the engine did not request;
         # otherwise a recorded message, out of order.
         kind = rng.below(8)

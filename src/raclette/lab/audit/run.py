@@ -108,7 +108,7 @@ class Audited:
             "nodes": [row.to_json() for row in books.rows],
             "total": books.total(),
             "double_spends": report.double_spends,
-            "unsigned": list(books.strange),
+            "unsigned": list(books.strange),  # the blocks with transactions that no wallet signed
             "violations": report.violations,
         }
 
@@ -128,6 +128,7 @@ class AuditRun(Simulation):
         # Node numbers by the account that receives the node's block rewards.
         self._miners = {beneficiary_of(signer.public_key): node for node, signer in enumerate(self._signers)}
         self._random = Random(plan.seed, _STREAM)
+        # Schedule the first payment.
         self.world.plan(PAYMENT_INTERVAL_NS, Kind.CLIENT, node=0, content=0, action=self._pay, argument=0)
 
     def _sent(self, raw: bytes) -> bool:
@@ -160,6 +161,7 @@ class AuditRun(Simulation):
         funds = self._wallets[node].funds(state, signed_spends) if state is not None else None
         if funds is None:
             return
+        # `funds.spends` is the next nonce or output. Sign a payment for it unless one is pending already.
         if (node, funds.spends) not in self._raws_by_spend and not self._sign(node, funds):
             return
         # The first payment goes to the payer's node, and a conflicting one to the node half-way round the list.
@@ -211,5 +213,6 @@ class AuditRun(Simulation):
             if header is None or block is None:
                 raise Misuse(f"block {number} is missing on the audited node")
             reward = view.reward(header)
+            # A reward may have parts for other miners than the block's own.
             others = [(self._miners[account], amount) for account, amount in other_parts(reward)]
             yield PaidBlock(number, self._miners[header.beneficiary], own_part(reward), block.transactions, others)

@@ -72,14 +72,14 @@ def difference(state: MemoryState, expected: Json | None) -> str:
     wanted = {hex_to_bytes(address): account for address, account in expected.items()}
     differences = []
     for address in sorted(wanted.keys() | state.accounts.keys()):
-        record, account = state.accounts.get(address), wanted.get(address)
-        if record is None or account is None:
-            differences.append(f"0x{address.hex()} {'is missing' if record is None else 'should not exist'}")
+        actual, expected_account = state.accounts.get(address), wanted.get(address)
+        if actual is None or expected_account is None:
+            differences.append(f"0x{address.hex()} {'is missing' if actual is None else 'should not exist'}")
             continue
-        have = {"nonce": record.nonce, "balance": record.balance}
+        have = {"nonce": actual.nonce, "balance": actual.balance}
         have |= {hex(slot): value for slot, value in state.storage.get(address, {}).items()}
-        want = {"nonce": hex_to_int(account["nonce"]), "balance": hex_to_int(account["balance"])}
-        want |= {hex(hex_to_int(slot)): hex_to_int(value) for slot, value in account["storage"].items()}
+        want = {"nonce": hex_to_int(expected_account["nonce"]), "balance": hex_to_int(expected_account["balance"])}
+        want |= {hex(hex_to_int(slot)): hex_to_int(value) for slot, value in expected_account["storage"].items()}
         for key in sorted(have.keys() | want.keys()):
             if have.get(key, 0) != want.get(key, 0):
                 differences.append(f"0x{address.hex()} {key}: {have.get(key, 0):#x} instead of {want.get(key, 0):#x}")

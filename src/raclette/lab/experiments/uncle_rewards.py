@@ -48,10 +48,11 @@ def run(settings: Settings, progress: Progress) -> Result:
     for done, (gamma, eighths) in enumerate(grid):
         progress(done / len(grid), f"gamma = {gamma:g}, flat_eighths = {eighths}")
         parameters, at = {"uncles_max": 5, "uncle_eighths": eighths}, {"gamma": gamma, "flat_eighths": eighths}
+        # `NiuFengRaces` merges equivalent positions of the race, so that the Markov chain has few states.
         markov_chain = Search(RULE, gamma, parameters).chain_of(Selfish(), settings.whole("depth"), NiuFengRaces)
         for uncles_count in settings.wholes("uncles_count"):
             point = at | {"uncles_count": uncles_count}
-            reference = published("uncle-threshold", point)
+            reference = published("uncle-threshold", point)  # the paper's value, or None
             rows.append(
                 computed_row("threshold", point, _threshold(markov_chain, uncles_count), reference, settings.seed)
             )
@@ -90,6 +91,7 @@ EXPERIMENT = Experiment(
     claim="Rewards for uncles lower the share from which selfish mining pays, unless the difficulty counts uncles.",
     papers=(NIU_FENG,),
     parameters=(
+        # Name, meaning, default, minimum and maximum. `quick` replaces the default in a quick run.
         Parameter("gamma", "share of honest miners on the attacker's branch in a tie", (0.5,), 0, 1),
         Parameter("flat_eighths", "an uncle's reward in eighths; 0: Ethereum's", (0, 4), 0, 8, quick=(4,), whole=True),
         Parameter("uncles_count", "1: the difficulty rule counts uncles too", (0, 1), 0, 1, quick=(0,), whole=True),

@@ -88,7 +88,7 @@ def draw(figure: Figure) -> Any:
 
     width, height = SIZE_WIDE if figure.wide else SIZE
     canvas = Canvas(figsize=(width, height), dpi=DPI, layout="constrained")
-    FigureCanvasAgg(canvas)
+    FigureCanvasAgg(canvas)  # attaches itself to `canvas` as its renderer
     axes = canvas.add_subplot()
     axes.set_title(fill(figure.title, int(width * _TITLE_CHARS_PER_INCH)), fontsize=12, color=INK)
     series_numbers, bar_indexes = count(), count()
@@ -117,7 +117,8 @@ def draw(figure: Figure) -> Any:
         elif isinstance(layer, Spans):
             _spans(axes, layer)
         else:
-            _curve(axes, layer, layer.series if layer.series >= 0 else next(series_numbers), shifts.get(id(layer), 0))
+            series = layer.series if layer.series >= 0 else next(series_numbers)  # negative means automatic
+            _curve(axes, layer, series, shifts.get(id(layer), 0))
     if labels:
         _name_categories(axes, labels)
     for axis, drawn in ((figure.x, axes.xaxis), (figure.y, axes.yaxis)):
@@ -255,6 +256,7 @@ def _heatmap(canvas: Any, axes: Any, layer: Heatmap) -> None:
 
 
 def _spans(axes: Any, layer: Spans) -> None:
+    """Shade ranges of the x axis, each with its note at the top."""
     for start, end, note in zip(layer.starts, layer.ends, layer.notes, strict=True):
         axes.axvspan(start, end, color=SHADE, alpha=0.35, linewidth=0)
         axes.text(
@@ -270,6 +272,7 @@ def _spans(axes: Any, layer: Spans) -> None:
 
 
 def _graph(axes: Any, layer: Graph) -> None:
+    """Draw edges and vertices. `layer.group` is empty, or names each vertex's group, which selects its style."""
     from matplotlib.collections import LineCollection
 
     segments = [[(layer.x[a], layer.y[a]), (layer.x[b], layer.y[b])] for a, b in layer.edges]

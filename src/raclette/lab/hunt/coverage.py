@@ -38,7 +38,7 @@ class Coverage:
         self.tactics: Counter[str] = Counter()
         # Runs in which a check was skipped or relaxed, by reason.
         self.excused: Counter[str] = Counter()
-        # In how many runs each situation or lemma was reached.
+        # In how many runs each situation, or lemma of the protocol's safety proof, was reached.
         self.reached: Counter[str] = Counter()
 
     def add(self, outcome: Outcome) -> None:
@@ -67,7 +67,7 @@ class Coverage:
     @property
     def untested(self) -> list[Branch]:
         """The branches of a custom protocol's code that no run took, in the order of its files."""
-        if find_protocol(self.protocol).own is None:
+        if find_protocol(self.protocol).own is None:  # a built-in protocol
             return []
         return sorted(branch for branch in branches_of(self.protocol).all if branch.name not in self.reached)
 

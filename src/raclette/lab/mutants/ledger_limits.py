@@ -3,6 +3,9 @@
 Each `mutant(id, where it is tested, title, ...)` monkey-patches the real code with its `swaps`. One of the checkers in
 `invariants` must then fire in the *hunt*, Raclette's randomised fault testing. Simulated networks are too small to
 reach these limits, so the hunt also tests ledgers without a network, and damages databases.
+
+`ON_COMMITTEE` selects a protocol with fixed validators, and `ON_STAKE` one with a validator registry. `source` says
+where the bug has really occurred.
 """
 
 from collections.abc import Callable, Iterator, Sequence

@@ -52,7 +52,7 @@ _COMMON_KEYS = frozenset({"share", "gamma", "blocks"})
 class Attacker(Section):
     """Instant fidelity: the attacking pool and its strategy."""
 
-    # `Section` rejects any key that `belong` does not list for the chosen strategy.
+    # `choice` names the key that selects a variant. `Section` rejects any key that `belong` does not list for it.
     choice: ClassVar[str] = "strategy"
     belong: ClassVar[Mapping[str, frozenset[str]]] = {
         "honest": _COMMON_KEYS,

@@ -48,6 +48,7 @@ def _has_random_delays(network: Network) -> bool:
 
 def default_notes(scenario: Scenario) -> list[str]:
     """Return a line for each default that can change this scenario's results, with the setting that undoes it."""
+    # The other two sources cover how hash power and stake are distributed over the nodes.
     lines = [*network_notes(scenario), *power_notes(scenario), *stake_notes(scenario)]
     # `stop.warm_up` is what the file sets, and `scenario.warm_up` the value in effect.
     if scenario.stop.warm_up is None and scenario.warm_up.time:

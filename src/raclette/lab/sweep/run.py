@@ -126,7 +126,8 @@ def run_sweep(
 
 def _run_locally(plan: Plan, cells: Sequence[Cell], run: RunCell, workers: int) -> Iterator[_Answer]:
     work = partial(_run_with_own_code, plan.code, run, plan.scenario)
-    # If a worker could not load the same code from files, `tie_to_process` says why, and `processes` gives a notice.
+    # Code that workers could not load from files must run in this process. `tie_to_process` then returns the reason,
+    # and `processes` notifies the user.
     count = plan.code.processes(min(workers, len(cells)))
     if not workers or plan.code.tie_to_process():
         yield from map(work, cells)
@@ -210,6 +211,7 @@ def _run_if_same_code(
 
 
 def _run_with_own_code(code: MeasuredCode, run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> _Answer:
+    """Run the cell, and check before and afterwards that the user's files are still the planned ones."""
     if difference := code.difference():
         return _OtherCode(difference)
     row = run_cell(run, scenario, cell)
@@ -236,6 +238,7 @@ def _worker_version_error(client: Any, error: BaseException) -> ConfigError:
     """Describe the workers with other code, after one has failed to start a cell with `error`."""
     # Each worker's address maps to its version, or to the exception raised while it imported `software`.
     versions = client.run(pickle.loads, _pickled_call(software), on_error="return")
+    # The import fails without Raclette, and in the old release `UNIDENTIFIED`.
     templates = {ModuleNotFoundError: f"Raclette {UNIDENTIFIED} or none", str: "Raclette {}"}
     mismatches = [
         f"worker {address} has {templates[type(answer)].format(answer)}"
@@ -264,4 +267,5 @@ def _identifying_columns(cell: Cell) -> Row:
 
 
 def _error_row(cell: Cell, why: str) -> Row:
+    """Return the row of a failed run. "agreed" is the column that says whether all checks held."""
     return _identifying_columns(cell) | {"error": why, "agreed": False}

@@ -65,7 +65,7 @@ class BadClients:
         for index in range(count if attacks else 0):
             attack = random.choice(attacks)
             begin = start + random.below(max(MILLISECOND, lasting))
-            base_node = random.below(len(world.hosts))
+            base_node = random.below(len(world.hosts))  # an attempt's `place` counts from this node
             for number, attempt in enumerate(attack(AttackAccounts(index, first, genesis.chain_id), random)):
                 if attempt.lawful:
                     self._lawful.add(attempt.raw)

@@ -39,6 +39,7 @@ def node_sizes(node: Node) -> Iterable[Size]:
     pool, pool_limits = node.mempool.stats(), node.mempool.limits
     yield Size("mempool.count", pool["pending"] + pool["queued"], pool_limits.count_max)
     yield Size("mempool.bytes", pool["bytes"], pool_limits.bytes_max)
+    # Blocks that are being reassembled from their transactions, and the stored frames of gossiped blocks.
     yield Size("assembly.blocks", len(node.blocks._assemblies), ASSEMBLIES_MAX)
     yield Size("blocks.public", len(node.blocks._block_frames), PUBLIC_FRAMES_MAX)
     yield Size("conduct.evidence", len(node.penalties._evidence), EVIDENCE_COUNT_MAX)
@@ -63,11 +64,15 @@ def sync_sizes(node: Node) -> Iterable[Size]:
     """Yield the sizes of sync's tables."""
     sync = node.sync._sync
     stats, limits = sync.stats(), sync.limits
+    # "wanted" counts the queued headers, and "held" those that the main download has not queued yet. It may queue all
+    # of them at once, on top of a full queue. "waiting" counts the waiting downloads that hold headers.
     held_max = limits.headers_max + limits.headers_per_request
     yield Size("sync.headers", stats["wanted"], limits.headers_max + held_max)
     yield Size("sync.held", stats["held"], held_max)
     yield Size("sync.waiting", stats["waiting"], limits.waiting_max)
+    # Bodies that are requested or received, but not imported yet.
     yield Size("sync.bodies", sync._queue._asked_count, limits.bodies_ahead_max)
+    # Downloads of particular blocks, running or deferred.
     yield Size("sync.fetches", stats["fetches"] + stats["put_off"], limits.fetches_max)
 
 
@@ -80,12 +85,15 @@ class MemoryBounds(Base):
         """Measure with `instruments`; by default with `node_sizes` and the `sizes` that the protocol declares."""
         super().__init__(subject.view_of)
         self.most: dict[str, Size] = {}
+        # `sizes(engine)` yields the fields of `Size`s. It comes from the protocol's module `lab.invariants`, or else
+        # from its `lab.node_invariants`.
         sizes = on_nodes(subject.config.protocol).sizes or declared(subject.config.protocol, "sizes") or (lambda _: ())
         self._instruments = tuple(instruments) or (node_sizes, lambda node: map(Size._make, sizes(node.engine)))
         self._sampled_at = -SECOND
         self._reported: set[tuple[int, str]] = set()  # (node index, structure's name)
 
     def look(self, world: World) -> None:
+        """Measure all running honest nodes if a second has passed. The simulator calls this periodically."""
         if world.kernel.now < self._sampled_at + SECOND:
             return
         self._sampled_at = world.kernel.now

@@ -47,7 +47,7 @@ class _StatementVotes:
 
 
 class _PlaceVotes:
-    """Votes of one place; from the final height `closes_at` on they have no effect."""
+    """Votes of one place. They have no effect from the final height `closes_at`; `useless_from` allows deletion."""
 
     __slots__ = ("by_statement", "closes_at", "first_statements", "useless_from")
 
@@ -83,7 +83,7 @@ class Tally:
         return self._count(place, ballot)
 
     def arrive(self, time: int, number: int, envelope: Envelope, ballot: VoteInfo, final_height: int) -> Verdict:
-        """Count a vote from its author; return what to deliver now."""
+        """Count a vote that came from its author in frame `number` of their link; return what to deliver now."""
         place = self._place(ballot)
         if place.closes_at <= final_height:
             return Verdict([], [envelope] if ballot.alone else [])
@@ -101,7 +101,7 @@ class Tally:
         return Verdict([], [] if ballot.author in held and not ballot.alone else [envelope])
 
     def flush(self, final_height: int) -> list[HeldVote]:
-        """Remove and return all held votes that still matter, in order of arrival."""
+        """Remove and return all held votes that still matter, in order of arrival. Called before a timer fires."""
         for key in [key for key, place in self._places.items() if place.useless_from <= final_height]:
             del self._places[key]
         waiting: list[HeldVote] = []

@@ -51,6 +51,7 @@ class TermReplica(Replica):
     running: Running
 
     def boot(self, chain: LightChain, records: Mapping[bytes, bytes]) -> None:
+        """Restore the certificates from the disk to the chain, then create the engine."""
         for block_hash, certificate in self.disk.certificates.items():
             if chain.header(block_hash) is not None and not chain.certificate(block_hash):
                 chain.keep_certificate(block_hash, certificate)
@@ -79,6 +80,7 @@ class _RecordingProtocol:
         return getattr(self._protocol, name)
 
     def make(self, setup: EngineSetup) -> Engine:
+        """Create a term's bare engine; an active one becomes the replica's `running` instance."""
         replica, world = self._replica, self._replica.world
         if not setup.active:  # an engine that only decodes and verifies, and gets no events
             return world.factory(setup)
@@ -114,15 +116,17 @@ class TermWorld(EngineWorld):
     def start(self) -> None:
         super().start()
         for replica in self.instances:
-            self._poll(replica, turn=replica.place)  # `place` is the replica's index
+            self._poll(replica, turn=replica.place)  # `instances` are the replicas, and `place` is the index
 
     def new_engine(self, node_id: bytes, chain: LightChain, records: Mapping[bytes, bytes], place: int = -1) -> Engine:
-        setup = EngineSetup(self.parameters, chain, self.signatures.signer(node_id), node_id[:20], dict(records))
+        beneficiary = node_id[:20]
+        setup = EngineSetup(self.parameters, chain, self.signatures.signer(node_id), beneficiary, dict(records))
         return TermsEngine(cast(Protocol, _RecordingProtocol(self.protocol, cast(TermReplica, self[place]))), setup)
 
     # --- the gate -----------------------------------------------------------------------------------------------------
 
     def audience(self, sender: Replica) -> Collection[bytes]:
+        """Return the receivers of the sender's broadcasts."""
         return cast(TermsEngine, sender.engine).validators()
 
     def gate(self, sender: Replica, message: Message) -> Message:
@@ -141,31 +145,29 @@ class TermWorld(EngineWorld):
         About half of the messages are decoded when they are sent, so that a border can fall between decoding and
         handling.
         """
-        if message is SYNC:
+        if message is SYNC:  # a placeholder without content, by which link faults apply to block transfers
             return lambda: None
         if self._frame is None or self._frame[0] is not message:
             self._frame = message, sender.engine.encode(message), {}
-        (_, payload, decoded_by_term), sent_at, boots_at_send = self._frame, self.now, receiver.boots
+        _, payload, decoded_by_term = self._frame
+        sent_at, boots_at_send = self.now, receiver.boots
 
         def decode_for_receiver() -> Message | None:
-            term = receiver.engine.terms.current.id
-            if term not in decoded_by_term:
-                decoded_by_term[term] = self.decode(
+            term_id = receiver.engine.terms.current.id
+            if term_id not in decoded_by_term:
+                decoded_by_term[term_id] = self.decode(
                     sender, receiver, payload, message.block if carries_block(message) else None
                 )
-            return decoded_by_term[term]
+            return decoded_by_term[term_id]
 
+        # The parity serves as a deterministic coin.
         predecoded = decode_for_receiver() if receiver.up and (self.events + receiver.place) % 2 else None
 
         def arrive() -> None:
             # A receiver that has restarted since must decode the message again.
-            received = (
-                predecoded
-                if predecoded is not None and receiver.boots == boots_at_send
-                else decode_for_receiver()
-                if receiver.up
-                else None
-            )
+            received = predecoded
+            if received is None or receiver.boots != boots_at_send:
+                received = decode_for_receiver() if receiver.up else None
             if received is not None:
                 self.receive(sender, receiver, received, peer or sender.node_id, sent_at)
 
@@ -195,15 +197,15 @@ class TermWorld(EngineWorld):
     # --- sync and relay -----------------------------------------------------------------------------------------------
 
     def _poll(self, replica: Replica, turn: int) -> None:
-        """Fetch missing final blocks and offered messages from the peer whose turn it is; schedule the next poll."""
+        """Fetch missing final blocks and approvals from the peer whose turn it is; schedule the next poll."""
         self.at(POLL_MS * MILLISECOND + replica.place, lambda: self._poll(replica, turn + 1))
         peer = self[turn % len(self.instances)]
         if peer is replica or not (peer.up and replica.up) or self.drops(peer, replica, SYNC):
             return
         if peer.height > replica.height:
             self.transfer(peer, replica, peer.chain.finalized.hash)
-        for offer in peer.engine.offers(peer.clock) if peer.honest else ():
-            self.deliver(peer, replica, offer)
+        for approvals in peer.engine.offers(peer.clock) if peer.honest else ():
+            self.deliver(peer, replica, approvals)
 
     def transfer(self, source: Replica, replica: Replica, block_hash: bytes) -> None:
         """Deliver the source's final blocks that the replica lacks (TERM-35), and then the rest of the branch."""
@@ -240,7 +242,7 @@ class TermWorld(EngineWorld):
                 self._verify(claims := replica.engine.check_certificate(block.header, certificate))
                 self.on_verified(replica, block.header, [claim.author for claim in claims])
             replica.engine.check_header(block.header, parent, chain.header, replica.clock)
-        except NotYet:
+        except NotYet:  # the block is dated ahead of the replica's clock
             return False
         except PeerFault as fault:
             # An honest replica may hold a Byzantine proposal; it vouches only for what is certified.

@@ -48,7 +48,7 @@ class OwnKey:
 
 def bare_replica(bare: BareEngine | Node, context: LiarContext) -> BareReplica:
     """Return a node's engine as its adversary sees it: with only its own key, and no free proofs of work."""
-    term = bare.term if isinstance(bare, BareEngine) and bare.number else None
+    term = bare.term if isinstance(bare, BareEngine) and bare.number else None  # None in term 0
     # After a validator change, number the nodes with the term's validators first.
     ids = list(dict.fromkeys((*(term.record.validators if term else ()), *context.ids)))
     node_id = context.signer.public_key
@@ -63,7 +63,7 @@ class Frames:
         """Create the node. Raises Misuse if it is not a whole node."""
         self.node = make_honest_node(context)
         self._context = context
-        follow_engines(self.node, self._begin)
+        follow_engines(self.node, self._begin)  # calls `_begin` now, and again for each later engine
 
     def _begin(self, bare: BareEngine) -> None:
         """Create the adversary of a new engine, such as that of the next term."""
@@ -95,6 +95,7 @@ class Frames:
             message = self.bare.opened(self.node.engine.decode(getattr(parsed, name).payload))
         except DecodeError:
             return None
+        # `intercept` shows the message to the adversary, and returns whether it may be replaced.
         if message is None or not self.adversary.intercept(message):
             return None
         if not self.adversary.is_proposal(message) or not carries_block(message):

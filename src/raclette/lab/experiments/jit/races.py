@@ -43,7 +43,10 @@ def double_spends(key: np.uint64, share: np.uint64, confirmations: int, give_up:
 def catch_ups(
     key: np.uint64, share: np.uint64, table: np.ndarray, confirmations: int, give_up: int, trials: int
 ) -> int:
-    """Run `double_spends` with Nakamoto's Poisson approximation; `table[k]` is the threshold for at most k blocks."""
+    """Count wins as `double_spends` does, but in Nakamoto's model: there is no head start, and a tie wins.
+
+    The attacker's progress during the confirmations is Poisson; `table[k]` is the threshold for at most k blocks.
+    """
     counter = np.uint64(0)
     won = 0
     for _ in range(trials):

@@ -3,6 +3,10 @@
 A step begins at `at` and lasts for `lasting`, both in virtual milliseconds. `lasting` 0 means until the simulated
 network (the *world*) is *healed*, which ends its faults. A *place* is the index of an engine instance, and a *liar* is
 a Byzantine one. `StepRunner` starts and ends the steps, and decides which messages pass.
+
+Four steps are defined elsewhere. In a `Lie`, a liar replaces its messages, or answers received ones with *retorts*. In
+a `Plan` it follows a stateful strategy, and in `Unsolicited` it sends replayed or altered messages. An `Isolation`
+delivers certain messages to only one place, and cuts that place off once it has reacted.
 """
 
 from collections import Counter
@@ -174,6 +178,7 @@ def transaction_of(number: int) -> bytes:
 
 def payment_of(step: Submit, ids: Sequence[bytes]) -> bytes:
     """Return the bytes of the transaction that the step submits in a world of these members."""
+    # A member's transaction begins with that member's address.
     account = ids[step.payer][:ADDRESS_BYTES] if 0 <= step.payer < len(ids) else b""
     return account + transaction_of(step.number)
 
@@ -195,6 +200,7 @@ class StepRunner:
         self._cuts: list[Cut] = []
         self._losses: list[KindLoss] = []
         self._link_faults: list[LinkFaults] = []
+        # These two are keyed by round.
         self._round_groups: dict[int, tuple[int, ...]] = {}
         self._phase_cuts: dict[int, list[PhaseCut]] = {}
         # By (sender, receiver, kind, nth); `_sent_counts` numbers the messages of each (sender, receiver, kind).
@@ -203,7 +209,7 @@ class StepRunner:
         self._liars = Liars(world, adapter, self.tally)
         self._isolations: Isolations | None = None
         self._steps = steps
-        self._absent: Collection[int] = ()
+        self._absent: Collection[int] = ()  # the places that stay down after healing
         self.healed = False
         for step in steps:
             self._register(step)
@@ -227,6 +233,7 @@ class StepRunner:
             case Isolation():
                 pass  # `Isolations` runs these in sequence
             case _:
+                # `world.at` takes a delay from now, in ns.
                 self.world.at(step.at * MILLISECOND, lambda: self._begin(step))
 
     def _begin(self, step: Step) -> None:
@@ -263,7 +270,7 @@ class StepRunner:
                 self._later(lasting, lambda: self._unskew(place, ms))
 
     def _activate(self, active: list[TimedStep], step: TimedStep, on_end: Callable[[], None] | None = None) -> None:
-        """Keep `step` in force for as long as it lasts."""
+        """Keep `step` in the list `active` for as long as it lasts, then call `on_end`."""
         active.append(step)
         self.world.drops = self._drops
 
@@ -298,6 +305,7 @@ class StepRunner:
     # Crashes
 
     def _crash(self, step: Crash) -> None:
+        """Crash the place now, or arm its replica to call `die` at the step's crash point."""
         replica = self.world[step.place]
         if not replica.up:
             return
@@ -321,6 +329,7 @@ class StepRunner:
         source, target = sender.place, receiver.place
         if self._isolations is not None and self._isolations.drops(source, target, message):
             if self._isolations.delay:
+                # `world.arrival` returns the action that delivers the message.
                 self._later(self._isolations.delay, self.world.arrival(sender, receiver, message))
             return True
         for cut in self._cuts:
@@ -364,6 +373,7 @@ class StepRunner:
         self.tally["ambushes"] += 1
         for instance in self.world.instances:
             if step.crashes_place(instance.place):
+                # The isolated place (`alone`) stays down while it is isolated; the others restart after 1 ms.
                 lasting = step.lasting if instance.place == step.alone else 1
                 # Deferred, so that the current event completes.
                 self.world.at(0, partial(self._crash, Crash(at=0, lasting=lasting, place=instance.place)))
@@ -383,7 +393,7 @@ class StepRunner:
         for instance in world.instances:
             instance.skew = 0
         self._log_healing()
-        world.settle(absent)
+        world.settle(absent)  # also repairs the links and resubmits all transactions
         if silence_liars:
             self._liars.lies.clear()
             self._liars.plans.clear()
@@ -396,7 +406,7 @@ class StepRunner:
         liars = self._liars
         liars.lies[:] = [replace(step, lasting=0) for step in self._steps if isinstance(step, Lie)]
         liars.plans[:] = [replace(step, lasting=0) for step in self._steps if isinstance(step, Plan)]
-        liars.renew_retorts()
+        liars.renew_retorts()  # each lie has a budget of retorts
         for step in self._steps:
             if isinstance(step, Unsolicited):
                 delay = step.at % period_ms

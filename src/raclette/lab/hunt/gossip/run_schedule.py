@@ -49,7 +49,10 @@ MISSING_PER_PEER = 3 * ITEMS_MAX
 
 
 class Mesh:
-    """Fully connected gossip machines. `received_at[node]` maps each item to the time at which the node got it."""
+    """Fully connected gossip machines. `received_at[node]` maps each item to the time at which the node got it.
+
+    `happened` counts events for the coverage report, and `sink` gets a log entry for each delivered message.
+    """
 
     def __init__(self, schedule: GossipSchedule, sink: Sink | None) -> None:
         self.schedule, self.topic = schedule, Topic(schedule.topic)
@@ -57,21 +60,26 @@ class Mesh:
         self.happened: Counter[str] = Counter()
         self.node_ids = [sha256(b"gossip %d" % node) for node in range(schedule.nodes)]
         self.received_at: list[dict[bytes, int]] = [{} for _ in self.node_ids]
-        limits = GossipLimits()
-        self.limits = replace(limits.topics[self.topic], waste_max=schedule.waste, seen_max=4 * schedule.items)
-        limits = GossipLimits(topics={self.topic: self.limits})
+        # The limits of the tested topic. A peer is pruned when its duplicates exceed its new items by `waste_max`, and
+        # a machine remembers at most `seen_max` ids.
+        topic_defaults = GossipLimits().topics[self.topic]
+        self.limits = replace(topic_defaults, waste_max=schedule.waste, seen_max=4 * schedule.items)
+        machine_limits = GossipLimits(topics={self.topic: self.limits})
         self._flooders = [sha256(b"flooder %d" % number) for number in range(schedule.flooders)]
         if self._flooders:
             # Make the table of missing items small enough to flood. A peer's equal share of it still holds all real
             # items.
             links = schedule.nodes + schedule.flooders
-            limits = replace(
-                limits, missing_max=links * ITEMS_MAX, missing_peer_max=MISSING_PER_PEER, missing_peer_min=ITEMS_MAX
+            machine_limits = replace(
+                machine_limits,
+                missing_max=links * ITEMS_MAX,
+                missing_peer_max=MISSING_PER_PEER,
+                missing_peer_min=ITEMS_MAX,
             )
-        self._machines = [Gossip(name, limits) for name in self.node_ids]
+        self._machines = [Gossip(node_id, machine_limits) for node_id in self.node_ids]
         self._sink = sink
         self._random = Random(schedule.seed, _STREAM)
-        self._node_of_id = {name: node for node, name in enumerate(self.node_ids)}
+        self._node_of_id = {node_id: node for node, node_id in enumerate(self.node_ids)}
         # How often each link came up or broke; odd while it is up. A message is lost if this changes in flight.
         self._sessions: Counter[frozenset[int]] = Counter()
         # How many breaks keep a link down.
@@ -123,6 +131,7 @@ class Mesh:
     # Links
 
     def _connect(self, link: frozenset[int]) -> None:
+        """Bring a link up; each end announces all its items to the other."""
         self._sessions[link] += 1
         a, b = sorted(link)
         for node, peer in ((a, b), (b, a)):
@@ -134,7 +143,7 @@ class Mesh:
         link = frozenset((link_failure.a, link_failure.b))
         self._active_breaks[link] += 1
         self.later(link_failure.lasting * MILLISECOND, partial(self._repair, link))
-        if self._sessions[link] % 2:
+        if self._sessions[link] % 2:  # it is up
             self._sessions[link] += 1
             self.happened["broken-links"] += 1
             for node, peer in ((link_failure.a, link_failure.b), (link_failure.b, link_failure.a)):
@@ -155,27 +164,28 @@ class Mesh:
         match effect:
             case Deliver(peer, topic, ids):
                 self.received_at[node] |= dict.fromkeys(ids, self.now)
+                # A machine forwards new items only when its node has validated and published them.
                 self._handle(node, Publish(self.now, topic, ids, peer))
             case SendItems(peers, topic, ids):
                 held = tuple(item for item in ids if item in self.received_at[node])
-                # A silent node announces in place of sending. `_arrive` fills in the event's time.
-                event_type: Callable[..., Event] = GotIHave if node in self.schedule.lies else GotItems
+                is_silent = node in self.schedule.lies
+                event_type: Callable[..., Event] = GotIHave if is_silent else GotItems
                 self._send(node, peers, event_type(0, self.node_ids[node], topic, held))
             case SendControl(peers, verb, topic, ids):
                 self.happened[verb.name.lower()] += 1
                 self._send(node, peers, _EVENT_OF_VERB[verb](0, self.node_ids[node], topic, ids))
             case _:  # set a timer
                 self._timer_generations[node, effect.name] += 1
-                self.later(
-                    effect.delay, partial(self._fire, node, effect.name, self._timer_generations[node, effect.name])
-                )
+                generation = self._timer_generations[node, effect.name]
+                self.later(effect.delay, partial(self._fire, node, effect.name, generation))
 
     def _fire(self, node: int, name: str, generation: int) -> None:
         if self._timer_generations[node, name] == generation:
             self._handle(node, TimerFired(self.now, name))
 
     def _send(self, node: int, peers: tuple[bytes, ...], event: Event) -> None:
-        for peer in [self._node_of_id[name] for name in peers if name in self._node_of_id]:
+        """Deliver the event to each peer but the flooders after a random delay. `_arrive` fills in its time."""
+        for peer in [self._node_of_id[node_id] for node_id in peers if node_id in self._node_of_id]:
             link = frozenset((node, peer))
             arrive = partial(self._arrive, link, self._sessions[link], peer, event)
             self.later(self._random.between(*LATENCY_NS), arrive)
@@ -215,5 +225,6 @@ def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Out
     node = schedule.honest[0]
     if (seen := mesh.count_remembered_after_overflow(node)) > limits.seen_max:
         breaches.append(Breach("memory", f"gossip remembers {seen} ids, at most {limits.seen_max}", mesh.now, node))
+    # A fingerprint of the run, which a replay must reproduce.
     digest = sha256(repr([sorted(received_at.items()) for received_at in mesh.received_at]).encode()).hex()[:16]
     return Outcome(schedule.seed, tactic, tuple(breaches[:1]), dict(sorted(mesh.happened.items())), digest)

@@ -26,6 +26,7 @@ _SIZES, _FEES, _COSTS = (4, 4, 5, 6, 9), (0, 1, 2, 2, 2, 3, 4, 6), (0, 1, 1, 2, 
 _COINS = 10
 # A sender's funds are: initial funds - (amount spent % this number). So they vary but never run out.
 _FUNDS_SPREAD = 7
+# Placeholders for the mempool's arguments; the toy state is in `_ToyRules`.
 _HEAD, _STATE = Header(bytes(32), 0, 0), DictState({})
 
 
@@ -49,7 +50,7 @@ class _ToyRules:
         self._funds, self._base_fees = funds, base_fees
         self.base_fee = 0
         self.confirmed: set[bytes] = set()
-        self.spent: set[bytes] = set()
+        self.spent: set[bytes] = set()  # coins; a transaction lists those that it spends as its `conflicts`
         self._nonces, self._paid = Counter[bytes](), Counter[bytes]()
 
     def toggle_confirmed(self, sent: Sent) -> None:
@@ -68,15 +69,16 @@ class _ToyRules:
         return sent.reading.fee
 
     def admit(self, sent: Sent) -> Standing | None:
+        """Return the sender's next nonce and funds with the transaction's cost; None if the transaction is invalid."""
         reading, order = sent.reading, sent.order
         funds = self._funds - self._paid[reading.sender] % _FUNDS_SPREAD
         if sent.raw in self.confirmed or order.cost > funds or not self.spent.isdisjoint(reading.conflicts):
             return None
-        return Standing(
-            None if reading.nonce is None else self._nonces[reading.sender], funds, order.cost, order.futile
-        )
+        next_nonce = None if reading.nonce is None else self._nonces[reading.sender]
+        return Standing(next_nonce, funds, order.cost, order.futile)
 
     def awaited(self, sent: Sent) -> bytes | None:
+        """Return the raw bytes of the transaction's parent if that is not confirmed yet."""
         parent: bytes | None = sent.order.parent
         return None if parent in self.confirmed else parent
 
@@ -97,10 +99,11 @@ class _ToyLedger:
             raise Refused("invalid", "it is confirmed, or its funds or a coin are spent")
         if parent is not None:
             raise Early("early", "the parent is not confirmed", (keccak256(parent),))
-        futile = ("futile", "it would fail") if standing.futile else None
+        futile = ("futile", "it would fail") if standing.futile else None  # (reason code, message)
         return ledger.Standing(standing.next_nonce, standing.funds, standing.cost, futile)
 
     def query(self, path: str, arguments: Sequence[bytes], state: StateReader) -> int:
+        """Answer the mempool's query for an account's next nonce."""
         return self._rules.next_nonce(arguments[0])
 
     def terms_after(self, parent: Header) -> GasTerms:
@@ -175,23 +178,22 @@ class PoolTrial:
         random, sender = self._random, self._random.choice(self._senders)
         nonce, coins, parent = None, [], None
         if self._has_nonces:
-            nonce = max(
-                0,
-                self._comparison.pool_model.first_missing_nonce(sender)
-                + random.choice((-2, -1, 0, 0, 0, 0, 1, 1, 2, 3)),
-            )
+            first_missing = self._comparison.pool_model.first_missing_nonce(sender)
+            nonce = max(0, first_missing + random.choice((-2, -1, 0, 0, 0, 0, 1, 1, 2, 3)))
         else:
             numbers = random.sample(range(_COINS), random.choice((0, 1, 1, 2)))
             # The window of coins moves on as they are spent, so that unspent ones remain.
             coins = [b"%d" % (len(self._rules.spent) + number) for number in numbers]
         if self._has_parents and self._transactions and random.chance(1, 2):
+            # `held` entries wait for their parents, and `in_lanes` has all others.
             pooled = (*self._comparison.pool_model.in_lanes, *self._comparison.pool_model.held)
             parent = random.choice([self._transactions[-1], *(entry.sent for entry in pooled)]).raw
         reading = Reading(sender, nonce, fee=random.choice(_FEES), gas=1, conflicts=tuple(coins))
         order = _Order(
             reading, random.choice(_SIZES), random.choice(_COSTS), futile=random.chance(1, 10), parent=parent
         )
-        self._transactions.append(Sent(order, (b"%d" % len(self._transactions)).ljust(order.size), reading))
+        raw = (b"%d" % len(self._transactions)).ljust(order.size)  # a serial number, padded to the drawn size
+        self._transactions.append(Sent(order, raw, reading))
         return self._transactions[-1]
 
     def _offer(self, sent: Sent) -> None:
@@ -202,7 +204,7 @@ class PoolTrial:
         random, model = self._random, self._comparison.pool_model
         by_raw = {sent.raw: sent for sent in self._transactions}
         recent = [sent for sent in self._transactions[-8:] if random.chance(1, 4)]
-        model.record_nonces()
+        model.record_nonces()  # `follow` needs the nonces from before the block
         block = []
         for sent in (*recent, *(by_raw[raw] for raw in model.inclusion_order()[: random.below(4)])):
             if self._rules.is_executable(sent):

@@ -33,7 +33,7 @@ def silent_in(config: SimConfig, term: int) -> set[int]:
     renewed_at = {node: change.at for change in config.changes[:term] for node in change.renew}
     losses = [loss for loss in config.restores if loss.at > renewed_at.get(loss.node, -1)]
     if term < len(config.changes) and not config.changes[term].may_wait:
-        # A loss after the change is certain to be complete belongs to a later term.
+        # This term is over by `_complete_at`, so any later loss belongs to a later term.
         losses = [loss for loss in losses if loss.at < _complete_at(config, config.changes[term])]
     return {loss.node for loss in losses}
 

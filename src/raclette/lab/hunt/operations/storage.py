@@ -46,11 +46,11 @@ def _draw_windows(random: Random) -> dict[str, int]:
     snapshot_headers = headers_below + snapshot_blocks - random.below(2)
     step_limit, step_size = random.choice(_STEP_LIMITS)
     windows = {
-        "keep_min": max(2, snapshot_headers),
-        "headers_below": headers_below,
-        "round_blocks": random.between(1, 3),
+        "keep_min": max(2, snapshot_headers),  # the lowest `keep_blocks` that a node accepts
+        "headers_below": headers_below,  # headers kept below the first whole block
+        "round_blocks": random.between(1, 3),  # new blocks between two series of steps
         step_limit: step_size,
-        "step_rows": random.choice((2, 5, 2048)),
+        "step_rows": random.choice((2, 5, 2048)),  # rows of the address index in one step
         "snapshot_headers": snapshot_headers,
         "snapshot_blocks": snapshot_blocks,
         "snapshot_bytes": random.choice((500, 1 << 24, 1 << 24)),
@@ -58,8 +58,8 @@ def _draw_windows(random: Random) -> dict[str, int]:
     chain_settings = {
         # Past blocks whose state stays readable.
         "history": random.choice((0, 1, windows["keep_min"], windows["keep_min"])),
-        "limits.undo_depth": random.choice((1, 256)),
-        "limits.flush_blocks": random.between(1, 3),
+        "limits.undo_depth": random.choice((1, 256)),  # how many of those states come from undo records
+        "limits.flush_blocks": random.between(1, 3),  # blocks whose state changes are written together
     }
     return {_RETENTION_PREFIX + name: value for name, value in windows.items()} | chain_settings
 
@@ -93,7 +93,10 @@ def _add_pruning(config: SimConfig, random: Random) -> SimConfig:
     at = random.choice(times[len(times) // 2 :]) + random.below(100 * MILLISECOND)
     # "lose" drops all unsynced writes, and "tear" only the later ones.
     crash = Crash(
-        at, random.choice(pruning_nodes), random.choice(("tear", "tear", "lose")), random.between(1, 2 * SECOND)
+        at,
+        random.choice(pruning_nodes),
+        mode=random.choice(("tear", "tear", "lose")),
+        lasting=random.between(1, 2 * SECOND),
     )
     return replace(config, settings=(*config.settings, *keep_settings), faults=(*config.faults, crash), rejoins=True)
 
@@ -104,7 +107,7 @@ def _add_mined_pruning(config: SimConfig, random: Random) -> SimConfig:
     has_only_mild_faults = all(
         isinstance(fault, _MILD_FAULTS) and 0 < fault.lasting <= _MINED_KEEP_BLOCKS * SECOND for fault in config.faults
     )
-    # With a `core`, the other nodes may stay broken.
+    # A run with a `core` requires only those nodes to recover; the others may stay broken.
     if not protocol.seals or config.liars or config.core or not has_only_mild_faults:
         return config
     values, node = _draw_windows(random) | {"keep_blocks": _MINED_KEEP_BLOCKS}, random.below(config.nodes)
@@ -139,6 +142,7 @@ def _add_trust(config: SimConfig, random: Random) -> SimConfig:
     return replace(config, faults=tuple(faults))
 
 
+# A use applies to one in `one_in` runs, by default one in two.
 SHORT_WINDOWS = Use("short windows", _add_short_windows)
 PRUNING = Use("pruning", _add_pruning, one_in=1)
 MINED_PRUNING = Use("mined pruning", _add_mined_pruning)

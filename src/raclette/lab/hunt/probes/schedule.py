@@ -62,7 +62,7 @@ class ProbeSchedule(Schedule):
     steps: tuple[Step, ...] = ()
     # Violations that the search suspected and their replay did not show. A replay file does not store this count.
     unconfirmed: int = field(default=0, compare=False)
-    parts_field = "steps"
+    parts_field = "steps"  # the field from which shrinking removes items
 
     @property
     def places(self) -> int:
@@ -73,6 +73,7 @@ class ProbeSchedule(Schedule):
         return dict.fromkeys(self.liars, "liar")
 
     def simpler(self) -> Iterator["ProbeSchedule"]:
+        """Yield the schedule without each liar in turn, for shrinking."""
         return (replace(self, liars=fewer) for fewer in with_one_removed(self.liars))
 
     def name_of(self, place: int) -> str:

@@ -32,6 +32,7 @@ class ApprovalModel:
     """The knowledge of a node in `term`; approvals count only for the `usable` records.
 
     The specification lets a node choose among complete approvals, so the caller sets `held` to those that it has.
+    Besides those sets, the node keeps *single* approvals by signer. `is_linked` says whether it is connected to a node.
     """
 
     def __init__(self, term: SpecTerm, usable: Collection[TermRecord], is_linked: Callable[[bytes], bool]) -> None:
@@ -42,12 +43,12 @@ class ApprovalModel:
         self.held: dict[TermRecord, Approvals] = {}
         self.signs: dict[TermRecord, dict[bytes, Approval]] = {}  # by record and signer: the latest sign of life
         self.seen: dict[bytes, int] = {}  # by node: when it last showed a sign of life
-        # By record hash: when the node has built its borders.
+        # By record hash: the times at which the node has built a border for that record.
         self.built: dict[bytes, list[int]] = {}
         self._newcomer_approvals: dict[TermRecord, dict[bytes, Approval]] = {}  # by record and signer
 
     def timely(self, approvals: Approvals, now: int) -> Approvals:
-        """Return a message without the validators' approvals that are dated too far ahead (TERM-12)."""
+        """Return the message without the validators' approvals that are dated too far ahead (TERM-12)."""
         ahead = {approval for approval in approvals.signed if approval.expires and approval.issued > now + CLOCK_SKEW_S}
         kept = (
             approval
@@ -72,7 +73,7 @@ class ApprovalModel:
             known = self._newcomer_approvals[record].get(approval.signer)
             if (
                 approval.signer not in self._term.seats
-                and approval.expires
+                and approval.expires  # a newcomer's withdrawal is ignored
                 and (known is None or known.issued < approval.issued)
             ):
                 self._newcomer_approvals[record][approval.signer], is_new = approval, True
@@ -83,9 +84,8 @@ class ApprovalModel:
         reapplied = []
         for held in sorted(self.held.values(), key=lambda approvals: approvals.record.hash):
             if self.are_still_complete(held, now):
-                lacking = self.valid_signers(held.signed, now) - self.valid_signers(
-                    self.stored_approvals(held.record), now
-                )
+                held_signers = self.valid_signers(held.signed, now)
+                lacking = held_signers - self.valid_signers(self.stored_approvals(held.record), now)
                 reapplied.append(
                     Approvals(held.record, tuple(approval for approval in held.signed if approval.signer in lacking))
                 )
@@ -93,6 +93,7 @@ class ApprovalModel:
             self.store(approvals, now)
 
     def _store_validator_approval(self, record: TermRecord, approval: Approval, now: int) -> bool:
+        """Store an approval or withdrawal; return whether it has become its signer's `latest`."""
         known = self.withdrawals.get(approval.signer)
         if not approval.expires and (known is None or rank(approval, now) > rank(known, now)):
             self.withdrawals[approval.signer] = approval
@@ -139,7 +140,7 @@ class ApprovalModel:
         )
 
     def _allow_proposal(self, approvals: Approvals, now: int) -> bool:
-        """Return whether the approvals let a leader propose: they count, are timely, and outlast `MARGIN_S`."""
+        """Return whether the approvals let a leader propose: they are valid and timely, and outlast `MARGIN_S`."""
         lasting = (approval for approval in self.timely(approvals, now).signed if now + MARGIN_S < approval.expires)
         return self._term.are_complete(approvals.record, self.valid_signers(lasting, now))
 
@@ -157,24 +158,25 @@ class ApprovalModel:
     def accepts(self, approvals: Approvals, now: int) -> bool:
         """Return whether a client may submit the approvals: each would count, or repeats what is known."""
         record, seats = approvals.record, self._term.seats
-        # A validator has named the record.
+        # Whether a validator has named the record, earlier or in this message.
         is_named = record in self._newcomer_approvals or not approvals.signers.isdisjoint(seats)
 
         def is_acceptable(approval: Approval) -> bool:
+            # Refuse what is dated too far ahead, or has expired.
             if approval.issued > now + CLOCK_SKEW_S or 0 < approval.expires <= now:
                 return False
             if approval.signer not in seats:
                 return is_named and approval.signer in record.validators and bool(approval.expires)
             named_record, latest = self.latest.get(approval.signer, (record, approval))
-            return self._outranks_latest(approval, now) or (named_record, bool(latest.expires)) == (
-                record,
-                bool(approval.expires),
+            # Otherwise it must repeat the latest one's record and kind (approval or withdrawal).
+            return self._outranks_latest(approval, now) or (
+                named_record == record and bool(latest.expires) == bool(approval.expires)
             )
 
         return record in self._usable and all(map(is_acceptable, approvals.signed))
 
     def store_signs(self, signs: Approvals, now: int) -> None:
-        """Take in signs of life (TERM-18)."""
+        """Store the new signs of life whose dates are within the clock error, if their record is `held` (TERM-18)."""
         for sign in signs.signed if signs.record in self.held else ():
             known = self.signs.setdefault(signs.record, {})
             is_new = sign.signer not in known or known[sign.signer].issued < sign.issued
@@ -182,7 +184,7 @@ class ApprovalModel:
                 known[sign.signer], self.seen[sign.signer] = sign, now
 
     def alive(self, nodes: Iterable[bytes], since: int) -> set[bytes]:
-        """Return those of the nodes that have shown a sign of life since this time (TERM-17)."""
+        """Return those of the nodes that are connected, or have shown a sign of life since this time (TERM-17)."""
         return {node_id for node_id in nodes if self._is_linked(node_id) or self.seen.get(node_id, -1) >= since}
 
     def has_live_quorum(self, record: TermRecord, since: int) -> bool:
@@ -210,6 +212,7 @@ class ApprovalModel:
             *held,
             *(approval for record in self._newcomer_approvals for approval in self.stored_approvals(record)),
         ):
+            # When it expires, gets too short-lived for a proposal, and stops being dated too far ahead.
             yield from (approval.expires, approval.expires - MARGIN_S, approval.issued - CLOCK_SKEW_S)
         yield from (withdrawal.issued + WEEK_S for withdrawal in self.withdrawals.values())
         yield from (seen + RECENT_S + 1 for seen in self.seen.values())

@@ -2,7 +2,8 @@
 
 Simulations run the functions in ATTACKS. Each gets two accounts of its own, `key` and `other`, with SAMPLE_BALANCE
 each, and returns its submissions as `Attempt(delay in ns, node index, transaction)`. After STEP_NS, a healthy network
-has executed the earlier ones. `lawful=False` marks a transaction that no block may contain.
+has executed the earlier ones. `lawful=False` marks a transaction that no block may contain. Node indexes count from a
+random node and wrap around.
 """
 
 from collections.abc import Sequence
@@ -36,21 +37,24 @@ def same_money(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send two transfers that the account can afford only singly, to one node or two."""
     value = SAMPLE_BALANCE // 2 + 1 + random.below(SAMPLE_BALANCE // 4)
     second_node = random.below(2)
-    return [Attempt(0, 0, sign_payment(accounts, 0, value)), Attempt(0, second_node, sign_payment(accounts, 1, value))]
+    return [
+        Attempt(0, 0, sign_payment(accounts, nonce=0, value=value)),
+        Attempt(0, second_node, sign_payment(accounts, nonce=1, value=value)),
+    ]
 
 
 def again(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Resend an executed transaction to two nodes."""
-    raw = sign_payment(accounts, 0, 1 + random.below(1_000))
+    raw = sign_payment(accounts, nonce=0, value=1 + random.below(1_000))
     return [Attempt(0, 0, raw), *(Attempt(STEP_NS, node, raw) for node in (0, 2))]
 
 
 def emptied(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Empty an account, refill it and replay the first transaction."""
-    first = sign_payment(accounts, 0, SAMPLE_BALANCE)
+    first = sign_payment(accounts, nonce=0, value=SAMPLE_BALANCE)
     return [
         Attempt(0, 0, first),
-        Attempt(STEP_NS, 1, sign_refund(accounts, 0, SAMPLE_BALANCE)),
+        Attempt(STEP_NS, 1, sign_refund(accounts, nonce=0, value=SAMPLE_BALANCE)),
         *(Attempt(STEP_NS * step, step, first) for step in (2, 3, 4)),
     ]
 
@@ -69,10 +73,10 @@ def other_chain(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
 
 def edges(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send amounts near powers of two (one affordable, the others mostly not) and a high fee."""
-    attempts = [Attempt(0, 0, sign_payment(accounts, 0, (1 << 64) + random.below(1_000)))]
+    attempts = [Attempt(0, 0, sign_payment(accounts, nonce=0, value=(1 << 64) + random.below(1_000)))]
     for node, edge in enumerate(random.sample(OVERFLOW_AMOUNTS, 3)):
         value = min(edge + random.between(-2, 2), (1 << 256) - 1)
-        attempts.append(Attempt(STEP_NS, node, sign_payment(accounts, 1, value)))
+        attempts.append(Attempt(STEP_NS, node, sign_payment(accounts, nonce=1, value=value)))
     return [*attempts, Attempt(2 * STEP_NS, 1, sign_payment(accounts, nonce=1, value=1, fee=1 << 48))]
 
 

@@ -33,7 +33,7 @@ def prepare(parameters: Mapping[str, Any]) -> dict[str, Any]:
     """Return the ledger's genesis parameters with the sealed elections added. Their reveal phases never end."""
     elections = list(parameters.get("elections", ()))
     for closes in CLOSING_HEIGHTS:
-        common = {"question": QUESTION, "choices": list(CHOICES), "voters": "alloc"}
+        common = {"question": QUESTION, "choices": list(CHOICES), "voters": "alloc"}  # all accounts of genesis vote
         elections.append({"id": sealed_name(closes), **common, "closes": closes, "reveals": NEVER})
     return {**parameters, "elections": elections}
 
@@ -70,7 +70,8 @@ def many_reveals(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
             Attempt(step * STEP_NS, 0, signed(accounts, nonce, Reveal(name, choice, salt))) for nonce in (1, 2)
         ]
         other = Reveal(name, (choice + 1) % len(CHOICES), salt)
-        attempts.append(Attempt(step * STEP_NS, 1, signed(accounts, 1 + step % 2, other)))
+        nonce = 1 + step % 2  # competes with each of the two true reveals in turn
+        attempts.append(Attempt(step * STEP_NS, 1, signed(accounts, nonce, other)))
     return attempts
 
 
@@ -83,8 +84,9 @@ def two_commitments(accounts: AttackAccounts, random: Random) -> Sequence[Attemp
         digest = commitment(accounts.chain_id, name, accounts.key.address, choice, salt)
         attempts.append(Attempt(0, 0, signed(accounts, nonce, Commit(name, digest))))
     for step in range(1, REVEAL_ATTEMPTS + 1):
-        for nonce, choice in enumerate(choices):
-            attempts.append(Attempt(step * STEP_NS, nonce, signed(accounts, 1 + nonce, Reveal(name, choice, salt))))
+        for node, choice in enumerate(choices):
+            reveal = signed(accounts, nonce=1 + node, action=Reveal(name, choice, salt))
+            attempts.append(Attempt(step * STEP_NS, node, reveal))
     return attempts
 
 

@@ -1,11 +1,14 @@
 """Simulation checks of `ballot` engines: agreement, certificates, honest voting, rounds and stored candidates.
 
-Weights come from `reference`, and what a replica knows from the messages that it got (`received`); no check reads the
-state of the engine under test. `fork_choice` has one more check.
+Weights come from the module `reference`, and a replica's knowledge from the messages that it got; no check reads the
+state of the engine under test. The module `fork_choice` has one more check.
 
 A *candidate* is a mined block that stands for election. `faults` is the tolerated share of Byzantine voters (*liars*).
 With two phases, even rounds *choose* a candidate, and odd rounds *confirm* it or are voted blank. A
 replica's `place` is its index in the simulation, and its `number` that of its key. BAL-n are rules of spec/ballot.md.
+
+`quorum` is the share that a round's *turnout*, all its votes together, must exceed. The simulator calls a checker's
+`after` for each event that a replica has handled; the effect `Certify` stores an elected block's certificate.
 """
 
 from collections import Counter
@@ -78,7 +81,7 @@ class Certificates(invariants.Certificates):
         return self._recount(replica, header, certificate, signers)
 
     def _recount(self, replica: Replica, header: Header, data: bytes, signers: Set[bytes] | None) -> bool:
-        """Recount a certificate's votes; return False if their weights are pruned.
+        """Recount a certificate's votes; return False if the state with their weights is pruned.
 
         `signers` are the verified voters of a final block, and None for a block that is only elected.
         """
@@ -104,11 +107,14 @@ class Certificates(invariants.Certificates):
                 raise Violation("certificates", f"{label} has a signer without weight", replica.number)
             support[vote.block_hash] += weights[vote.voter]
         block_weight, total = support[header.hash], sum(weights.values())
+        # From a quorum of one half on, the block's own weight must exceed the quorum. Below that, a plurality elects.
         if is_final or 2 * quorum >= 1:
             needed = int((max(quorum, Fraction(2, 3)) if is_final else quorum) * total) + 1
             require_weight(
                 replica, label, block_weight, total, needed, "shares of the stake" if by_stake else "tenths of weight"
             )
+        # In any case the turnout must exceed the quorum, no rival may outweigh the block, and the certificate must
+        # state the block's true weight. Turnout is counted by stake or by heads.
         turnout, electorate = (support.total(), total) if by_stake else (len(certificate.votes), len(weights))
         if turnout <= quorum * electorate or block_weight < max(support.values()) or certificate.weight != block_weight:
             summary = f"{len(certificate.votes)} votes, {block_weight} of {total} for it, says {certificate.weight}"
@@ -137,7 +143,7 @@ class _RoundShares:
     """Shares of the total weight among the votes of one round. An equivocator counts for each of its choices."""
 
     def __init__(self, votes: RoundVotes, weights: Mapping[bytes, int]) -> None:
-        self._votes, self._weights = votes, weights
+        self._votes, self._weights = votes, weights  # `votes` has the voters by block hash
         self.turnout = self._share_of(set[bytes]().union(*votes.values()))
 
     def _share_of(self, voters: Set[bytes]) -> Fraction:
@@ -166,21 +172,21 @@ class Rounds(Checker):
 
     def __init__(self, received: ReceivedVotes) -> None:
         self._received = received
-        self._checked_votes: set[tuple[int, int, int]] = set()
+        self._checked_votes: set[tuple[int, int, int]] = set()  # (replica's number, height, round)
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         for vote in own_votes(replica, effects) if replica.honest else ():
             key = (replica.number, vote.height, vote.round)
-            if vote.round and key not in self._checked_votes:
+            if vote.round and key not in self._checked_votes:  # round 0 needs no justification
                 self._checked_votes.add(key)
                 # Skip old votes: those restored at a start, and own ones that a peer has sent back.
                 if (
                     not isinstance(event, Started)
                     and vote not in votes_in(event)
-                    and (fault := self._why_unjustified(replica, vote))
+                    and (reason := self._why_unjustified(replica, vote))
                 ):
                     where = f"{vote.block_hash.hex()[:8]} in round {vote.round} at height {vote.height}"
-                    raise Violation("rounds", f"{replica.name} votes for {where}, but {fault}", replica.number)
+                    raise Violation("rounds", f"{replica.name} votes for {where}, but {reason}", replica.number)
 
     def _why_unjustified(self, replica: Replica, vote: Vote) -> str:
         """Return why the received votes do not justify this vote; "" if they do."""
@@ -192,11 +198,13 @@ class Rounds(Checker):
             return ""
         quorum, faults = quorum_of(replica.world), faults_of(replica.world)
         previous = _RoundShares(self._received.in_round(replica, vote.height, vote.round - 1), weights)
-        # `is_free` says whether a quorum of the previous round's votes can have left the voter free to vote so.
+        # The cases are a confirming round, a choosing round, and a round of the one-phase protocol. `is_free` says
+        # whether some quorum among the previous round's votes permits this vote.
         if has_two_phases(replica.world) and vote.round % 2:
             current = _RoundShares(self._received.in_round(replica, vote.height, vote.round), weights)
             own_share = Fraction(weights.get(vote.voter, 0), sum(weights.values()))
-            # BAL-56: it may copy a vote of this round that has too much weight to come from liars alone.
+            # BAL-56: once enough others have voted in this round, the voter may copy a vote that has too much weight to
+            # come from liars alone.
             if current.turnout - own_share > 2 * quorum - 1 and current.support(choice) - own_share > faults:
                 return ""
             if choice != parent:  # BAL-48: a confirmation needs more than (1 + faults) / 2 of the choices
@@ -205,7 +213,7 @@ class Rounds(Checker):
             is_free = 2 * previous.least_opposition() > 2 * quorum - 1 - faults
         elif has_two_phases(replica.world):
             # BAL-50: confirmations of more than `lock_threshold` force the choice. Every `LEADER_PERIOD`-th round has a
-            # leader.
+            # leader, whose choice yields only to twice as many confirmations.
             lock_threshold = faults if vote.round % LEADER_PERIOD else 2 * faults  # BAL-59
             is_free = (
                 previous.support(choice) > faults or previous.least_opposition(choice, parent) > quorum - lock_threshold
@@ -237,7 +245,8 @@ class StoredCandidates(Checker):
                 is_new = (replica.place, header.hash) not in self._stored
                 if is_new and replica.honest and replica.chain.header(header.hash) is not None:
                     self._stored.add((replica.place, header.hash))
-                    is_elected = any(type(one) is Certify and one.block_hash == header.hash for one in effects)
+                    is_elected = any(type(effect) is Certify and effect.block_hash == header.hash for effect in effects)
+                    # Exempt a block that has a certificate, or whose arrival has moved the head.
                     if not (is_elected or invariants.adopted(effects) or replica.chain.certificate(header.hash)):
                         self._check(replica, header)
             case Sealed(header=header):  # the replica mined this block itself

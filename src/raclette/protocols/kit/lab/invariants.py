@@ -87,7 +87,7 @@ class Quorums(Checker):
             self._check_quorum(replica, quorum, f"a quorum under block {header.number}")
 
     def proves(self, replica: Replica, header: Header, proof: object) -> None:
-        """Check protocol-specific conditions of a proof. Raises Violation."""
+        """Do nothing; a subclass checks its protocol's conditions for a proof here, and raises Violation."""
 
     def _check_quorum(self, replica: Replica, quorum: Quorum[Word], where: str) -> None:
         """Raise Violation unless enough validators have validly signed the quorum's word; `where` names the quorum."""
@@ -104,7 +104,8 @@ class Quorums(Checker):
             raise Violation("certificates", f"{where}: signatures of another message", replica.number)
         # The class of the parameters determines the size of a quorum, from the validators' total weight.
         needed = quorum_under(type(replica.engine.parameters), sum(weights_of(replica.world)))
-        require_signers(replica, signers_of(replica, quorum.votes, where), where, quorum=needed)
+        verified_signers = signers_of(replica, quorum.votes, where)
+        require_signers(replica, verified_signers, where, quorum=needed)
 
 
 __all__ = ["Evidence", "Quorums"]

@@ -63,7 +63,7 @@ class Pbft(LeaderTurns):
         "mid-event-crashes",
         "state-transfers",
         "round-partitions",
-        "liar:twins",
+        "liar:twins",  # Byzantine replicas that run twice with one key
     )
     timeout = "view_timeout_ms"  # the parameter with the base timeout
 
@@ -132,9 +132,11 @@ class Pbft(LeaderTurns):
     def patience_ms(self, world: EngineWorld) -> int:
         """Return the time within which a healed world must settle (Castro & Liskov 1999, section 4.5.2)."""
         cap: int = world.parameters["view_timeout_cap_ms"]
-        return (faults_of(sum(weights_of(world))) + ROUNDS_TO_SETTLE) * cap + 2_000
+        tolerated_faults = faults_of(sum(weights_of(world)))
+        return (tolerated_faults + ROUNDS_TO_SETTLE) * cap + 2_000
 
     def is_backed_off(self, replica: Replica) -> bool:
+        """Return whether the replica's view timeout is still above its base value."""
         # `patience.doublings` counts how often the view timeout is currently doubled.
         return bool(replica.engine.timers.patience.doublings) and super().is_backed_off(replica)
 

@@ -11,6 +11,9 @@ A *lot* is an output of a verifiable random function (VRF) with its proof, for t
 with which a holder competes to be the *director*, who writes a *candidate* block for the leader to propose. A *lock* is
 a quorum's PREPAREs, and a *justification* the TIMEOUTs that began a round. `core.work` is the engine's state at its
 current height, and `core.own_*` sign messages. A *claim* is a signature with its author and digest.
+
+An `Entry` announces a ticket. The *senate* is a height's committee: its `owners` are (node id, seats) pairs, and the
+header has their hash as `senate_root`. `core.statements` computes the digests to sign and the VRF's inputs.
 """
 
 from collections.abc import Mapping, Sequence
@@ -79,6 +82,7 @@ class SenateAdversary(Adversary[Core]):
         self.locks: dict[tuple[int, int], Lock] = {}
 
     def overhear(self, message: Message) -> None:
+        """Record the blocks and locks of a received message, for later lies."""
         if isinstance(message, Candidate | Proposal):
             self.note_block(message)
         if isinstance(message, Proposal) and message.block is not None and message.justification is not None:
@@ -98,6 +102,7 @@ class SenateAdversary(Adversary[Core]):
             self.remember(self.locks, (height, lock.round), lock)
 
     def _older_locks(self, timeout: Timeout) -> list[Lock]:
+        """Return the known locks of the TIMEOUT's height, up to and including its round."""
         return [
             lock
             for (height, round_number), lock in self.locks.items()
@@ -107,6 +112,7 @@ class SenateAdversary(Adversary[Core]):
     # --- signing ------------------------------------------------------------------------------------------------------
 
     def signed(self, message: Message) -> Message:
+        """Sign a vote, TIMEOUT, candidate or proposal as this node; return others unchanged."""
         core, statements = self.core, self.core.statements
         match message:
             case Vote():
@@ -164,7 +170,7 @@ class SenateAdversary(Adversary[Core]):
         step = random.choice((-1, 1)) if isinstance(message, Vote) else 0
         match name, message:
             case _, Candidate():
-                self.note_block(message)
+                self.note_block(message)  # the base class then alters it through `false_header`
             case _, Proposal():
                 return self._false_proposals(name, message)
             case "other-round", Vote():
@@ -177,11 +183,8 @@ class SenateAdversary(Adversary[Core]):
                 known = self._older_locks(message) if name == "old-lock" else []
                 return [self.changed(message, lock=random.choice(known) if known else None)]
             case "own-lock", Timeout():
-                return [
-                    self._timeout_with_own_lock(
-                        message.height, message.round, random.choice(self.hashes() or [ZERO_HASH])
-                    )
-                ]
+                block_hash = random.choice(self.hashes() or [ZERO_HASH])
+                return [self._timeout_with_own_lock(message.height, message.round, block_hash)]
             case "false-ticket", Entry(ticket=ticket):
                 return [replace(message, ticket=ticket._replace(signature=_forge_winning_lot(ticket.signature)))]
             case "thin-certificate", Committed():
@@ -227,7 +230,10 @@ class SenateAdversary(Adversary[Core]):
         return {"timestamp": (), "gas_used": (), "state_root": self.hashes()}
 
     def rival_block(self, header: Header, rivals: dict[bytes, Any]) -> Block | None:
-        """Return a rival with the same lots; only the block's director can create one."""
+        """Return another valid block with the same parent and lots; only the block's director can create one.
+
+        `rivals` has the headers of those made so far, by the hash of the original.
+        """
         can_create = header.hash in rivals or self._is_own_block(header)
         return rival_block(self.core.chain, header, rivals, branch=False) if can_create else None
 
@@ -263,12 +269,13 @@ class SenateAdversary(Adversary[Core]):
             case "lock-of-one":
                 return self._timeout_with_own_lock(work.height, work.round, random.bytes(32))
             case "final-by-itself" if core.stake:
-                lot = core.signer.draw(core.statements.seed_alpha(work.height, work.seed))
+                next_seed_lot = core.signer.draw(core.statements.seed_alpha(work.height, work.seed))
                 # Build the block with the false senate already in its header, so that `_self_certified` keeps its hash:
                 # peers ask this node's chain for the block's transactions that they lack.
                 root = core.statements.senate_root(((core.me, core.parameters.seats),))
-                extra = Extra(core.me, work.seed, self._entry(work.height).ticket.signature, lot, root).encode()
-                draft = Draft(work.parent.timestamp, random.bytes(20), extra_data=extra)
+                ticket = self._entry(work.height).ticket.signature
+                extra = Extra(core.me, work.seed, ticket, next_seed_lot, root).encode()
+                draft = Draft(work.parent.timestamp, beneficiary=random.bytes(20), extra_data=extra)
                 try:
                     block = core.chain.build(work.parent, draft)
                 except Misuse:

@@ -7,6 +7,9 @@ A *term* is the period of one validator set, run by one *instance* of the protoc
 the next set's *record*, which validators sign in *approvals*. Only empty *fillers* may follow it in that term, and they
 never become final. A *mark* (`mix_hash` and `nonce`) identifies both kinds of block. After term 0, certificates carry
 the term's *label*, and messages an *envelope* with that label. See spec/terms.md.
+
+A border's *proof* is its decoded certificate: the approvals, and the protocol's own certificate. A *handover* is the
+message that announces a final border. `APPROVALS`, `ENVELOPE` and `HANDOVER` are the type bytes of encoded messages.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -58,11 +61,11 @@ class TermAdversary(Adversary[None]):
         if self._inner is None or self._inner[0] is not running:
             bare = BareReplica(running.engine, running.setup.chain, replica.node_id, replica.world)
             self._inner = running, self._make_adversary(bare, self.random)
-        number, inner = (message.term.number, message.inner) if isinstance(message, Enveloped) else (0, message)
+        term_number, inner = (message.term.number, message.inner) if isinstance(message, Enveloped) else (0, message)
         # A closed message is one that was left undecoded. Approvals and handovers are not the instance's messages.
-        if number != term.number or is_closed(inner) or isinstance(inner, Approvals | Handover):
+        if term_number != term.number or is_closed(inner) or isinstance(inner, Approvals | Handover):
             return None
-        adversary = self._inner[1]
+        _, adversary = self._inner
         return [envelop(term, lie) for lie in call(adversary, inner) or ()] if adversary.has_vote else None
 
     def overhear(self, message: Message) -> None:
@@ -86,13 +89,13 @@ class FalseMarks:
         self._frame, self._marking = frame, marking
 
     def mark(self, parent: Header, now: int) -> Mark:
-        honest, marking = self._frame.mark(parent, now), self._marking()
-        if marking == ABOVE_BORDER and honest.nonce == FILLER:
+        honest_mark, marking = self._frame.mark(parent, now), self._marking()
+        if marking == ABOVE_BORDER and honest_mark.nonce == FILLER:
             # The parity of the clock decides whether the block with transactions poses as a filler.
-            return honest if now % 2 else UNMARKED
+            return honest_mark if now % 2 else UNMARKED
         if marking == UNAPPROVED:
             return Mark(sha256(b"unapproved"), BORDER)
-        return Mark(parent.parent_hash, FILLER) if marking == FALSE_FILLER else honest
+        return Mark(parent.parent_hash, FILLER) if marking == FALSE_FILLER else honest_mark
 
     def check(self, header: Header, parent: Header, now: int) -> None:
         if not self._marking():
@@ -152,8 +155,12 @@ class Forger:
         # Collect (filler, certificate) from what the instance tried to finalise in the holder's last event. A real peer
         # could assemble these certificates from the public votes.
         effects = (effect for _, event_effects in cast(TermReplica, holder).running.handled for effect in event_effects)
-        final = [(holder.chain.block(one.block_hash), one.certificate) for one in effects if isinstance(one, Finalize)]
-        self._fillers = [(block, proof) for block, proof in final if block and proof and block.header.nonce == FILLER]
+        final = [
+            (holder.chain.block(effect.block_hash), effect.certificate)
+            for effect in effects
+            if isinstance(effect, Finalize)
+        ]
+        self._fillers = [(block, cert) for block, cert in final if block and cert and block.header.nonce == FILLER]
 
     def _border_with(self, proof: BorderProof, header: Header | None = None) -> Iterator[Forged]:
         """Yield the border with this proof in both ways that it travels: by sync, and as a handover message."""
@@ -184,6 +191,7 @@ class Forger:
         others = [
             message for message in sent if isinstance(message, Approvals) and message.record != self._border.record
         ]
+        # Prefer the latest term, then the most signatures.
         best = max(others, key=lambda message: (message.record.number, len(message.signed)), default=None)
         return iter(()) if best is None else self._border_with(self._proof._replace(approvals=best))
 
@@ -211,13 +219,14 @@ class Forger:
                     yield Forged(ENVELOPE + label + bare, block)
 
     def retired_keys(self, victim: Replica) -> Iterator[Forged]:
-        """Yield a block above the border that all old validators have certified, if the victim has passed it."""
+        """If the border is the victim's last final block, yield a child of it that the old validators certify."""
         if victim.height != self._block.number:
             return
         old, base = self._old_term, self._block.header
         # Run the old validators in a network of their own, which starts at the border and signs as in the old term.
         world = EngineWorld(self._world.factory, old.record.parameters, old.record.validators)
         world.wire, world.now = False, self._world.now  # messages pass without encoding
+        # `domain` is the chain id in a term's signatures.
         world.new_chain = lambda: LightChain(old.domain, base)  # type: ignore[method-assign]
         world.start()
         world.submit(b"retired")

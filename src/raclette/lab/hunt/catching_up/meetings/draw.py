@@ -6,6 +6,13 @@ come often. Peer 0 always has the whole true chain, which the node must reach.
 `Branch(height, kind, fork)` is the true chain up to `fork`, followed by blocks of that kind. `Step(after, what, peer)`
 happens after that many events. `FaultyResponse(answer, way, place, lasting)` corrupts a peer's answer number `place`,
 and if `lasting` all later ones. A repeated entry in a `random.choice` is more likely.
+
+A meeting's *rule* decides blocks: by the heaviest branch (WORK), by a certificate for each (CERTIFICATES), or also by
+that of a later block of the same validator set (TERMS). LIGHT and HEAVY blocks weigh less and more than TRUE ones,
+EARLY ones are dated in the future, and `FALSE` lists the invalid kinds.
+
+In a step, a peer connects (LINK), disconnects (UNLINK), changes its branch (SWITCH) or resends its status (REPEAT); or
+the node gets the next true block by GOSSIP, or its operator RESETs the validators at the height of the step's branch.
 """
 
 from collections.abc import Callable, Mapping
@@ -78,11 +85,12 @@ def draw_meeting(number: int, random: Random) -> Meeting:
         own = Branch(min(own.height, *(end for end in (*BORDERS, height) if end > final)))
     limits = {name: random.choice(values) for name, values in SMALL_LIMITS.items() if random.chance(1, 2)}
     if random.chance(3, 4):
-        count = random.between(1, 4)
-        limits |= {"headers_per_request": count, "headers_max": count * random.choice((4, 4, 5))}
+        batch_size = random.between(1, 4)
+        limits |= {"headers_per_request": batch_size, "headers_max": batch_size * random.choice((4, 4, 5))}
     others = (Peer(Branch(random.choice((height, random.between(1, height))))) for _ in range(random.between(1, 3)))
     peers = (Peer(Branch(height)), *others)
     steps = tuple(Step(0, LINK, index) for index in random.sample(range(len(peers)), len(peers)))
+    # All peers store the branch `side` besides their own.
     meeting = Meeting(
         rule, own, side=_draw_branch(random, height, LIGHT), final=final, limits=limits, peers=peers, steps=steps
     )
@@ -91,6 +99,7 @@ def draw_meeting(number: int, random: Random) -> Meeting:
 
 
 def _draw_branch(random: Random, height: int, kind: str) -> Branch:
+    """Draw a branch that leaves a true chain of this height, and ends at most three blocks above it."""
     fork = random.below(height)
     return Branch(random.between(fork + 1, height + 3), kind, fork)
 
@@ -111,8 +120,8 @@ def _with_steps(meeting: Meeting, random: Random, *kinds: str, within: int = 12)
 
 def _with_late_honest_peer(meeting: Meeting, random: Random) -> Meeting:
     """Postpone the link to peer 0, so that the node has only the other peers for a while."""
-    steps = [step for step in meeting.steps if step.peer or step.what != LINK]
-    return replace(meeting, steps=(*steps, Step(random.choice((0, 4, 12, 30)), LINK)))
+    steps = [step for step in meeting.steps if step.peer != 0 or step.what != LINK]
+    return replace(meeting, steps=(*steps, Step(random.choice((0, 4, 12, 30)), LINK, peer=0)))
 
 
 def _no_faults(meeting: Meeting, random: Random) -> Meeting:
@@ -124,14 +133,15 @@ def _no_faults(meeting: Meeting, random: Random) -> Meeting:
 def _false_answers(meeting: Meeting, random: Random) -> Meeting:
     """Let all peers but peer 0 corrupt their headers, their bodies or both."""
     for index, peer in enumerate(meeting.peers[1:], 1):
+        # `WAYS` maps each kind of answer, "headers" or "bodies", to its possible corruptions.
         answers = random.sample(tuple(WAYS), random.between(1, 2))
-        wrongs = (
+        faults = (
             FaultyResponse(kind, random.choice(WAYS[kind]), place=random.below(3), lasting=random.chance(1, 2))
             for kind in answers
         )
         # `every` is the distance in blocks between the certificates that the peer sends.
         every = random.choice((1, 1, HEIGHT_MAX))
-        meeting = _with_peer(meeting, index, replace(peer, every=every, wrongs=tuple(wrongs)))
+        meeting = _with_peer(meeting, index, replace(peer, every=every, wrongs=tuple(faults)))
     return _with_late_honest_peer(_with_steps(meeting, random, schedule.REPEAT, schedule.REPEAT), random)
 
 
@@ -142,7 +152,7 @@ def _false_branches(meeting: Meeting, random: Random) -> Meeting:
     for index in range(1, len(meeting.peers)):
         # `boast` overstates the peer's height; an odd value also falsifies the hash of its head.
         meeting = _with_peer(meeting, index, Peer(branch, boast=random.choice((0, 0, 1, 50, 51))))
-    switch = Step(random.below(20), schedule.SWITCH, 1, replace(branch, height=branch.height + 1))
+    switch = Step(random.below(20), schedule.SWITCH, peer=1, branch=replace(branch, height=branch.height + 1))
     meeting = replace(meeting, steps=(*meeting.steps, switch))
     return _with_late_honest_peer(_with_steps(meeting, random, *[schedule.REPEAT] * 3, within=20), random)
 
@@ -191,17 +201,20 @@ def _long_header_runs(meeting: Meeting, random: Random) -> Meeting:
     meeting = _with_peer(meeting, 0, Peer(Branch(height), every=HEIGHT_MAX if meeting.rule == TERMS else 1))
     first_pass_answers = (height - meeting.final) // batch_size
     for index in range(1, len(meeting.peers)):
-        way = random.choice(("blank", "blank", LATE, "older", "cut"))  # "blank" omits the certificates
+        # "blank" omits the certificates.
+        way = random.choice(("blank", "blank", LATE, "older", "cut"))
         fault = FaultyResponse(
             "headers", way, random.between(first_pass_answers // 2, first_pass_answers + 2), lasting=way == "blank"
         )
         branch = random.choice((Branch(height), Branch(height), Branch(height + 3, LIGHT, meeting.final)))
         meeting = _with_peer(meeting, index, Peer(branch, every=HEIGHT_MAX, boast=random.below(2), wrongs=(fault,)))
-    switch = Step(first_pass_answers + random.below(3), schedule.SWITCH, 1, _draw_branch(random, height, BODILESS))
-    steps = [step for step in meeting.steps if step.peer] + ([switch] if random.chance(1, 2) else [])
-    return replace(
-        meeting, steps=(*steps, Step(random.choice((0, 3 * first_pass_answers, 5 * first_pass_answers)), LINK))
+    switch = Step(
+        first_pass_answers + random.below(3), schedule.SWITCH, peer=1, branch=_draw_branch(random, height, BODILESS)
     )
+    # Replace the step that connects peer 0 by one that may come long after the first pass.
+    steps = [step for step in meeting.steps if step.peer != 0] + ([switch] if random.chance(1, 2) else [])
+    link_after = random.choice((0, 3 * first_pass_answers, 5 * first_pass_answers))
+    return replace(meeting, steps=(*steps, Step(link_after, LINK, peer=0)))
 
 
 def _fetches(meeting: Meeting, random: Random) -> Meeting:

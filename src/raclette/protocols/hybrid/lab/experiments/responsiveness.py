@@ -7,7 +7,7 @@ that form the block's *proof* (HYB-22 in spec/hybrid.md). Members with many seat
 predicts the number for each transaction.
 
 A `Row` is one measurement with its verdict. `compare_to_bounds` and `compare` take its name, parameters, value and
-95 % interval; `grounds` explains its tolerance.
+95 % interval; `published` is the expected value, and `grounds` explains the tolerance.
 """
 
 from collections.abc import Mapping, Sequence
@@ -72,10 +72,10 @@ def delays(weights: Mapping[bytes, int], quorum: int, threshold: int, leader: by
     `weights` are the seats by member, `threshold` is the number of seats that a proof needs, and `asked` is the node to
     which the client submits.
     """
-    proposed = 0 if asked == leader else 1
+    proposed_at = 0 if asked == leader else 1
     # When each member sends its prepare. The loop turns that into the time of its commit, then of its signature.
-    sent_at = {member: proposed + (member != leader) for member in weights}
-    for needed in (quorum, quorum):
+    sent_at = {member: proposed_at + (member != leader) for member in weights}
+    for needed in (quorum, quorum):  # of prepares, then of commits
         sent_at = {member: _collected_at(sent_at, weights, needed, member) for member in weights}
     return min(_proved_at(sent_at, weights, threshold, member) for member in weights)
 
@@ -97,7 +97,7 @@ def _collected_at(sent_at: Mapping[bytes, int], weights: Mapping[bytes, int], ne
 
 
 def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int) -> list[Wait]:
-    """Run whole nodes and return each transaction's wait."""
+    """Run whole nodes and return the waits of `count` transactions. `delays` is 0 except in `hybrid`."""
     from raclette.sim import measures
     from raclette.sim.config import SimConfig, Workload
     from raclette.sim.models import NetworkSpec
@@ -108,8 +108,9 @@ def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int
     parameters: dict[str, int | str] = {"block_interval_s": interval_s, "difficulty_rule": "fixed"}
     if hybrid:
         parameters |= {"committee_size": SEATS, "stable_depth": STABLE_DEPTH}
-    span = interval_s * SECOND * (_SNAIL_BLOCKS if hybrid else count)
-    spacing = max(span // count, _SPACING_DELAYS * delay_ms * MILLISECOND)
+    # Spread the transactions over three committees, or send one for each block of Nakamoto's chain.
+    span_ns = interval_s * SECOND * (_SNAIL_BLOCKS if hybrid else count)
+    spacing = max(span_ns // count, _SPACING_DELAYS * delay_ms * MILLISECOND)
     config = SimConfig(
         protocol=protocol,
         nodes=NODES,
@@ -157,7 +158,8 @@ def _predict(simulation: "Simulation", raws: Sequence[bytes]) -> list[int]:
         for raw in block.transactions:
             # PBFT's quorum of n seats, of which f may be Byzantine: (n + f + 1) / 2, rounded up.
             quorum = (len(day.seats) + (len(day.seats) - 1) // 3 + 2) // 2
-            committees[raw] = (day.weights, quorum, day.threshold, header.extra_data[:NODE_ID_BYTES])
+            leader = header.extra_data[:NODE_ID_BYTES]
+            committees[raw] = (day.weights, quorum, day.threshold, leader)
     # Clients submit to the nodes in turn.
     entry_nodes = [simulation.world.hosts[index % NODES].node_id for index in range(len(raws))]
     return [delays(*committees[raw], node) for raw, node in zip(raws, entry_nodes, strict=True)]
@@ -166,27 +168,28 @@ def _predict(simulation: "Simulation", raws: Sequence[bytes]) -> list[int]:
 def run(settings: Settings, progress: Progress) -> Result:
     """Return the rows for every delay and interval, for Nakamoto's chain, and the slopes."""
     intervals_s, delays_ms = settings.wholes("interval_s"), settings.wholes("delay_ms")
-    count, rows, samples = settings.whole("transactions"), list[Row](), list[tuple[float, float]]()
+    count, rows = settings.whole("transactions"), list[Row]()
+    samples = list[tuple[float, float]]()  # (block interval in s, wait beyond the prediction in message delays)
     steps = len(delays_ms) * len(intervals_s) + len(intervals_s)
     for number, (delay, interval) in enumerate((delay, interval) for delay in delays_ms for interval in intervals_s):
         progress(number / steps, f"hybrid, {delay} ms, {interval} s")
         waits = measure("hybrid", delay, interval, count, point_seed(settings.seed, delay, interval))
         rows += _hybrid_rows(settings, delay, interval, waits)
-        # Collect (interval, wait beyond the prediction) for the regression, without the slowest tenth, which may have
-        # met a hand-over. Keeping only the waits that match the prediction would force the slope to be zero.
+        # The regression leaves out the slowest tenth, which may have met a hand-over. Keeping only the waits that
+        # match the prediction would force the slope to be zero.
         residuals = sorted((wait.ms - wait.delays * delay) / delay for wait in waits)
         samples += [(interval, residual) for residual in residuals[: ceil(_EXACT_MIN * len(waits))]]
     if len(intervals_s) > 1:
         rows.append(_slope_row(settings, samples))
-    means = []
+    nakamoto_rows = []
     for number, interval in enumerate(intervals_s):
         progress(1 - (len(intervals_s) - number) / steps, f"nakamoto, {interval} s")
         blocks = settings.whole("blocks")
         waits = measure("nakamoto", delays_ms[0], interval, blocks, point_seed(settings.seed, interval))
         rows.append(_nakamoto_row(settings, delays_ms[0], interval, [wait.ms / 1000 for wait in waits]))
-        means.append(rows[-1])
+        nakamoto_rows.append(rows[-1])
     if len(intervals_s) > 1:
-        rows.append(_nakamoto_slope(settings, means))
+        rows.append(_nakamoto_slope(settings, nakamoto_rows))
     return Result(tuple(rows), (_figure_by_delay(settings, rows), _figure_by_interval(settings, rows)))
 
 
@@ -196,18 +199,19 @@ def _is_predicted(wait: Wait, delay: int) -> bool:
 
 
 def _hybrid_rows(settings: Settings, delay: int, interval: int, waits: list[Wait]) -> list[Row]:
-    at = {"delay_ms": delay, "interval_s": interval}
+    """Check one run's median wait, in message delays, and the share of its waits that match their prediction."""
+    point = {"delay_ms": delay, "interval_s": interval}
     measured = median([wait.ms / delay for wait in waits])
     theory = median([wait.delays for wait in waits]).value
     # Up to `late` transactions are delayed by a hand-over, which shifts the median by as many ranks. Predictions are
     # whole numbers of delays, so it may then jump by `step`.
     late = len(waits) - ceil(_EXACT_MIN * len(waits))
     step = sorted(wait.delays for wait in waits)[len(waits) // 2 + late] - theory
-    exact = sum(_is_predicted(wait, delay) for wait in waits) / len(waits)
+    exact_share = sum(_is_predicted(wait, delay) for wait in waits) / len(waits)
     return [
         compare(
             "delays to finality, median",
-            at,
+            point,
             measured.value,
             interval_ends(measured),
             published=theory,
@@ -220,9 +224,9 @@ def _hybrid_rows(settings: Settings, delay: int, interval: int, waits: list[Wait
         ),
         compare_to_bounds(
             "part that takes exactly so many delays",
-            at,
-            exact,
-            (exact, exact),
+            point,
+            exact_share,
+            (exact_share, exact_share),
             at_least=_EXACT_MIN,
             tolerance=0.0,
             grounds="a hand-over takes a few decisions of the old committee",
@@ -252,18 +256,19 @@ def _slope_row(settings: Settings, samples: list[tuple[float, float]]) -> Row:
 
 
 def _slope_error(pairs: list[tuple[float, float]], fitted: float) -> StandardError:
+    """Return the standard error of the least-squares slope `fitted` through these (x, y) pairs."""
     x_mean, y_mean = (sum(pair[column] for pair in pairs) / len(pairs) for column in (0, 1))
     residual_squares = sum((y - y_mean - fitted * (x - x_mean)) ** 2 for x, y in pairs)
-    return StandardError(
-        sqrt(residual_squares / (len(pairs) - 2) / sum((x - x_mean) ** 2 for x, _ in pairs)), len(pairs) - 2
-    )
+    degrees_of_freedom = len(pairs) - 2
+    variance = residual_squares / degrees_of_freedom / sum((x - x_mean) ** 2 for x, _ in pairs)
+    return StandardError(sqrt(variance), degrees_of_freedom)
 
 
 def _relative_error(count: int) -> float:
     """Return the standard error of the mean of `count` waits, one interval apart, as a share of that mean.
 
-    Waits for k blocks overlap. By the renewal-reward theorem their sum has a variance of k (k + 1) squared intervals
-    for each wait.
+    Each wait lasts for k = `DEPTH` + 1 blocks, so the waits overlap. By the renewal-reward theorem their sum has a
+    variance of k (k + 1) squared intervals for each wait.
     """
     return sqrt((DEPTH + 2) / (DEPTH + 1) / count)
 
@@ -281,6 +286,7 @@ def _tolerated_deviation(count: int, *, is_above: bool) -> float:
 
 
 def _nakamoto_row(settings: Settings, delay: int, interval: int, waits: list[float]) -> Row:
+    """Check that the mean wait (s) is `DEPTH` + 1 intervals: the transaction's own block, and those on top."""
     mean = sum(waits) / len(waits)
     theory = float((DEPTH + 1) * interval)
     below, above = (theory * _tolerated_deviation(len(waits), is_above=side) for side in (False, True))
@@ -303,11 +309,12 @@ def _nakamoto_row(settings: Settings, delay: int, interval: int, waits: list[flo
 def _nakamoto_slope(settings: Settings, means: Sequence[Row]) -> Row:
     """Check that Nakamoto's mean wait grows by `DEPTH` + 1 seconds for each second of the block interval."""
     xs = [row.parameters["interval_s"] for row in means]
-    fitted, middle = slope(xs, [row.simulated for row in means]), sum(xs) / len(xs)
+    fitted, x_mean = slope(xs, [row.simulated for row in means]), sum(xs) / len(xs)
     count, is_steeper = means[0].trials, fitted > DEPTH + 1
     # The slope is a sum of independent terms, one for each point, with these expected values.
-    terms = [(DEPTH + 1) * x * (x - middle) / sum((other - middle) ** 2 for other in xs) for x in xs]
+    terms = [(DEPTH + 1) * x * (x - x_mean) / sum((other - x_mean) ** 2 for other in xs) for x in xs]
     error = hypot(*terms) * _relative_error(count)
+    # A slope gets steeper if the means with a positive term are too high and the others too low.
     skewed = hypot(*(term * _tolerated_deviation(count, is_above=(term > 0) == is_steeper) for term in terms))
     return compare(
         "slope of nakamoto's time to finality over the interval",
