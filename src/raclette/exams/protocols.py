@@ -58,8 +58,11 @@ def exam_runs(
             tolerates_one_failure=tolerates_one_failure,
             engines=protocol.fewest_nodes,
         )
-        make = partial(ExamWorld, protocol.make, parameters_for_ids, seed, roll=roll, engines=protocol.fewest_nodes)
-        invariant_checks = invariants.questions(protocol, make, chosen=chosen or (), without=without)
+        make_world = partial(
+            ExamWorld, protocol.make, parameters_for_ids, seed, roll=roll, engines=protocol.fewest_nodes
+        )
+        invariant_checks = invariants.questions(protocol, make_world, chosen=chosen or (), without=without)
+        # Targeted checks for bugs that random schedules rarely reveal.
         direct_checks = direct.questions(
             protocol,
             partial(_with_validators, protocol),
@@ -91,9 +94,13 @@ def world_of(name: str, *, silent: int | None = None) -> ExamWorld:
     """
     protocol = find_protocol(name)
     parameters = _low_difficulties(protocol) | dict(protocol.declared.exam[0])
-    validators = partial(_with_validators, protocol, parameters)
+    parameters_for_ids = partial(_with_validators, protocol, parameters)
     return ExamWorld(
-        protocol.make, validators, roll=partial(_registry, protocol), silent=silent, engines=protocol.fewest_nodes
+        protocol.make,
+        parameters_for_ids,
+        roll=partial(_registry, protocol),
+        silent=silent,
+        engines=protocol.fewest_nodes,
     )
 
 

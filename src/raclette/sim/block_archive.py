@@ -88,7 +88,7 @@ class _ArchivedView:
         return self._node.chain.receipts(block_hash) if archived is None else archived
 
     def canonical(self, number: int) -> Header | None:
-        if not 0 < number < self._node.chain.first:
+        if not 0 < number < self._node.chain.first:  # not pruned
             return self._node.chain.canonical(number)
         return next((block.header for block in self._pruned() if block.number == number), None)
 

@@ -193,6 +193,7 @@ class SimConfig:
     @property
     def returns_without_loss(self) -> list[OldMachine]:
         """The invalid `OldMachine` faults: no earlier `Restore` or `Move` has left the machine that they name."""
+        # Each such fault leaves one old machine behind. A node's old machines are numbered from 0.
         losses = [fault for fault in self.faults if isinstance(fault, Restore | Move)]
         return [
             fault
@@ -217,7 +218,7 @@ class SimConfig:
             if not 0 <= node < self.nodes:
                 raise ConfigError(f"liars: there is no node {node}; accepted are 0 to {self.nodes - 1}")
             liar_kind = find_liar(behaviour.name, self.protocol, f"liars.{node}")
-            liar_kind.read(dict(behaviour.parameters), f"liars.{node}")
+            liar_kind.read(dict(behaviour.parameters), f"liars.{node}")  # raises for invalid parameters
             if liar_kind.ledgers and self.ledger not in liar_kind.ledgers:
                 problem = f"{liar_kind.name!r} does not work on the ledger {self.ledger}; use one of these ledgers:"
                 raise ConfigError(f"liars.{node}: {problem} {', '.join(liar_kind.ledgers)}")
@@ -229,6 +230,7 @@ class SimConfig:
         if isinstance(voters, int) and not 1 <= voters <= self.nodes - self.observers:
             raise ConfigError(f"parameters.validators: {voters}; accepted are 1 to {self.nodes - self.observers}")
         check_outputs(self.ledger, self.workload.outputs)
+        # Each attack needs `accounts_of(1)` sample accounts that the workload does not use.
         attacks_max = (SAMPLE_ACCOUNTS - self.accounts) // accounts_of(1)
         if not 0 <= self.workload.mischief <= attacks_max:
             raise ConfigError(f"workload.mischief: {self.workload.mischief}; accepted are 0 to {attacks_max}")
@@ -252,7 +254,7 @@ class SimConfig:
             accepted = "machine 0 after its first `restore` or `move`, 1 after its second, and so on"
             raise ConfigError(f"faults: node {fault.node} has no old machine {fault.machine}; accepted are {accepted}")
         check_settings(self.settings, self.nodes)
-        planned_terms(self)
+        planned_terms(self)  # raises for invalid `changes`
 
 
 def protocol_parameters(config: SimConfig, ids: list[bytes]) -> dict[str, Any]:
@@ -267,6 +269,7 @@ def protocol_parameters(config: SimConfig, ids: list[bytes]) -> dict[str, Any]:
     if find_protocol(config.protocol).seals:
         defaults["initial_difficulty"] = MINING_DIFFICULTY
         defaults["block_interval_s"] = MINING_INTERVAL_S
+    # `written_out` adds the values that the protocol sets in every new genesis.
     return find_protocol(config.protocol).parameters.written_out(defaults | parameters)
 
 
@@ -312,6 +315,7 @@ def _with_renewal_codes(change: ValidatorChange, config: SimConfig, path: str) -
 
     A validator that has lost its voting record in a `Restore` signs again only after a change that names its code.
     """
+    # A code is derived from the node's key and the random salt of its latest restore.
     salts = {restore.node: salt_of(restore.random) for restore in config.restores if restore.at <= change.at}
     for node in change.renew:
         if node not in salts:
@@ -339,6 +343,7 @@ def make_alloc(config: SimConfig) -> dict[str, Any]:
     alloc = even_alloc(config.accounts + accounts_of(config.workload.mischief), SAMPLE_BALANCE)
     for entry, balance in zip(alloc.values(), config.balances, strict=False):
         entry["balance"] = str(balance)
+    # `purses` funds one account for each pool of liars that mines a private chain.
     return alloc | purses(config.liars) | deploy_to_alloc(config.contracts)
 
 
@@ -354,9 +359,11 @@ def make_ledger_parameters(config: SimConfig) -> dict[str, Any]:
     accounts = config.accounts
     if any(spec.name == front_run.NAME for spec in config.liars.values()):
         accounts += accounts_of(config.workload.mischief) + 1  # the last account is the front-runners'
+    # Add the ledger's recommended parameters, except those that simulations omit (`unsimulated`).
     parameters = written_out(config.ledger, workload_parameters(config, accounts))
     for name in traits_of(config.ledger).unsimulated:
         parameters.pop(name, None)
+    # `prepare` adds the parameters that the malicious clients' attacks need.
     return prepare(config.ledger, parameters) if config.workload.mischief else parameters
 
 
@@ -373,6 +380,7 @@ def make_genesis(config: SimConfig, ids: list[bytes]) -> Genesis:
         timestamp=EPOCH_S,
     )
     # Hasty clients pay new accounts, which are the last sample accounts.
+    # `with_usage` adds the accounts and rules of `config.usage`, and permits the new accounts to send.
     new_addresses = (
         sample_key(SAMPLE_ACCOUNTS - 1 - n).address for n in range(config.workload.count) if config.workload.hasty
     )

@@ -101,7 +101,7 @@ def pareto_delay(mean_ms: Milliseconds, draw: int) -> int:
 @lru_cache(maxsize=64)
 def pareto_quantiles(mean_ms: Milliseconds) -> tuple[int, ...]:
     """Return a table of 4,096 delays, indexed by a draw's top bits. For index 0, callers use `pareto_delay`."""
-    half = 1 << (_TAIL_SHIFT - 1)
+    half = 1 << (_TAIL_SHIFT - 1)  # each quantile is represented by the draw in its middle
     return tuple(pareto_delay(mean_ms, (i << _TAIL_SHIFT) + half) for i in range(1 << QUANTILE_BITS))
 
 
@@ -214,7 +214,7 @@ def transfer_times(size: int, link: int, upload: int, download: int) -> tuple[in
     bit_nanoseconds = size * 8 * SECOND
     path = bit_nanoseconds // link if link else 0
     sending = bit_nanoseconds // upload if upload else path
-    receiving = (bit_nanoseconds // download or 1) if download else 0
+    receiving = (bit_nanoseconds // download or 1) if download else 0  # at least 1 ns if there is a port
     slower_port = sending if sending > receiving else receiving
     return sending, receiving, path if path > slower_port else slower_port
 

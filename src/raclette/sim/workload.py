@@ -58,6 +58,8 @@ class Clients:
         world.on_boot.append(self._on_boot)
         times = workload.times(world.seed)[: len(self._orders)]
         for number, time in enumerate(_in_bursts(times) if workload.hasty else times):
+            # Schedule `_submit(number)`. The kind and node order simultaneous events, and the first `number` goes into
+            # the run's digest.
             world.plan(time, Kind.CLIENT, number % len(world.hosts), number, self._submit, number)
 
     def _submit(self, number: int) -> None:
@@ -80,6 +82,7 @@ class Clients:
             order.submitted_at = world.kernel.now
         world.note(order.node, "submit", {"transaction": order.transaction.hash.hex()[:12], "attempt": order.attempts})
         world.submit(order.node, order.transaction)
+        # `observe` may have set `accepted` during the submission.
         if self._workload.hasty and not order.accepted:
             self._unaccepted[number] = None
 
@@ -116,6 +119,7 @@ class Clients:
             return
         view = self._archive.view_of(host)
         for header in notice.added:
+            # A block that used no gas has no transactions.
             if header.gas_used and (block := view.block(header.hash)) is not None:
                 self._mark_executed(block)
         if self._unaccepted:

@@ -48,7 +48,7 @@ def _check_message(world: ExamWorld, now: int, message: Message) -> None:
 
 def _duplicate_variants(fields: list[Any]) -> Iterator[tuple[bytes, bytes]]:
     """Yield pairs of encodings: with one element replaced by a duplicate, and with it removed."""
-    for items in _lists_of_entries(fields):
+    for items in _lists_of_entries(fields):  # `items` is part of `fields`, and is changed in place
         original = list(items)
         # The first element becomes a copy of the last; then the last becomes a copy of the one before it.
         for index in {0, len(items) - 1}:
@@ -73,7 +73,7 @@ def _acts_on(world: ExamWorld, now: int, message: Message, payload: bytes) -> bo
     sender, receiver = world[1], world[3]
     changed = signed_as(sender.engine, world.signatures, author_of(message) or b"", payload)
     if changed is None:
-        return False
+        return False  # the payload is malformed, or would need another node's signature
     # The encoding omits a block's body, so attach it again.
     if carries_block(changed) and carries_block(message) and message.block is not None:
         changed = changed.with_block(message.block)

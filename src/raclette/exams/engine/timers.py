@@ -94,13 +94,14 @@ def _expiries(replica: RecordedReplica, *, with_retransmissions: bool = False) -
     for number, ((event, effects), signed) in enumerate(zip(replica.history, signed_steps(replica), strict=True)):
         if isinstance(event, TimerFired) and event.name in timers.running:
             sent = [effect.message for effect in effects if isinstance(effect, Broadcast | Publish | Send)]
+            # The first message, if there is one, gives the expiry its kind.
             for message in (signed or (sent if with_retransmissions else []))[:1]:
                 yield Expiry(number, event.name, timers.running[event.name], timers.finals, message.kind)
         timers.add(event, effects)
 
 
 def check_timers(make_world: Callable[[], ExamWorld], outages: ExamWorld, *, strict: bool) -> None:
-    """Check the timers that expired in the finished world `outages`. Raises InvariantBroken.
+    """Check the timers that expired in the finished world `outages`, a run with message loss. Raises InvariantBroken.
 
     With `strict`, retransmission timers are attacked too, and a single message may not restart a timer even once.
     That mode assumes that the "view" or "round" in `engine.status()` is the period of one leader.
@@ -124,14 +125,17 @@ def _check_steady_load(world: ExamWorld, timeouts: Sequence[Expiry]) -> None:
     hop_ms = max(1, min(expiry.timer.delay for expiry in timeouts) // HOPS_PER_TIMEOUT // MILLISECOND)
     world.delay = (hop_ms, hop_ms)
     world.start_now()
-    world.load(hop_ms * MILLISECOND)
-    world.run_actions(STEADY_EVENTS, lambda: min(replica.height for replica in world.instances) > 2 * RESTART_BLOCKS)
-    # The rest of a timeout is simulated only if a timer has outlived several blocks.
+    world.load(period=hop_ms * MILLISECOND)  # one new transaction per hop
+    world.run_actions(
+        STEADY_EVENTS, until=lambda: min(replica.height for replica in world.instances) > 2 * RESTART_BLOCKS
+    )
+    # If a timer has outlived several blocks, run on until its deadline to see what it causes.
     deadlines = [deadline for replica in world.instances for deadline in _stale_deadlines(replica, names)]
-    world.run_actions(STEADY_EVENTS, lambda: world.now > max(deadlines, default=0))
+    world.run_actions(STEADY_EVENTS, until=lambda: world.now > max(deadlines, default=0))
     for replica in world.instances:
         for expiry in _expiries(replica):
             blocks = expiry.finals - expiry.timer.finals
+            # A periodic timer is set again by its own expiry.
             is_periodic = expiry.name in _timers_after([replica.history[expiry.step]]).running
             if expiry.kind in kinds and blocks >= RESTART_BLOCKS and not is_periodic:
                 fail(f"timer {expiry.name!r} is not restarted: it causes a {expiry.kind} after {blocks} final blocks")
@@ -144,6 +148,7 @@ def _check_second_timeout(world: ExamWorld, kinds: Collection[str]) -> None:
 
     def drops(sender: Replica, receiver: Replica, message: Message) -> bool:
         if message.kind in kinds:
+            # Only the first signature is considered, not those of any proofs that the message carries.
             signed[sender.node_id].update(claim for claim in message.claims()[:1] if claim.author == sender.node_id)
         return carries_block(message)
 
@@ -153,8 +158,8 @@ def _check_second_timeout(world: ExamWorld, kinds: Collection[str]) -> None:
     world.drops = drops
     world.start_now()
     world.submit(b"never proposed")
-    has_begun = world.run_actions(STEADY_EVENTS // 4, partial(have_given_up, 1))
-    if has_begun and not world.run_actions(STEADY_EVENTS, partial(have_given_up, 2)):
+    has_begun = world.run_actions(STEADY_EVENTS // 4, until=partial(have_given_up, 1))
+    if has_begun and not world.run_actions(STEADY_EVENTS, until=partial(have_given_up, 2)):
         fail(f"the second leader has no timer: no {' or '.join(sorted(kinds))} follows its lost proposal")
 
 
@@ -162,11 +167,13 @@ def _check_views(replica: RecordedReplica) -> None:
     """Check that no timeout runs on through two changes of the view, and that no timer restarts without progress."""
     chain, timeout_names = replica.world.new_chain(), {item.name for item in _timeouts(replica)}
     signing_timers = {item.name for item in _expiries(replica)}
+    # The history has no views, so replay it on a new engine and read them from its status.
     engine, timers = replica.world.new_engine(replica.node_id, chain, records={}), Timers()
     # `view_changes` counts from the moment at which the timer `last_timeout` was set.
     view, last_timeout, view_changes = 0, "", 0
     for (event, effects), signed in zip(replica.history, signed_steps(replica), strict=True):
         feed(engine, chain, event)
+        # The running timers that this step sets again, among those whose expiry makes the engine sign.
         restarted = (
             signing_timers & timers.running.keys() & {item.name for item in effects if isinstance(item, SetTimer)}
         )
@@ -246,6 +253,7 @@ def _check_attacks(replica: RecordedReplica, *, with_retransmissions: bool) -> N
     for candidate in _expiries(replica, with_retransmissions=with_retransmissions):
         last_kind = next((messages[-1].kind for messages in reversed(signed[: candidate.step]) if messages), "")
         situations.setdefault(re.sub(r"\d+", "", candidate.name), {}).setdefault(last_kind, candidate)
+    # Sorted by step, so that one replay passes them all.
     chosen = sorted(
         candidate
         for by_message in situations.values()
@@ -260,7 +268,8 @@ def _check_attacks(replica: RecordedReplica, *, with_retransmissions: bool) -> N
         for step in replica.history[replayed : expiry.step]:
             feed(engine, chain, step.event)
         replayed = expiry.step
-        _Attack(replica, signed, expiry, *deepcopy((engine, chain))).run(others[number % len(others)], compared_timers)
+        attack = _Attack(replica, signed, expiry, *deepcopy((engine, chain)))
+        attack.run(liar=others[number % len(others)], compared_timers=compared_timers)
 
 
 class _Attack:
@@ -275,7 +284,7 @@ class _Attack:
         chain: LightChain,
     ) -> None:
         self._replica, self._signed, self._expiry, self._engine, self._chain = replica, signed, expiry, engine, chain
-        self._timers = Timers()
+        self._timers = Timers()  # the attacked timer, and those set from now on
         self._timers.running[expiry.name] = expiry.timer
         # The timers that ran before the attack, and that it has neither restarted nor cancelled.
         self._untouched = _timers_after(replica.history[: expiry.step]).running
@@ -298,7 +307,7 @@ class _Attack:
             running = self._timers.running.get(name)
             # The timer was cancelled, or expires by the next wave: the attack has not postponed it.
             if running is None or running.deadline <= now + timer.delay // 2:
-                if running == timer:
+                if running == timer:  # only an unchanged timer lets the recorded history continue
                     self._compare_delays(compared_timers)
                 return
         if not self._has_backup_timer(now):
@@ -339,19 +348,17 @@ class _Attack:
         step = self._expiry.step
         # The last entry of a kind wins below, so the future events come last, in reverse.
         events = [*self._received(slice(step)), *reversed(self._received(slice(step, None)))]
-        own = [event.message for event in events if event.peer == liar]
-        return list(
-            {
-                message.kind: message for message in own if all(claim.author == liar for claim in message.claims())
-            }.values()
-        )
+        of_liar = [event.message for event in events if event.peer == liar]
+        signable = [message for message in of_liar if all(claim.author == liar for claim in message.claims())]
+        return list({message.kind: message for message in signable}.values())
 
     def _forgeries(self, liar: bytes, templates: Sequence[Message], wave: int) -> Iterator[Message]:
         """Yield the templates, validly signed, with one number higher than in the waves before."""
         for template in templates:
+            # `field.plus(n)` is the encoded message with n added to that field.
             for field in islice(numbers_of(self._engine.encode(template)), NUMBERS_MAX):
-                for step in range(wave * VALUES_PER_WAVE + 1, (wave + 1) * VALUES_PER_WAVE + 1):
-                    forgery = signed_as(self._engine, self._replica.world.signatures, liar, field.plus(step))
+                for increment in range(wave * VALUES_PER_WAVE + 1, (wave + 1) * VALUES_PER_WAVE + 1):
+                    forgery = signed_as(self._engine, self._replica.world.signatures, liar, field.plus(increment))
                     # The encoding omits a block's body. Attach it again, unless the header has changed.
                     if (
                         forgery is not None
@@ -369,13 +376,14 @@ class _Attack:
         steps = self._replica.history[first : first + COMPARED_EVENTS]
         # The reference is a timer's longest delay in the compared steps, or else in the whole history.
         longest = _longest_delays(self._replica.history) | _longest_delays(steps)
+        # For the attacked timer, the reference is its current delay or a longer one in the compared steps.
         longest[self._expiry.name] = max(self._expiry.timer.delay, _longest_delays(steps).get(self._expiry.name, 0))
         for (event, effects), signed in zip(steps, self._signed[first:], strict=False):
             if isinstance(event, bytes):
                 self._chain.submit(event)
                 continue
             if self._moves_on_after(event) != (bool(signed) or any(isinstance(effect, Adopt) for effect in effects)):
-                return
+                return  # the engine has left the recorded run
             for name, timer in self._timers.running.items():
                 if name in names and timer.delay > LONGER_MAX * max(longest[name], MILLISECOND):
                     times = f"{timer.delay // MILLISECOND} ms instead of {longest[name] // MILLISECOND} ms"

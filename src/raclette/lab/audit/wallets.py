@@ -93,7 +93,8 @@ class CoinWallet:
     def sign(self, funds: Funds, to: int, amount: int, fee: int) -> bytes:
         """Sign a payment that returns the change to the payer."""
         assert funds.coin is not None
-        return sign_payment(self._key, self._chain_id, [funds.coin], sample_key(to).address, amount, fee)[0]
+        raw, _change = sign_payment(self._key, self._chain_id, [funds.coin], sample_key(to).address, amount, fee)
+        return raw
 
 
 # Constructors by transaction model. They take (ledger, chain id, node number).

@@ -1,7 +1,7 @@
 """Ethereum's blockchain tests: chains with a state root per block, and some invalid blocks.
 
-The machine executes transactions, system calls, rewards and withdrawals. Blocks that are invalid for other reasons,
-such as their difficulty, are skipped.
+The machine executes transactions, system calls, rewards and withdrawals. An invalid block is tested only if one of its
+transactions is at fault, and is skipped otherwise (a wrong difficulty, say).
 
 A *machine* is an EVM interpreter, created for one block, and a *refusal* is its reason code for an invalid transaction.
 """
@@ -54,7 +54,7 @@ class _Header(NamedTuple):
     gas_limit: int
     gas_used: int
     timestamp: int
-    random: bytes
+    random: bytes  # the mix hash, which is PREVRANDAO since the merge
     base_fee: int
     excess_blob_gas: int
     beacon_root: bytes
@@ -85,7 +85,7 @@ def _run(test: Json, make_machine: MachineFactory) -> str | None:
         header = _parse_header(header_fields)
         parent = by_hash[header.parent]
         state = parent.state.copy()
-        state.block_hash = parent.hashes.__getitem__
+        state.block_hash = parent.hashes.__getitem__  # height -> hash, for BLOCKHASH
         fork = _fork_at(test["network"], header)
         # The machine reads a copy of the state in a node's storage format, whose root is checked too.
         stored = StoredState(state)

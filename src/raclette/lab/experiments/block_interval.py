@@ -50,6 +50,7 @@ def mined_intervals(seed: int, nodes: int, blocks: int) -> list[float]:
         nodes=nodes,
         blocks=blocks,
         seed=seed,
+        # Miners renew their timestamps only hourly.
         parameters={"difficulty_rule": "fixed", "block_interval_s": _INTERVAL_S, "time_refresh_ms": 3_600_000},
         deadline=20 * blocks * _INTERVAL_S * SECOND,
     )
@@ -73,11 +74,11 @@ def _judge(name: str, sample: Sequence[float], seed: int) -> list[Row]:
     """Compare four statistics and the whole distribution with the exponential distribution."""
     count = len(sample)
     ordered = sorted(sample)
-    mean, error = mean_and_error(sample)
+    mean, standard_error = mean_and_error(sample)
     # Rows of (quantity, measured value, value in theory, standard error times the square root of the sample size).
     statistics = (
         ("mean", mean, 1.0, 1.0),
-        ("deviation over mean", error * sqrt(count) / mean, 1.0, 1.0),
+        ("deviation over mean", standard_error * sqrt(count) / mean, 1.0, 1.0),
         ("median", ordered[count // 2], log(2), 1.0),
         ("90th percentile", ordered[count * 9 // 10], log(10), 3.0),
     )
@@ -105,7 +106,7 @@ def _judge(name: str, sample: Sequence[float], seed: int) -> list[Row]:
             f"Kolmogorov-Smirnov p, {name}",
             {},
             p_value,
-            (p_value, p_value),
+            interval=(p_value, p_value),
             at_least=_P_VALUE_MIN,
             tolerance=0.0,
             grounds="a sample of the distribution is below it once in a hundred",
@@ -141,6 +142,7 @@ EXPERIMENT = Experiment(
     claim="With a fixed difficulty the time between blocks is exponentially distributed.",
     papers=(POISSON, ROSENFELD),
     parameters=(
+        # Each has a name, meaning, default, minimum and maximum. `whole` means an integer.
         Parameter("draws", "intervals drawn", 100_000, 100, 5_000_000, quick=20_000, whole=True),
         Parameter("nodes", "engines that mine", 8, 1, 100, quick=4, whole=True),
         Parameter(

@@ -18,7 +18,7 @@ from raclette.protocols import declaration_of
 DANEZIS = Paper("Danezis et al. 2022, Narwhal and Tusk", "section 1")
 BABEL = Paper("Babel et al. 2024, Mysticeti", "section 6")
 ITEM_BYTES = 250  # the size of a transaction, which the simulator calls an item
-_COSTS = declared_costs()
+_COSTS = declared_costs()  # by protocol; only those that declare their costs are measured
 # The tolerance of the log-log slope of throughput over n - 1. It allows for delays, which do not depend on n.
 TOLERANCE = 0.2
 
@@ -68,7 +68,7 @@ def _throughput_row(settings: Settings, protocol: str, n: int) -> Row:
         f"transactions a second, {protocol}",
         {"n": n},
         throughput,
-        (throughput, throughput),
+        interval=(throughput, throughput),
         at_most=capacity,
         tolerance=0.0,
         grounds="what the uplinks carry",
@@ -84,7 +84,7 @@ def _slope_row(settings: Settings, protocol: str, measured: float) -> Row:
         f"slope over n - 1, {protocol}",
         {},
         measured,
-        (measured, measured),
+        interval=(measured, measured),
         at_least=expected,
         at_most=expected,
         tolerance=TOLERANCE,
@@ -115,6 +115,7 @@ EXPERIMENT = Experiment(
     claim="With one leader, throughput falls as replicas are added; if all propose, it stays constant.",
     papers=(DANEZIS, BABEL),
     parameters=(
+        # Each has a name, meaning, default, minimum and maximum. `whole` means an integer.
         Parameter("n", "replicas", (4, 7, 13, 25), 4, 100, quick=(4, 10), whole=True),
         Parameter("mbit_s", "uplink of each replica (Mbit/s)", 100, 1, 10_000, whole=True),
         Parameter("delay_ms", "delay of every message (ms)", 2, 1, 1_000, whole=True),

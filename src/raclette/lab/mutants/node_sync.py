@@ -2,6 +2,9 @@
 
 Each `mutant(id, where it is tested, title, ...)` is a deliberate bug that randomised testing must find. Its `swaps`
 monkey-patch the real code, and one of the checkers in `invariants` must report it.
+
+`ON_COMMITTEE` bugs are tested with a fixed committee, and `ON_WORK` bugs with proof of work. `PROGRESS` lists the
+checkers of liveness, and `source` says where a bug was described.
 """
 
 from collections.abc import Callable, Sequence
@@ -165,6 +168,7 @@ MUTANTS: tuple[Mutant, ...] = (
         invariants=("no-honest-ban", *PROGRESS),
         swaps=(
             Swap(node_module, "is_reproducible", _always_reproducible),
+            # Give an engine error the penalty of an ordinary offence.
             Swap(scores, "PENALTIES", MappingProxyType({**scores.PENALTIES, "engine-error": scores.DEFAULT_POINTS})),
         ),
     ),

@@ -103,6 +103,7 @@ def double_spend_figure(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
     if not ended:
         return None
     hits, trials = zip(*(_count_double_spends([report]) for report in reports), strict=True)
+    # Attempts are `independent` of each other, so even a single run gives a confidence interval.
     names, rates = ["all runs"], [pooled_share(hits, trials, independent=True)]
     for report in reports[:BARS_MAX] if len(reports) > 1 else ():
         run_won, run_ended = _count_double_spends([report])
@@ -171,7 +172,7 @@ def theory_curve(
 
 
 def honest_line(rows: Sequence[Row], metric: str, x_axis: SweepAxis) -> Line | None:
-    """Return the revenue of honest mining, or None unless the axis changes the attacker's share."""
+    """Return the revenue of honest mining, or None unless the axis changes the attacker's `share` of hash power."""
     shares = {
         row[x_axis.key]: float(row["share"])
         for row in rows

@@ -35,7 +35,7 @@ def _read_amount(value: Any) -> Any:
     raise ValueError(f"{quoted(value)}; accepted is a number of wei, or text as '1.5 ether'")
 
 
-Arguments: TypeAlias = Annotated[tuple[Any, ...], Tuple]
+Arguments: TypeAlias = Annotated[tuple[Any, ...], Tuple]  # `Tuple` converts TOML's lists
 Deployed: TypeAlias = Mapping[str, tuple[bytes, Interface]]
 """Address and ABI of each contract, by name."""
 
@@ -93,7 +93,7 @@ def make_plan(
         return Plan((), ())
     # Start with the tokens and the exchange that always exist.
     deployed: dict[str, tuple[bytes, Interface]] = {
-        name: (address, contract_called(kind).interface) for name, (address, kind) in CONTRACTS.items()
+        name: (address, contract_called(bundled).interface) for name, (address, bundled) in CONTRACTS.items()
     }
     creations = []
     for name, contract in contracts.items():
@@ -109,10 +109,10 @@ def make_plan(
     calls_by_sender = [
         _encode_call(call, deployed, accounts, f"workload.calls[{index}]") for index, call in enumerate(calls)
     ]
-    # Cycle through the calls. Each entry is (round, index of the call); in each round a call uses its next sender.
+    # Cycle through the calls. Each entry is (cycle, index of the call); in each cycle a call uses its next sender.
     turns = [divmod(turn, len(calls)) for turn in range(len(calls) if count is None else count)] if calls else []
     return Plan(
-        tuple(creations), tuple(calls_by_sender[index][turn % len(calls_by_sender[index])] for turn, index in turns)
+        tuple(creations), tuple(calls_by_sender[index][cycle % len(calls_by_sender[index])] for cycle, index in turns)
     )
 
 

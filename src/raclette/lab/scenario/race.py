@@ -31,7 +31,7 @@ class RaceRecorder:
             seed=seed,
             nodes=len(present),
             fidelity="instant",
-            regions=[GROUPS[group] for group in present],
+            regions=[GROUPS[group] for group in present],  # a race has no regions, so the groups' names stand in
             honest=[group != ATTACKER for group in present],
             power=[powers[group] for group in present],
         )

@@ -49,6 +49,7 @@ def row_of(scenario: Scenario, report: Mapping[str, Any], metrics: Mapping[str, 
         "as_expected": set(first_findings) <= set(scenario.expected_violations),
         "violated": "; ".join(f"{checker}: {detail}" for checker, detail in first_findings.items()),
     }
+    # `flat` gives nested fields dotted names, such as "messages.vote".
     return row | dict(metrics) | {key: value for key, value in flat(report).items() if key not in ("seed", "agreed")}
 
 
@@ -56,6 +57,7 @@ def check_axes(axes: Sequence[Axis], scenario_of: Callable[[Mapping[str, Value]]
     """Raise ConfigError for an axis that does not change the run, or whose name a sweep needs for its verdicts."""
     for key in (key for axis in axes for key in axis.keys if key in _RESERVED_COLUMNS):
         raise ConfigError(f"--over {key}: a sweep has a column of that name; give the variable another name")
+    # `settings()` lists an axis's points, each as (key, value) pairs, since one axis may vary several keys together.
     first_point = dict(pair for axis in axes for pair in axis.settings()[0])
     for axis in axes:
         # Compare the axis's first two points, with every other axis at its first.

@@ -42,7 +42,7 @@ def allowed_answers(
         return ("oversized",)
     if nonce < next_nonce:
         return ("nonce-too-low",)
-    if nonce > first_gap + limits.gap_max:
+    if nonce > first_gap + limits.gap_max:  # `gap_max` limits how far ahead a nonce may be queued
         return ("nonce-too-high",)
     # A replacement must raise the fee by at least `price_bump` percent.
     if same_nonce is not None and (
@@ -72,6 +72,7 @@ class MempoolRules(SubmissionChecker):
         self._payers = {payer_key(number).address for number in range(PAYERS)}
 
     def expect(self, host: Host, node: Node, transaction: Transaction) -> AnswerCheck:
+        """Note the pool before a submission; return a check of the answer, which returns any complaint."""
         before, limits = list(node.mempool.waiting()), node.config.mempool
         allowed = None
         if transaction.sender in self._payers:

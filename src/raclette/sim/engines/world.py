@@ -7,6 +7,9 @@ An *engine* is a consensus protocol's state machine; *engine fidelity* simulates
 event's *place* packs its kind and nodes into a sort key. The *work* is the synthetic load of transactions,
 and the *registry* holds all blocks. A node *settles* a block by finalising it, or by adopting it in a protocol without
 certificates. The *trace* is a hash of all events. Times are virtual ns from 0; engines see them with `EPOCH` added.
+
+An *item* is one transaction of the work, and the event `Pending` tells an engine that items wait for a block.
+`delivery` may hold votes back until they reach a threshold, and then *releases* them as one `Gathered` event.
 """
 
 from collections.abc import Callable, Sequence
@@ -78,6 +81,7 @@ class Node:
     alive: bool = True
     records: dict[bytes, bytes] = field(default_factory=dict)  # the disk
     timers: dict[str, tuple[int, int]] = field(default_factory=dict)  # name -> (due time, number)
+    # `_set_timer` explains why this may be earlier than the due time.
     queued: dict[str, int] = field(default_factory=dict)  # timer's name -> time of its valid queue entry
     searching: int = 0  # the number of the current nonce search; 0: none
     counter: int = 0  # the last number given to a timer or search
@@ -136,7 +140,7 @@ class EngineLoop:
         self._make_engine = make
         self._seal = seal
         self._seed = seed
-        self._heap: list[tuple[int, int, int, int, Action, Any]] = []
+        self._heap: list[tuple[int, int, int, int, Action, Any]] = []  # the arguments of `schedule`
         self._effect_handlers: dict[type, Callable[[Node, Any], None]] = {
             Persist: self._persist,
             Broadcast: self._broadcast,
@@ -192,7 +196,7 @@ class EngineLoop:
                 # The run does not wait for a node that never restarts.
                 self.nodes[down.node].is_done = True
                 self.unfinished_nodes -= 1
-        self.schedule(work.start, place(Kind.CLIENT, 0), 0, 0, self._announce_batch, 1)
+        self.schedule(work.start, place(Kind.CLIENT, 0), 0, 0, self._announce_batch, argument=1)
 
     def run_until(self, horizon: int) -> bool:
         """Run up to and including the time `horizon`, or until every node is done; return whether all are."""
@@ -210,7 +214,7 @@ class EngineLoop:
     def _advance_clock(self, horizon: int) -> None:
         """Move the clock to the end of a run.
 
-        The last event may be earlier, since the fast kernel queues no event for a vote that reaches no threshold.
+        The last event may be earlier, since `fast_delivery` queues no event for a vote that reaches no threshold.
         """
         self.now = self.registry.now = max(self.now, horizon)
 
@@ -235,6 +239,7 @@ class EngineLoop:
             for effect in node.engine.handle(event):
                 handlers[type(effect)](node, effect)
             handled += 1
+            # Choose the follow-up event: first released votes, then `Pending` if the new head leaves items waiting.
             if self.released_votes:
                 event, content = self.released_votes.pop(0)
             elif self._adopted:
@@ -262,6 +267,7 @@ class EngineLoop:
         if work.pace and number < work.blocks:
             self.schedule(self.now + work.pace, place(Kind.CLIENT, 0), number, 0, self._announce_batch, number + 1)
         for node in self.nodes:
+            # `items_included` counts the items in a block and its ancestors.
             if node.alive and self.registry.items_included[node.chain.head.hash] >= earlier_items:
                 self.dispatch(node, Pending(EPOCH + self.now))
 
@@ -282,7 +288,7 @@ class EngineLoop:
             node.records.clear()
             node.chain = WorkChain(self.registry, node.chain.chain_id)
         else:
-            node.chain = node.chain.durable_copy()
+            node.chain = node.chain.durable_copy()  # only the final blocks survive
         node.install(self._make_engine(node.index, node.chain, dict(node.records)))
         node.alive = True
         self.delivery.on_restart(node.index)
@@ -321,7 +327,7 @@ class EngineLoop:
             return
         del node.queued[name]
         due, current_number = node.timers.get(name, (0, 0))  # 0: cancelled
-        if current_number and (due, current_number) != (self.now, number):
+        if current_number and (due, current_number) != (self.now, number):  # set again since it was queued
             self._queue_timer(node, name, due, current_number)
         elif current_number:
             self._fire(node, name, number)
@@ -330,7 +336,7 @@ class EngineLoop:
         """Fire a timer, after delivering the votes that were held back for the node."""
         del node.timers[name]
         self._runaway_timers.fired(self.now, node.index, name)
-        held_votes = self.delivery.flush(node.index)
+        held_votes = self.delivery.flush(node.index)  # (event, content for the trace), or None
         if held_votes is not None:
             self.dispatch(node, *held_votes)
         self.dispatch(node, TimerFired(EPOCH + self.now, name), number)
@@ -407,6 +413,7 @@ class EngineLoop:
             self.delivery.send(node, receiver, effect.message)
 
     def _fetch(self, node: Node, effect: Fetch) -> None:
+        # For an unknown peer, pass the node itself: `request_block` then asks the next node.
         receiver = self.index_by_id.get(effect.peer, node.index)
         self.delivery.request_block(node, receiver, effect.block_hash)
 

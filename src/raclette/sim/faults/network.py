@@ -3,6 +3,8 @@
 Each class implements `contract.Fault` for the simulator: it begins at `at` and ends after `lasting` (virtual ns; 0 for
 never). `on_processes` says whether it can also be applied to real processes. Nodes are named by their index. A *term*
 is the period of one validator set, and its last block is its *border*.
+
+`involved` lists the nodes that a fault names, and `world.note` writes to the event log. A *frame* is one message.
 """
 
 from dataclasses import dataclass
@@ -75,7 +77,7 @@ class CutLink:
 
     def begin(self, world: World) -> None:
         world.block([(self.a, self.b), (self.b, self.a)])
-        world.disconnect((self.a, self.b))
+        world.disconnect((self.a, self.b))  # both ends notice at once; after `block` alone they would notice later
 
     def end(self, world: World) -> None:
         world.unblock([(self.a, self.b), (self.b, self.a)])
@@ -97,7 +99,7 @@ class Impair:
     reorder_ppm: int = 0
     late_ns: int = 50 * MILLISECOND
     nodes: tuple[int, ...] = ()
-    link: tuple[int, ...] = ()
+    link: tuple[int, ...] = ()  # (sender, receiver)
 
     @property
     def involved(self) -> tuple[int, ...]:

@@ -9,6 +9,8 @@ depend only on (seed, link, message number), so removing one message leaves the 
 An *instance* is one running engine (`Replica`). Its *place* is its index in `EngineWorld.instances`, and its *number*
 the index of its key. *Twins* are two instances with one key, which therefore equivocate. A *liar* is a Byzantine
 replica. A *claim* is a signature with its author and the signed digest. A *seal* is a proof of work.
+
+`Violation.report()` raises, unless the run omits that invariant; the code after such a call handles that case.
 """
 
 from collections import Counter
@@ -110,7 +112,7 @@ class EngineWorld:
         self.digest = mix64(seed)
         # Whether honest messages are encoded, decoded and verified. Passing them as objects is twice as fast.
         self.wire = True
-        self.crashed_mid_event = 0
+        self.crashed_mid_event = 0  # crashes that cut an event's effects short
         # Shortest and longest delay of a message, in ms.
         self.delay = (1, 10)
         self.loss_percent = 0
@@ -123,7 +125,7 @@ class EngineWorld:
         self.accusations: list[tuple[int, Accuse]] = []  # (accuser's place, accusation)
         # Reasons for which a check of this run was skipped.
         self.excuses: set[str] = set()
-        self.decided: dict[int, bytes] = {}
+        self.decided: dict[int, bytes] = {}  # unused; the checker of agreement has its own table
         self.submitted: dict[bytes, None] = {}  # all clients' transactions, as an ordered set
         # Counts of messages: sent (by kind), lost on a link, and refused as malformed or falsely signed.
         self.messages: Counter[str] = Counter()
@@ -137,13 +139,14 @@ class EngineWorld:
         twins = list(twins)
         self.liars: set[int] = {*twins, *liars}
         validator_count, make_replica = len(self.ids), self.replica_type
+        # The arguments are the world, the place, the number and the node id.
         self.instances = [make_replica(self, n, n, self.ids[n]) for n in range(validator_count)]
         self.instances += [make_replica(self, validator_count + i, n, self.ids[n]) for i, n in enumerate(twins)]
         for extra in range(observers):
             place = len(self.instances)
-            self.instances.append(
-                make_replica(self, place, place, bytes((0xB0, extra)) * 16)
-            )  # an arbitrary 32-byte id
+            observer_id = bytes((0xB0, extra)) * 16  # arbitrary 32 bytes
+            self.instances.append(make_replica(self, place, place, observer_id))
+        # Random streams: of mining by place, and of links by (sender's place, receiver's place).
         self.sealing = [Random(seed, _STREAM_SEALING + instance.place) for instance in self.instances]
         self._links: dict[tuple[int, int], Random] = {}
         self._voters = frozenset(self.ids)
@@ -160,7 +163,7 @@ class EngineWorld:
         return LightChain(CHAIN_ID, self.genesis)
 
     def new_engine(self, node_id: bytes, chain: LightChain, records: Mapping[bytes, bytes], place: int = -1) -> Engine:
-        """Create an engine for this node on `chain`, with the factory of `place` if it has its own."""
+        """Create an engine on `chain` and the persisted `records`, with the factory of `place` if it has its own."""
         beneficiary = node_id[:20]
         setup = EngineSetup(self.parameters, chain, self.signatures.signer(node_id), beneficiary, dict(records))
         return self.factories.get(place, self.factory)(setup)
@@ -207,7 +210,7 @@ class EngineWorld:
         return (self.now - self.start_time) // MILLISECOND
 
     def note(self, replica: Replica, what: str, detail: dict[str, Any], about: Any = None) -> None:
-        """Write a log entry if there is a sink; `about` is passed to a `Witness`."""
+        """Write a log entry if there is a sink. A sink that is a `Witness` also gets the object concerned, `about`."""
         if self.sink is None:
             return
         entry = Entry(self.now - self.start_time, replica.place, what, detail)
@@ -289,7 +292,7 @@ class EngineWorld:
         for instance in self.instances:
             instance.dies_after, instance.dies_when = -1, ""  # cancels planned crashes
             if instance.place in absent:
-                instance.crash(kept=0)
+                instance.crash(kept=0)  # all unsynced writes are lost
             elif not instance.up:
                 instance.start()
         self.submit(*self.submitted)
@@ -322,6 +325,7 @@ class EngineWorld:
         key = replica.place, name
 
         def fire() -> None:
+            # Queue entries are never removed, so ignore a timer that was set again or cancelled since.
             if self._timers[key] is fire and replica.timers.pop(name, None) is not None:
                 replica.handle(TimerFired(replica.clock, name))
 
@@ -332,11 +336,11 @@ class EngineWorld:
         """Draw the time (ns) that the replica needs to find a proof of work; None if it does not mine."""
         if replica.power <= 0:
             return None
-        mean = ((1 << 256) // (target + 1)) * SECOND // replica.power
+        mean = ((1 << 256) // (target + 1)) * SECOND // replica.power  # expected hashes / hash rate
         return 1 + fixed_point.exponential(mean, self.sealing[replica.place].next64())
 
     def sealed(self, effect: Seal) -> Header | None:
-        """Return the result of a finished search; None if it found nothing."""
+        """Return the header with its proof of work. An override may return None for a search that found nothing."""
         return self.seal.seal(effect.header)
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
@@ -378,6 +382,7 @@ class EngineWorld:
             self.refused += 1
             return
         if all(self.signatures.holds(claim) for claim in decoded.claims()):
+            # The encoding omits a block's body, so attach it again.
             if carries_block(decoded) and carries_block(message) and message.block is not None:
                 decoded = decoded.with_block(message.block)
             self.deliver(sender, receiver, decoded)
@@ -442,7 +447,7 @@ class EngineWorld:
             Violation("wire", f"{sender.name} sent a {message.kind} with a false claim", sender.number).report()
             return None
         if carries_block(decoded) and carries_block(message) and message.block is not None:
-            decoded = decoded.with_block(message.block)
+            decoded = decoded.with_block(message.block)  # the encoding omits the body
         if decoded != message:
             Violation("wire", f"{message!r} changed on the wire to {decoded!r}", sender.number).report()
         return decoded
@@ -494,7 +499,7 @@ class EngineWorld:
                 checker.finalized(replica, block, certificate)
             except Violation as violation:
                 violation.report()
-        if block.number == len(replica.finalized) + 1:
+        if block.number == len(replica.finalized) + 1:  # append only the next height, never a repeated one
             replica.finalized.append(block.hash)
 
 

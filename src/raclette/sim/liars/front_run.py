@@ -112,6 +112,7 @@ def select_victims(pending: Sequence[Transaction], token: bytes) -> list[Transac
 
 def _make(context: LiarContext) -> HostedNode:
     honest = make_honest_node(context)
+    # The simulator reads `shared[SIGNED]`. The plain `Liar` wrapper alters no message: the attack is all in the ledger.
     ledger = GreedyLedger(honest.config.genesis, context.shared.setdefault(SIGNED, set()))
     return Liar(Node(replace(honest.config, ledger=ledger), honest.store))
 

@@ -2,7 +2,7 @@
 
 `alpha` is the attacker's fraction of the hash power, and `gamma` the fraction of honest miners on its branch in a tie.
 Both are scaled by 2**64, for comparison with the random numbers `draw(key, counter)`. A *find* is a mined block,
-whether or not it ends up in the chain.
+whether or not it ends up in the chain. A race is *decided* when all miners are on one branch again.
 """
 
 import numpy as np
@@ -27,7 +27,7 @@ def sm1(key: np.uint64, alpha: np.uint64, gamma: np.uint64, blocks: int) -> tupl
     """
     counter = np.uint64(0)
     attacker_blocks = total = attacker_finds = finds = 0
-    private = public = 0
+    private = public = 0  # the lengths of the attacker's and the honest branch since they forked
     tied = False
     while finds < blocks or private or public:
         finds += 1

@@ -53,6 +53,7 @@ class Case:
     def roll(self, number: int = 0) -> tuple[Member, ...]:
         """Return the validator registry after block `number`."""
         stakes = (self.stakes, *self.moved)[min(number, len(self.moved))]
+        # A node's account is the first 20 bytes of its id.
         return tuple(sorted(Member(node, node[:20], stake) for node, stake in zip(self.ids, stakes, strict=False)))
 
     @cached_property
@@ -80,7 +81,7 @@ class Case:
         def make(setup: EngineSetup) -> Engine:
             if not isinstance(setup.chain, LightChain):
                 raise Misuse("the hunt's engines run on light chains")
-            setup.chain.roll, setup.chain.rolls = roll, rolls
+            setup.chain.roll, setup.chain.rolls = roll, rolls  # the registry at genesis, and by later height
             return protocol.make(setup, seal)
 
         return make
@@ -106,7 +107,7 @@ class BorderSchedule(Schedule):
     protocol: str
     seed: int
     cases: tuple[Case, ...]
-    parts_field = "cases"
+    parts_field = "cases"  # shrinking a failed schedule removes items of this field
 
     def simpler(self) -> Iterator["BorderSchedule"]:
         """Yield the only remaining case with one parameter removed."""

@@ -33,6 +33,7 @@ class _Builder:
     def __init__(self, adapter: Adapter, seed: int) -> None:
         self.adapter = adapter
         self.random = random = Random(seed, _STREAM)
+        # `varied_size` adapts the drawn size to the protocol, which may need more replicas.
         self.nodes = varied_size(adapter.protocol, seed, random.choice(COMMITTEE_SIZES))
         self.parameters = adapter.draw_parameters(random)
         self.unit_ms = adapter.unit_ms(self.parameters)
@@ -55,7 +56,9 @@ class _Builder:
             self._add_crashes(duration)
         self._add_lies(liars)
         for number in range(random.between(SUBMITS_MIN, SUBMITS_MAX)):
-            self.steps.append(Submit(random.below(max(1, self.unit_ms // 4)), number, tuple(range(self.nodes))))
+            self.steps.append(
+                Submit(at=random.below(max(1, self.unit_ms // 4)), number=number, to=tuple(range(self.nodes)))
+            )
         return EngineSchedule(
             protocol=self.adapter.protocol,
             seed=seed,
@@ -102,7 +105,8 @@ class _Builder:
         """Add short crashes, after which replicas must not contradict their earlier votes."""
         random = self.random
         for place in random.sample(range(self.nodes), random.between(1, self.nodes)):
-            self.steps.append(Crash(random.below(duration), 1 + random.below(max(1, self.unit_ms // 4)), place))
+            at, lasting = random.below(duration), 1 + random.below(max(1, self.unit_ms // 4))
+            self.steps.append(Crash(at, lasting, place))
 
     def _draw_phase(self) -> str:
         """Draw a phase, mostly the second (votes on a proposal), which yields the first certificate."""
@@ -122,7 +126,7 @@ class _Builder:
     def _add_lies(self, liars: tuple[int, ...]) -> None:
         """Sometimes let the Byzantine replicas send forged messages to all replicas for the whole run."""
         random, adapter = self.random, self.adapter
-        lie_names = [*adapter.lies, *adapter.retorts]
+        lie_names = [*adapter.lies, *adapter.retorts]  # a lie replaces a sent message; a retort answers a received one
         if liars and lie_names and random.chance(1, 2):
             for name in random.sample(lie_names, random.between(1, SAYINGS_MAX)):
                 self.steps.append(

@@ -38,10 +38,11 @@ class Isolation:
     shun: bool = False
     down: str = ""
     delay: int = 0
-    at: int = 0
+    at: int = 0  # does not time the step, since isolations run in sequence
 
     def crashes_place(self, place: int) -> bool:
         """Return whether this place crashes when the isolation triggers."""
+        # "alone" crashes only the victim, and "others" all but the victim.
         return self.down == "all" or (bool(self.down) and (self.down == "alone") == (place == self.alone))
 
 
@@ -89,7 +90,7 @@ class Isolations:
         return self._steps[0].delay if self._steps else 0
 
     def drops(self, sender: int, receiver: int, message: Message) -> bool:
-        """Return whether this message is withheld."""
+        """Return whether this message is withheld. The call also tracks the victim, and may trigger the isolation."""
         if self._steps:
             self._check_trigger(self._steps[0], sender, message)
         if sender in self._isolated or receiver in self._isolated or block_of(message) in self._suppressed_blocks:
@@ -109,11 +110,11 @@ class Isolations:
     def _check_trigger(self, step: Isolation, sender: int, message: Message) -> None:
         """Trigger the isolation if the message shows that the lone replica completed the phase."""
         block_hash = block_of(message)
-        kind_and_block = (_kind_of(message), block_hash)
-        if sender != step.alone or not block_hash or kind_and_block in self._victim_sent:
+        kind = _kind_of(message)
+        if sender != step.alone or not block_hash or (kind, block_hash) in self._victim_sent:
             return
-        self._victim_sent.add(kind_and_block)
-        if block_hash in self._victim_received and kind_and_block[0] != step.kinds[0]:
+        self._victim_sent.add((kind, block_hash))
+        if block_hash in self._victim_received and kind != step.kinds[0]:
             self._add_temporarily(self._isolated, sender, step)
             if step.shun:
                 self._add_temporarily(self._suppressed_blocks, block_hash, step)

@@ -33,7 +33,8 @@ class Break:
 class GossipSchedule(Schedule):
     """A full mesh of `nodes` machines, of which the last `silent` announce items but never send them.
 
-    The others publish `items` items. A peer is pruned when its duplicates exceed its new items by `waste`.
+    The others publish `items` items. A peer is pruned (told to send only announcements) when its duplicates exceed its
+    new items by `waste`.
 
     `flooders` counts further peers, which only announce. Every `flood_ms`, each sends all honest machines as many
     invented ids as they track for one peer, and with `echo` also the real ids, even before these are published.

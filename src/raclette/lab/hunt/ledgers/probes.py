@@ -66,6 +66,7 @@ def _succeeds(ledger: Ledger, raw: bytes, state: DictState) -> bool:
         ledger.admit(transaction, state)
     except Refused:
         return False
+    # A proposer leaves out an invalid transaction, while a verifier (`strict`) rejects the whole block.
     proposed = ledger.execute(context, [transaction], DictState(dict(state.entries)), strict=False)
     try:
         verified = ledger.execute(context, [transaction], DictState(dict(state.entries)), strict=True)
@@ -130,7 +131,7 @@ def _probe_odd_argument(size: int) -> None:
 def _probe_dust(size: int) -> None:
     """Check that `size` tiny outputs of an owner hardly increase the bytes that a later payment to it writes."""
     payer, owner = sample_key(0), sample_key(1).address
-    ledger = Coins(CHAIN_ID, parameters={"indexBySize": True})
+    ledger = Coins(CHAIN_ID, parameters={"indexBySize": True})  # the index that must bound this cost
     state = DictState(ledger.genesis({text_of(0): {"balance": BALANCE}}))
     payer_coin = Coin(genesis_hash(payer.address), 0, Output(BALANCE, lock_to(payer.address)))
     bytes_written = []
@@ -141,7 +142,7 @@ def _probe_dust(size: int) -> None:
         while not raw or keccak256(raw)[0]:
             fee += 1
             change = Output(payer_coin.output.amount - count - fee, lock_to(payer.address))
-            raw = sign_spend(CHAIN_ID, [payer_coin], [Output(1, lock_to(owner))] * count + [change], [[payer]])
+            raw = sign_spend(CHAIN_ID, [payer_coin], [Output(1, lock_to(owner))] * count + [change], keys=[[payer]])
         payer_coin, before = Coin(keccak256(raw), count, change), dict(state.entries)
         context = BlockContext(number, timestamp=number, beneficiary=bytes(20), base_fee=0, gas_limit=GAS_LIMIT_DEFAULT)
         ledger.execute(context, [ledger.decode(raw)], state, strict=True)
@@ -159,10 +160,11 @@ def _probe_closed_elections(size: int) -> None:
         {"id": f"e{number}", "question": "?", "choices": ["a", "b"], "voters": [], "closes": 1, "organiser": text_of(0)}
         for number in range(size)
     ]
+    # Under version 1 of the `rules`, closed elections would count towards the limit.
     ledger = Poll(CHAIN_ID, parameters={"elections": closed_elections, "keepFailed": True, "rules": 2})
     state = DictState(ledger.genesis({text_of(account): {"balance": 1} for account in (0, 1)}))
     election = Election(b"new", b"?", (b"a", b"b"), opens=0, closes=9, reveals=0, organiser=address(1))
-    raw = sign_election(sample_key(1), chain_id=CHAIN_ID, nonce=0, action=Open(election, ()))
+    raw = sign_election(sample_key(1), chain_id=CHAIN_ID, nonce=0, action=Open(election, voters=()))
     if not _succeeds(ledger, raw, state):
         raise Unbounded(f"{size} closed elections of one organiser keep another from opening one")
 
@@ -174,7 +176,7 @@ def _probe_full_registry(size: int) -> None:
     }
     ledger = Bank(CHAIN_ID, parameters={"rollByStake": True})
     state = DictState(ledger.genesis(alloc | {text_of(0): {"balance": size}}))
-    data = entry_data(0, address(0), CHAIN_ID)
+    data = entry_data(0, address(0), CHAIN_ID)  # account 0 registers test node 0
     raw = sign_transaction(sample_key(0), chain_id=CHAIN_ID, nonce=0, to=ROLL, data=data, gas=100_000)
     if (enters := _succeeds(ledger, raw, state)) != (size > 1):
         raise Unbounded(f"the stake {size} {'displaces' if enters else 'is locked out by'} a full roll of stakes of 1")
@@ -199,6 +201,7 @@ def _probe_look_alikes(size: int) -> None:
     first, second = (
         _LOOK_ALIKE_EDITS[number % len(_LOOK_ALIKE_EDITS)](choice) for number in (size, size // len(_LOOK_ALIKE_EDITS))
     )
+    # Version 2 of the `rules` is the first that refuses look-alike choices.
     ledger = Poll(CHAIN_ID, parameters={"keepFailed": True, "everyScript": True, "rules": 2})
     state = DictState(ledger.genesis({text_of(0): {"balance": 1}}))
     choices = tuple(text.encode() for text in (first, choice if second == first else second))
@@ -206,7 +209,7 @@ def _probe_look_alikes(size: int) -> None:
         sample_key(0),
         chain_id=CHAIN_ID,
         nonce=0,
-        action=Open(Election(b"new", b"?", choices, opens=0, closes=9, reveals=0, organiser=address(0)), ()),
+        action=Open(Election(b"new", b"?", choices, opens=0, closes=9, reveals=0, organiser=address(0)), voters=()),
     )
     if _succeeds(ledger, raw, state):
         raise Unbounded(f"an election has the choices {choices[0].decode()!a} and {choices[1].decode()!a}")

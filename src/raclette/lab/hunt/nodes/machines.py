@@ -37,6 +37,8 @@ _TRANSACTIONS_PER_S = 5
 _AWAY_MINING_S = (30, 60)
 # The smallest committee that makes progress with one node absent.
 _NODES = 4
+# When an absence begins.
+_LEAVES_AT_NS = 2 * SECOND
 
 
 def with_machine_faults(config: SimConfig) -> SimConfig:
@@ -63,6 +65,7 @@ def _slow_processor(period: FaultPeriod) -> Fault:
 
 
 def _standstill(period: FaultPeriod) -> Fault:
+    """Freeze a process. `suspended` stops its timers too, and `cut` makes its peers disconnect."""
     at, lasting = period.draw_window()
     random = period.random
     return Standstill(at, period.draw_node(), lasting, suspended=random.chance(1, 2), cut=random.chance(1, 3))
@@ -84,15 +87,15 @@ MACHINE_FAULTS: Mapping[str, Callable[[FaultPeriod], Fault]] = {
 def _long_absence(config: SimConfig, random: Random) -> SimConfig:
     """Replace all faults by one long absence with a slow return, so that nothing else can cause a peer's penalty."""
     mines = find_protocol(config.protocol).seals
-    nodes = min(config.nodes, fitted_size(config.protocol, _NODES))
+    nodes = min(config.nodes, fitted_size(config.protocol, _NODES))  # some protocols need more than `_NODES`
     away_ns = random.between(*(_AWAY_MINING_S if mines else _AWAY_S)) * SECOND
     rate = 1 if mines else _TRANSACTIONS_PER_S
     node, slowdown = random.below(nodes), random.between(*_RETURN_SLOWDOWN)
-    # The load continues until the node must have caught up.
-    end = 2 * SECOND + away_ns + time_to_level(away_ns) + 2 * SECOND
-    absence: Fault = Crash(2 * SECOND, node, "clean", away_ns)
+    # The load continues until the node must have caught up, for which it has `time_to_level`.
+    end = _LEAVES_AT_NS + away_ns + time_to_level(away_ns) + 2 * SECOND
+    absence: Fault = Crash(_LEAVES_AT_NS, node, "clean", away_ns)  # it loses no writes
     if random.chance(1, 3):
-        absence = Standstill(2 * SECOND, node, away_ns, suspended=random.chance(1, 2), cut=random.chance(1, 2))
+        absence = Standstill(_LEAVES_AT_NS, node, away_ns, suspended=random.chance(1, 2), cut=random.chance(1, 2))
     return replace(
         config,
         # The weights belong to the original committee.
@@ -103,7 +106,7 @@ def _long_absence(config: SimConfig, random: Random) -> SimConfig:
         network="lan",
         topology="full",
         workload=Workload(count=rate * (end // SECOND), interval=SECOND // rate),
-        faults=(absence, SlowProcessor(2 * SECOND, node, end - 2 * SECOND, slowdown)),
+        faults=(absence, SlowProcessor(_LEAVES_AT_NS, node, end - _LEAVES_AT_NS, slowdown)),
         liars={},
         hash_shares=(),
         balances=(),

@@ -97,21 +97,22 @@ def _draw_times(config: SimConfig, random: Random) -> list[int]:
 
 
 def _add_changes(config: SimConfig, random: Random) -> SimConfig:
-    """Add changes after which the protocol still tolerates the liars. None can join: liars never approve a change."""
+    """Add changes after which the protocol still tolerates the liars. No liar joins, since liars never approve."""
     if not has_terms(find_protocol(config.protocol)):
         return config
     honest = [node for node in range(config.nodes - config.observers) if node not in config.liars]
     before: Seats = genesis_seats(config)
     for at in _draw_times(config, random):
         seats = random.choice(NEXT_SEATS_DRAWS)(random, before, honest)
+        # If the liars would have too much weight in the new set, the change removes them.
         if too_many_in_terms(config.protocol, config.liars, [seats]):
             seats = {node: weight for node, weight in seats.items() if node not in config.liars}
         parameters = {}
-        if seats == before or random.chance(1, 3):
+        if seats == before or random.chance(1, 3):  # a change must alter something
             # `plain` draws only the protocol parameters that keep the run short.
             parameters = find_adapter(config.protocol).draw_node_parameters(random, plain=random.chance(1, 2))
         config = with_change(config, replace(change_between(before, seats, at), parameters=parameters))
-        before = seats_by_term(config)[-1]
+        before = seats_by_term(config)[-1]  # not `seats`, since `with_change` may have refused the change
     return with_stress_around_changes(config, random) if config.changes else config
 
 
@@ -139,6 +140,7 @@ def with_stress_around_changes(config: SimConfig, random: Random) -> SimConfig:
 
 def _add_idle_term(config: SimConfig, random: Random) -> SimConfig:
     """Let the last change enable idle blocks, unless the faults last so long that the run would make many."""
+    # A `reset` replaces the validators without approvals, and cannot set parameters.
     if not config.changes or config.changes[-1].reset or quiet_from(config.faults) > IDLE_RUN_NS:
         return config
     *earlier, last = config.changes

@@ -40,7 +40,7 @@ class Shape(NamedTuple):
     @property
     def is_scalar(self) -> bool:
         """Whether it is a number, a hash or a header, which mostly follows from the proofs beside it."""
-        return self.base in (int, Header) or (self.base, self.size) == get_args(Hash)
+        return self.base in (int, Header) or (self.base, self.size) == get_args(Hash)  # `Hash` is (bytes, 32)
 
 
 @_cached
@@ -61,7 +61,8 @@ def shapes_of(kind: Kind) -> dict[str, Shape]:
     """Return a message's fields without a word's round, in the order of drawing: proofs, blocks, numbers."""
     names = [name for name in encoded_field_names(kind) if name != "round" or issubclass(kind, Note)]
     shapes = {name: shape_of(field_types(kind)[name]) for name in names}
-    return dict(sorted(shapes.items(), key=lambda field: (field[1].is_scalar, field[1].base is int)))
+    order = sorted(shapes, key=lambda name: (shapes[name].is_scalar, shapes[name].base is int))  # False sorts first
+    return {name: shapes[name] for name in order}
 
 
 @_cached

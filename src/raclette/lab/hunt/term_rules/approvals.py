@@ -5,6 +5,10 @@ The node runs alone on a `Bench`. After each input, `ApprovalChecks` compares it
 A *term* is the period of one validator set (its `seats`). A *record* describes the next set, whose *newcomers* are no
 validators yet; `members` are the nodes of both sets. An *approval* is a signature of a record, or a *withdrawal* if it
 expires at 0. *Signs of life* are signed heartbeats. Repeated entries in the tuples below make a choice more likely.
+
+The bench holds the engine with its clock (`bench.now`, in ns; `checks.now` is in seconds). `NODES` are all test node
+ids, and `NON_VALIDATOR` is a peer outside them. `verdict` runs a check, verifies the signatures that it returns, and
+gives an outcome such as `ACCEPTED` or `REFUSED`.
 """
 
 from collections.abc import Sequence
@@ -48,16 +52,19 @@ class ApprovalTrial:
         self._random, parameters = random, adapter.draw_parameters(random)
         # The validators of genesis and of the next term, with their weights.
         founders, next_seats = draw_seats(random, least=3, most=5), draw_seats(random, least=1, most=4)
+        # The id of the tested node, which is often in the next set.
         own = random.choice((*next_seats, *next_seats, *founders, random.choice(NODES)))
         # As a founder the node gets weight 1, so that it is no quorum. APPROVED names the invariant under test.
         self.bench = bench = Bench(
             APPROVED, adapter, parameters, founders | dict.fromkeys(founders.keys() & {own}, 1), own
         )
         bench.setup = bench.setup._replace(active=random.chance(7, 8))  # an inactive node only follows
-        bench.linked.update(random.choice((NODES, NODES, ())))
+        bench.linked.update(random.choice((NODES, NODES, ())))  # connected to all nodes, or to none
         self._term = bench.first_term
         # Most inputs concern the record `first`, and some a `rival` with its own draw of validators.
-        first, rival = (self._term.next_record(each, parameters) for each in (next_seats, draw_seats(random, 1, 4)))
+        first, rival = (
+            self._term.next_record(each, parameters) for each in (next_seats, draw_seats(random, least=1, most=4))
+        )
         # A record with an unknown parameter is ignored, unless its version of the rules is unknown too (TERM-13). So is
         # a record of another chain or term (TERM-10).
         unknown_parameter = replace(first, settings=b'{"unknown":1}')
@@ -75,7 +82,7 @@ class ApprovalTrial:
             *[self._withdrawal, self._signs_of_life] * 2,
             *(self._own_approval, self._replay, self._change_of_links, self._restart),
         )
-        self._checks.start()
+        self._checks.start()  # starts the node too
         for number in range(1, steps + 1):
             send_input = self._random.choice(inputs)
             self.bench.step = f"step {number} ({send_input.__name__.replace('_', ' ').strip()})"
@@ -85,6 +92,7 @@ class ApprovalTrial:
         """Draw a date of issue: the present, a date at a rule's limit, or one near the signer's latest approval."""
         random, now, known = self._random, self._checks.now, self._checks.model.latest.get(signer)
         latest = now if known is None else known[1].issued  # `known` is (record, approval)
+        # A date that supersedes the latest approval, unless that is dated too far ahead.
         later = max(now, latest + 1) if latest <= now + CLOCK_SKEW_S else now
         return random.choice(
             (later, later, later, latest + random.between(-1, 1), now + random.choice(_EDGE_OFFSETS_S))
@@ -132,9 +140,11 @@ class ApprovalTrial:
             self._deliver(APPROVALS, self._sign_approvals(record, batch))
 
     def _withdrawal(self) -> None:
-        random, known = self._random, self._checks.model.withdrawals
+        random, past_withdrawers = self._random, self._checks.model.withdrawals
         record = random.choice(self._records)
-        signer = random.choice(self._possible_signers([*self._term.members(record), *known, *known]))
+        signer = random.choice(
+            self._possible_signers([*self._term.members(record), *past_withdrawers, *past_withdrawers])
+        )
         self._deliver(APPROVALS, Approvals(record, (self._sign_approval(record, signer, expires=0),)))
 
     def _own_approval(self) -> None:
@@ -142,6 +152,7 @@ class ApprovalTrial:
         bench, record = self.bench, self._random.choice(self._records)
         expires = self._random.choice((0, *[self._checks.now + WEEK_S] * 2))
         approvals = Approvals(record, (self._sign_approval(record, bench.own_id, expires),))
+        # A local submission reaches the engine as a message from the node's own id.
         if bench.own_id in self._term.seats and self._check_client_submission(approvals):
             self._checks.after_approvals(
                 bench.handle(Received(bench.now, bench.own_id, approvals)), approvals, is_local=True
@@ -167,10 +178,10 @@ class ApprovalTrial:
         bench.linked.clear()
         bench.linked.update(random.sample(NODES, random.choice((0, 0, 3, 5, len(NODES)))))
         bench.is_ready = random.chance(2, 3)  # whether it may approve as a newcomer
-        self._wait_until(self._checks.now)
+        self._wait_until(self._checks.now)  # gives the engine an event, so that it sees the change
 
     def _restart(self) -> None:
-        self._checks.start()
+        self._checks.start()  # restarts the node from its database, and resets the model
 
     def _waiting(self) -> None:
         """Go to the second before one of the next deadlines, and then to that deadline."""
@@ -192,7 +203,7 @@ class ApprovalTrial:
             self._checks.after_other_event(bench.handle(Pending(bench.now)))
 
     def _check_client_submission(self, approvals: Approvals) -> bool:
-        """Check and return the answer to a client that submits the approvals."""
+        """Check the answer to a client that submits the approvals; return whether they are accepted."""
         bench, accepts = self.bench, self._checks.model.accepts(approvals, self._checks.now)
         actual = verdict(lambda: bench.engine.check_approvals(approvals, bench.now))
         bench.expect(actual, ACCEPTED if accepts else REFUSED, "a client's approvals")
@@ -225,5 +236,5 @@ class ApprovalTrial:
             checks.after_approvals(effects, approvals, is_local=False)
             return
         if must_be_read:
-            checks.model.store_signs(approvals, checks.now)
+            checks.model.store_signs(approvals, checks.now)  # the message holds signs of life
         checks.after_other_event(effects)

@@ -8,6 +8,9 @@ arguments, sometimes off by one. Test accounts are numbered; `address` and `text
 An order's `cap` is its maximum fee per gas, `bid` its maximum tip, and `envelope` its EIP-2718 type. The *registers*
 are the name directory and the validator registry, which a transaction to the address DIRECTORY or ROLL changes.
 
+`Reading`, `Standing` and `Done` are the expected results of decoding, admission and execution. `Sent` is a well-formed
+order with its encoding and its `Reading`.
+
 Source: the rules in `bank.bank`, EIP-1559, EIP-161, EIP-2028, EIP-2930.
 """
 
@@ -48,6 +51,7 @@ from raclette.primitives.randomness import Random
 
 TRANSFER = 21_000  # gas of a plain transfer
 SUPPLY_MAX = 2**192
+_KEY_BYTES = 33  # length of a compressed public key
 # Storage root and code hash of an account without a contract (Yellow Paper, 4.1).
 _NO_CONTRACT_HASHES = [keccak256(rlp(b"")), keccak256(b"")]
 # Base fees that a setting draws from, in wei per gas.
@@ -74,6 +78,7 @@ class Accounts(Model):
         self.sent: list[Order] = []  # the orders drawn so far, for repeats
 
     def pay(self, account: bytes, amount: int) -> None:
+        """Add `amount`, which may be negative, to the account's balance."""
         self.balances[account] = self.balances.get(account, 0) + amount
 
     def next_nonce(self, account: bytes) -> int:
@@ -118,7 +123,7 @@ class BankModel(Accounts):
             yield Answer("account", (owner,), account | {"name": name, "public_key": key})
 
     def read(self, order: Order, raw: bytes) -> Reading | None:
-        unprotected = bool(self.setting.parameters.get("allowUnprotected"))
+        unprotected = bool(self.setting.parameters.get("allowUnprotected"))  # without a chain id
         envelopes = (LEGACY, ACCESS_LIST, DYNAMIC_FEE)
         if not order.is_readable(raw, self.setting.chain, envelopes, unprotected=unprotected):
             return None
@@ -138,7 +143,7 @@ class BankModel(Accounts):
         balance, cost = self.balances[order.sender], order.gas * order.cap + order.value
         if order.nonce < self.nonces[order.sender] or order.cap < self.base_fee or cost > balance:
             return None
-        return Standing(self.nonces[order.sender], balance, cost)
+        return Standing(next_nonce=self.nonces[order.sender], funds=balance, cost=cost)
 
     def perform(self, sent: Sent) -> Done | None:
         order, standing = sent.order, self.admit(sent)
@@ -147,19 +152,19 @@ class BankModel(Accounts):
         fee = sent.reading.gas * min(order.cap, self.base_fee + order.bid)
         self.nonces[order.sender] += 1
         self.pay(order.sender, -fee - order.value)
-        self.pay(self.block.beneficiary, fee)
+        self.pay(self.block.beneficiary, fee)  # unlike in EIP-1559, the base fee is not burnt
         self.pay(bytes.fromhex(order.to), order.value)
         return Done(succeeded=register(self.registers, order, self.setting.chain), gas=sent.reading.gas)
 
     @classmethod
     def draw_setting(cls, random: Random) -> Setting:
-        fee = random.choice(FEES)
-        alloc = draw_alloc(random, fee)
+        base_fee = random.choice(FEES)
+        alloc = draw_alloc(random, base_fee)
         draw_entries(random, alloc)  # gives some accounts a name or a validator node
         parameters = {"allowUnprotected": True} if random.chance(1, 4) else {}
         # The chain id is small, medium or very large.
         chain = random.choice((1, 1, 2, 21057, 4503599627370477))
-        return Setting(chain, fee, draw_gas_limit(random), parameters, alloc, pool=draw_limits(random))
+        return Setting(chain, base_fee, draw_gas_limit(random), parameters, alloc, pool=draw_limits(random))
 
     def draw_order(self, random: Random) -> Order:
         if self.sent and random.chance(1, 6):
@@ -186,8 +191,8 @@ def is_valid_request(order: Order, chain: int) -> bool:
     """Return whether a request to the directory or the validator registry is well-formed."""
     if bytes.fromhex(order.to) == DIRECTORY:
         key: AccountKey = sample_key(order.signer)
-        # The data is the sender's compressed public key (33 bytes), then the name.
-        return order.payload[:33] == key.public_key and is_name(order.payload[33:])
+        # The data is the sender's public key, then the name.
+        return order.payload[:_KEY_BYTES] == key.public_key and is_name(order.payload[_KEY_BYTES:])
     try:
         node_entered(order.payload, order.sender, chain)  # parses a node's id and signature
     except ValueError:
@@ -198,7 +203,7 @@ def is_valid_request(order: Order, chain: int) -> bool:
 def register(registers: Registers, order: Order, chain: int) -> bool:
     """Apply a request to the directory or the validator registry; return its success (True for other orders)."""
     if bytes.fromhex(order.to) == DIRECTORY:
-        return registers.publish(order.sender, order.payload[33:].decode())
+        return registers.publish(order.sender, order.payload[_KEY_BYTES:].decode())
     if bytes.fromhex(order.to) == ROLL:
         return registers.enroll(order.sender, node_entered(order.payload, order.sender, chain))
     return True
@@ -211,7 +216,7 @@ def draw_gas_limit(random: Random) -> int:
 
 
 def draw_alloc(random: Random, fee: int) -> dict[str, Any]:
-    """Draw genesis balances: zero, the exact cost of a transfer, sometimes the maximum supply."""
+    """Draw genesis balances: zero, the exact cost of a transfer, sometimes the maximum supply. `fee` is per gas."""
     transfer_cost = max(1, fee) * TRANSFER
     alloc: dict[str, Any] = {}
     for account in range(ACCOUNTS - 1):
@@ -229,6 +234,7 @@ def draw_alloc(random: Random, fee: int) -> dict[str, Any]:
         if random.chance(1, 12):
             alloc.setdefault(text_of(account), {})["nonce"] = near(random, 1, 2**32, NONCE_MAX - 1)
     if random.chance(1, 12):
+        # The last account brings the total to the supply limit, give or take one.
         allocated = sum(number_of(entry.get("balance", 0)) for entry in alloc.values())
         alloc[text_of(ACCOUNTS - 1)] = {"balance": hex(near(random, SUPPLY_MAX - allocated))}
     return alloc
@@ -236,13 +242,14 @@ def draw_alloc(random: Random, fee: int) -> dict[str, Any]:
 
 def draw_transfer(random: Random, model: Accounts) -> Order:
     """Draw a transfer that is executable now if its signer has funds."""
-    chain, fee = model.setting.chain, model.base_fee
-    funded = [index for index in range(ACCOUNTS) if model.balances[address(index)] >= TRANSFER * fee]
+    chain, base_fee = model.setting.chain, model.base_fee
+    funded = [index for index in range(ACCOUNTS) if model.balances[address(index)] >= TRANSFER * base_fee]
     signer = random.choice(funded) if funded and random.chance(7, 8) else random.below(ACCOUNTS)
     envelope = random.choice((DYNAMIC_FEE, DYNAMIC_FEE, DYNAMIC_FEE, LEGACY, ACCESS_LIST))
     receivers = [address(random.below(ACCOUNTS)), address(signer), model.block.beneficiary, bytes(20), DIRECTORY, ROLL]
+    # Prefer the first receiver, an ordinary test account.
     to = random.choice([receivers[0], *receivers]) if random.chance(3, 4) else receivers[0]
-    cap = fee + random.choice((0, 0, 0, 1, 10, 1_000))
+    cap = base_fee + random.choice((0, 0, 0, 1, 10, 1_000))
     data = random.choice(("", "", "", "00", "01", "0001ff"))  # zero and non-zero bytes cost different gas
     access: tuple[Any, ...] = ()
     # LEGACY is type 0, and has no access list. An entry is (address, *storage slots).
@@ -253,7 +260,7 @@ def draw_transfer(random: Random, model: Accounts) -> Order:
         envelope,
         chain,
         model.nonces[address(signer)],
-        tip=random.choice((0, cap - fee, cap)),
+        tip=random.choice((0, cap - base_fee, cap)),
         cap=cap,
         to=to.hex(),
         data=data,
@@ -265,6 +272,7 @@ def draw_edge_case(random: Random, order: Order, model: Accounts) -> Order:
     """Choose an amount that may empty the account, and often move one field to a boundary value."""
     spendable = model.balances[order.sender] - order.gas * order.cap
     if bytes.fromhex(order.to) not in (DIRECTORY, ROLL):
+        # The last choice aims at a remaining balance of 128, where the RLP encoding changes its length.
         value = random.choice(
             (0, min(1, spendable), spendable // 2, spendable // 4, spendable, spendable, spendable + 1, spendable - 128)
         )

@@ -5,6 +5,7 @@ E1 and E2 break the rule that each voter has one vote, and E3 the rule that only
 They test the simulator's checkers. A *mutant* is the real code with each `Swap(owner, attribute, replacement)` applied,
 and `invariants` names the checkers that should notice. All replicas count the same wrong votes, under any protocol
 (ON_ANY_CHAIN). So only an independent recount detects them: the checker "one-vote", or the reference model (RULES).
+`source` is the bug's origin.
 
 A `Ballot` is one voter's stored record in the election `name`: whether it has voted, committed or revealed.
 """

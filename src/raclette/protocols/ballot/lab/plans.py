@@ -26,13 +26,14 @@ _TWO_BRANCHES_ONE_IN = 16
 NODES, HEAVY_VOTERS, STAKE_STEP = 10, 3, 7
 # Choices for the partition's duration. Each side elects several blocks in that time.
 PARTITION_MS = (6_000, 9_000, 12_000)
-_VERSION_OF_BANDS = 1  # the voting version with the weights of BAL-3
+_VERSION_OF_BANDS = 1  # the voting version in which votes weigh by rank in stake (BAL-3)
 # Of the other schedules, one in so many has returning voters, and one in so many a stockpile.
 _RETURNING_VOTERS_ONE_IN, _STOCKPILE_ONE_IN = 8, 16
 # Quorum -> tolerated Byzantine share. Where that is not zero, it covers one liar among `NODES` equal voters.
 FAULTS = {"1/3": "0/1", "2/3": "1/9", "3/4": "1/6"}
 # Choices for the number of extra identities over which the liar splits its stake.
 PSEUDONYMS = (0, 0, 3, 12)
+# The time for candidate blocks to be mined and spread before the vote, and the timeout of a voting round.
 WINDOW_MS, ROUND_MS = 100, 200
 
 
@@ -53,11 +54,13 @@ def stakes_of(nodes: int) -> list[int]:
 
 
 def _two_branches(schedule: EngineSchedule, partition_ms: int) -> EngineSchedule:
+    # The heavy side has the richest voters and the poorest one. `groups` gives each place's side.
     stakes = stakes_of(NODES)
     richest = sorted(range(NODES), key=lambda place: -stakes[place])
     heavy_side = {*richest[:HEAVY_VOTERS], richest[-1]}
     groups = tuple(int(place in heavy_side) for place in range(NODES))
     parameters = {**schedule.parameters, "quorum": "1/3", "faults": "0/1", "voting_version": _VERSION_OF_BANDS}
+    # A candidate counts as created at most `claim_bound_ms` before its arrival.
     parameters |= {"window_ms": 100, "claim_bound_ms": 20}
     steps: list[Step] = [Cut(at=0, lasting=partition_ms, groups=groups)]  # the partition
     # One transaction each second, sent to all replicas.
@@ -74,11 +77,11 @@ def _with_liar(schedule: EngineSchedule, random: Random, plan: str, quorum: str,
         **schedule.parameters,
         "quorum": quorum,
         "faults": FAULTS[quorum],
-        "voting_version": 2,
-        "candidates": 40,
+        "voting_version": 2,  # votes weigh by stake
+        "candidates": 40,  # the expected number of candidate blocks per block interval
     }
     parameters |= {"window_ms": WINDOW_MS, "claim_bound_ms": 20, "round_ms": ROUND_MS, "round_cap_ms": ROUND_MS}
-    # The adapter reads the last two keys. "names" counts registered accounts that never vote.
+    # The test adapter reads "names" (the number of registered accounts that never vote) and "pseudonyms".
     parameters |= {"time_refresh_ms": 200, "names": 0, "pseudonyms": random.choice(PSEUDONYMS)}
     steps = (Plan(at=0, lasting=0, place=NODES - 1, plan=plan), Submit(at=0, number=0, to=tuple(range(NODES))))
     base = EngineSchedule(
@@ -93,13 +96,15 @@ def _returning_voters(schedule: EngineSchedule, random: Random) -> EngineSchedul
     quorum, begin = random.choice(("2/3", "3/4")), random.below(3 * WINDOW_MS)
     end = begin + random.between(4, 16) * ROUND_MS
     quorum_size = int(Fraction(quorum) * NODES) + 1
-    honest = random.sample(range(NODES - 1), NODES - 1)
-    present, absent = honest[: quorum_size - 1], honest[quorum_size - 1 :]
+    honest = random.sample(range(NODES - 1), NODES - 1)  # in random order
+    present, absent = honest[: quorum_size - 1], honest[quorum_size - 1 :]  # `present` is one short of a quorum
     crashes = [Crash(at=begin, lasting=0, place=place) for place in absent]
     if random.chance(1, 2):
+        # All crashes end at `end`, so this restarts the present voters just as the absent ones return.
         crashes += [Crash(at=end - 1, lasting=0, place=place) for place in present]
     # These stay down after `end`. The remaining honest voters are still a quorum.
     leaving = present[: random.between(0, len(honest) - quorum_size)]
+    # The liar times its votes around the voters' round timers, to make them open round after round.
     base = _with_liar(schedule, random, TIMED_VOTES, quorum, end)
     return replace(base, steps=(*base.steps, *crashes), absent_end=tuple(sorted(leaving)))
 

@@ -58,8 +58,9 @@ class HybridForensics:
         self._chain_id = genesis.chain_id
         parameters = parse_parameters(Parameters, genesis.protocol_parameters)
         # `snail.broken` describes a disagreement about stable snail blocks, and is empty while there is none.
+        # `snail.days` has the committees by election. A day's `snail_hash` is its election.
         self.snail = SnailWatch(parameters)
-        self._inner_forensics = find_protocol(parameters.inner).lab("forensics")
+        self._inner_forensics = find_protocol(parameters.inner).lab("forensics")  # a module, or None
         # By election; created when an honest node starts that day's inner engine.
         self._inner: dict[bytes, Forensics] = {}
         # (election, log height, member) -> the entries that it signed there, as an ordered set.
@@ -67,6 +68,7 @@ class HybridForensics:
         # Log block's hash -> (the day that ordered it, the election in charge of the next block), from its header.
         self._marks: dict[bytes, tuple[int, bytes]] = {}
         # Log height -> the entries that are final there at honest nodes -> their signers.
+        # One height's value is called `finals` below; it has several entries after a fork.
         self._final: dict[int, dict[Entry, set[bytes]]] = {}
         self._recorded: set[bytes] = set()  # certificates, and hashes of snail blocks, that are already recorded
         # The messages since the last call of `looked`.
@@ -81,7 +83,7 @@ class HybridForensics:
         if not isinstance(engine, HybridEngine):
             return
         self.snail.sample(index, engine)
-        run = engine.run
+        run = engine.run  # the day whose inner engine this node is running, if any
         if run is not None and run.day.snail_hash not in self._inner and self._inner_forensics is not None:
             self._inner[run.day.snail_hash] = self._inner_forensics.make_inner_judge(run.engine)
 
@@ -91,7 +93,7 @@ class HybridForensics:
             self._waiting.append(content)
 
     def looked(self, *, forked: bool) -> None:
-        """Record the queued messages if all honest nodes still agree on the stable prefix."""
+        """Record the queued messages unless stable snail blocks conflict. `forked` says whether the log has forked."""
         queued, self._waiting = self._waiting, []
         if forked and self._broken_assumption is None:
             self._broken_assumption = self.snail.broken
@@ -107,7 +109,7 @@ class HybridForensics:
                 inner.hear(content._replace(message=message.inner))
             if isinstance(message, DailyBlock):
                 self._record_header(message.header)
-        elif isinstance(message, Signed):
+        elif isinstance(message, Signed):  # one member's signature of an entry
             self._record_entry(message.entry, message.signer)
         elif isinstance(message, Logged):  # a log block with its proof
             self._record_header(message.header)
@@ -136,7 +138,7 @@ class HybridForensics:
             self._record_entry(proof.entry, node_id)
 
     def _record_snail_block(self, block_hash: bytes, records: tuple[bytes, ...]) -> None:
-        """Record the entry in a snail block."""
+        """Record the proof of a log entry, if the snail block's body (`records`) has one."""
         if block_hash in self._recorded:
             return
         self._recorded.add(block_hash)
@@ -153,10 +155,13 @@ class HybridForensics:
     # --- verdicts -----------------------------------------------------------------------------------------------------
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """Check two conflicting entries, or inner evidence; return the sets of signatures that convict if valid."""
+        """Check two conflicting entries, or inner evidence. Raises DecodeError.
+
+        Each returned `Reading` is a set of one member's signatures, which convict it if all are valid.
+        """
         try:
             election, inner = decode_inner(evidence)
-        except DecodeError:
+        except DecodeError:  # not inner evidence, so it must be two entries
             return (check_evidence(self._chain_id, evidence),)
         judge = self._inner.get(election)
         if judge is None:
@@ -166,9 +171,9 @@ class HybridForensics:
     def culprits(self) -> dict[bytes, str]:
         """Return each convicted member's node id with its offence, by the three kinds of evidence listed above."""
         guilty: dict[bytes, str] = {}
-        for crimes in self._offences_by_election().values():
-            for node_id, crime in crimes.items():
-                guilty.setdefault(node_id, crime)
+        for offences in self._offences_by_election().values():
+            for node_id, offence in offences.items():
+                guilty.setdefault(node_id, offence)
         return {node_id: guilty[node_id] for node_id in sorted(guilty)}
 
     def _offences_by_election(self) -> dict[bytes, dict[bytes, str]]:
@@ -177,21 +182,21 @@ class HybridForensics:
         for (election, number, node_id), entries in self._entries.items():
             day = next(iter(entries)).day
             if len(entries) > 1:
-                crime = f"two entries for block {number} of day {day}"
+                offence = f"two entries for block {number} of day {day}"
             elif any(self._contradicts_header(entry) for entry in entries):
-                crime = f"an entry that belies block {number} of day {day}"
+                offence = f"an entry that belies block {number} of day {day}"
             else:
                 continue
-            offences.setdefault(election, {})[node_id] = crime
+            offences.setdefault(election, {})[node_id] = offence
         for election, inner in self._inner.items():
-            known = self.snail.days.get(election)
-            name = f"day {known.number}" if known is not None else "a day"
-            for node_id, crime in inner.culprits().items():
-                offences.setdefault(election, {}).setdefault(node_id, f"{crime}, of {name}")
+            committee = self.snail.days.get(election)
+            name = f"day {committee.number}" if committee is not None else "a day"
+            for node_id, offence in inner.culprits().items():
+                offences.setdefault(election, {}).setdefault(node_id, f"{offence}, of {name}")
         return offences
 
     def _contradicts_header(self, entry: Entry) -> bool:
-        """Return whether the entry contradicts its block, if that is known (rule 2)."""
+        """Return whether the entry contradicts its block, if that is known (evidence of kind 2 above)."""
         mark = self._marks.get(entry.block_hash)
         if mark is None:
             return False
@@ -205,7 +210,7 @@ class HybridForensics:
         if self._convicts_enough(finals) or self._broken_assumption:
             return ""
         if self._count_days(finals) > 1:
-            # `late` has the blocks that an honest node finalised although their day was cut, which is a bug.
+            # `late` describes each block that an honest node finalised although its day was cut, which is a bug.
             late = [self.snail.late[entry.block_hash] for entry in finals if entry.block_hash in self.snail.late]
             return f"against any member, and {late[0]}" if late else ""
         if not all(fork.honest & signers for signers in finals.values()):
@@ -232,9 +237,10 @@ class HybridForensics:
 
     def _convicts_enough(self, finals: dict[Entry, set[bytes]]) -> bool:
         """Return whether more than f seats of one of these days are convicted."""
-        crimes = self._offences_by_election()
+        offences = self._offences_by_election()
+        # `weigh` sums the seats of the convicted members, and `faults_of` gives f for a number of seats.
         return any(
-            weigh(day.weights, crimes.get(day.snail_hash, {})) > faults_of(len(day.seats))
+            weigh(day.weights, offences.get(day.snail_hash, {})) > faults_of(len(day.seats))
             for day in self._committees_of(finals)
         )
 

@@ -65,13 +65,13 @@ def lemmas_of(protocol: str) -> list[Lemma]:
     bases = [maker for maker in reversed(makers) if _word_classes_of(maker) <= _word_classes_of(module.make_engine)]
     maker_modules = set(map(inspect.getmodule, makers))
     proof = getattr(module.make_engine, "proof", None)
-    of_same_proof = _lemmas_in(
+    lemmas_with_same_proof = _lemmas_in(
         module, [maker for maker in bases if getattr(maker, "proof", proof) == proof], maker_modules
     )
     return [
         lemma
         for lemma in _lemmas_in(module, bases, maker_modules)
-        if not lemma.is_of_finality or lemma in of_same_proof
+        if not lemma.is_of_finality or lemma in lemmas_with_same_proof
     ]
 
 
@@ -83,7 +83,7 @@ def _lemmas_in(module: ModuleType, makers: Sequence[object], maker_modules: set[
     """
     searched: list[ModuleType] = []
     for source in filter(None, (*map(inspect.getmodule, makers), module)):
-        # Another protocol's lemmas count only by inheritance.
+        # A module with `make_engine` is another protocol, whose lemmas count only by inheritance.
         imported = [
             other for other in _imported_by(source) if other not in maker_modules and "make_engine" not in vars(other)
         ]
@@ -141,7 +141,7 @@ class Lemmas(Checker):
         self._history: RecordedHistory | None = None
         # Node id -> database key -> its last word of that kind, encoded.
         self._records: dict[bytes, dict[bytes, bytes]] = {}
-        # By node id: the words that it holds. Only lemmas of finality need them.
+        # By node id: the words that the node has received or signed. Only lemmas of finality need them.
         self._received: defaultdict[bytes, ReceivedWords] = defaultdict(ReceivedWords)
         self._has_finality_lemmas = any(lemma.is_of_finality for lemma in lemmas)
 
@@ -165,6 +165,7 @@ class Lemmas(Checker):
         """Note a start from these stored records, and count the replica as faulty if one of its words is missing."""
         history, node_id = self.history_of(replica), replica.engine.node_id
         history.names.setdefault(node_id, replica.name)
+        # The disk must have the last word of each kind that the replica was seen to sign.
         if not self._records.get(node_id, {}).items() <= records.items():
             history.faulty.add(node_id)
         if self._has_finality_lemmas and node_id not in self._received:
@@ -180,7 +181,7 @@ class Lemmas(Checker):
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         for violation in self.violations(replica, event, effects):
-            violation.report()
+            violation.report()  # raises, unless the run omits this lemma
 
     def violations(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> list[Violation]:
         """Record the blocks and words of an event, and return a violation for each lemma that they break."""
@@ -189,6 +190,7 @@ class Lemmas(Checker):
         history = self.history_of(replica)
         if isinstance(event, BlockReceived):
             history.add_header(event.block.header)
+        # These messages carry a block: a word about it, or the announcement that it is final.
         elif isinstance(event, Received) and isinstance(event.message, BlockWord | Decided):
             history.add_header(event.message.header)
         node_id = replica.engine.node_id
@@ -196,7 +198,7 @@ class Lemmas(Checker):
         if received is not None:
             received.add(_content_of(replica, event))
         violations: list[Violation] = []
-        decided: Header | None = None
+        decided: Header | None = None  # the last block checked in this event
         for effect in effects:
             if isinstance(effect, Persist) and effect.key.startswith(SAID) and effect.value is not None:
                 word = replica.engine.codec.decode(effect.value)
@@ -204,6 +206,7 @@ class Lemmas(Checker):
                 if isinstance(word, BlockWord):
                     history.add_header(word.header)
                 if word not in history:
+                    # Lemmas see the history as it was before this word.
                     violations += self._check(replica, word, history)
                     history.add(word)
                 if received is not None:
@@ -229,7 +232,7 @@ class Lemmas(Checker):
         """Yield a violation for each lemma that the subject breaks. `excuse` reports a skipped check to the user."""
         # A protocol without `bears_liars` tolerates only crashes.
         tolerated = history.committee.faults if replica.engine.parameters.bears_liars else 0
-        if history.weigh(history.faulty) > tolerated:
+        if history.weigh(history.faulty) > tolerated:  # both are voting weights
             replica.world.excuse(f"{LEMMAS}: not checked once liars and replicas that lost a word exceed the tolerance")
         elif replica.engine.node_id not in history.faulty:
             for lemma in self._lemmas:
@@ -272,6 +275,7 @@ def _headers_of(replica: Replica, effect: Finalize) -> tuple[Header, ...]:
 
 def _applies(lemma: Lemma, subject: Word | FinalBlock, history: RecordedHistory) -> bool:
     if isinstance(subject, Word):
+        # `declared` turns an empty `kinds` into all word classes, and raises Misuse for one that the protocol lacks.
         return not lemma.is_of_finality and type(subject) in history.declared(lemma.kinds)
     return lemma.is_of_finality
 
@@ -301,7 +305,7 @@ def _describe_failure(
 def _explain(lemma: Lemma, subject: Word | FinalBlock, history: RecordedHistory) -> str:
     """Run a broken lemma again, and return its sentence, its subject, and what the history has answered."""
     answers: list[str] = []
-    history.answers = answers
+    history.answers = answers  # while this is set, the history logs each query's answer in it
     try:
         lemma.holds(subject, history)
     finally:

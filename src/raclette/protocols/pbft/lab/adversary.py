@@ -11,6 +11,9 @@ and a *forgery* is made on request. The base class supplies `changed` (copy a me
 
 `core` is the engine's state, and its `own_*` methods sign a message. A *claim* is a signature with its author and
 digest. A certificate's *rank* is (view, height). A view's *base* is the block from which it starts.
+
+`me` is this replica's number, and its *seats* are its voting weight. `core.final` is the last final header, `core.low`
+the low watermark, and `window` the distance to the high one. `FAR` is a number beyond any honest view or height.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -96,6 +99,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         "boast",
         "vote-of-a-far-view",
     )
+    # For the base class: the messages that propose a block, and the kinds of votes in the order of casting.
     PROPOSALS = (PrePrepare,)
     votes = (*_VOTES, "checkpoint", "view-change")
 
@@ -112,7 +116,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
 
     def overhear(self, message: Message) -> None:
         if isinstance(message, Vote | PrePrepare):
-            self.note_block(message)
+            self.note_block(message)  # for `hashes`
         elif isinstance(message, ViewChange):
             self.remember(self.changes, message.view, {**self.changes.get(message.view, {}), message.sender: message})
             self._note_certificates(message)
@@ -127,12 +131,12 @@ class PbftAdversary(CommitteeAdversary[Core]):
 
     def _note_certificates(self, holder: ViewChange | Core) -> None:
         if holder.prepared is not None:
-            keep(self.certificates, holder.prepared, None, CERTIFICATES_MAX)
+            keep(self.certificates, holder.prepared, None, most=CERTIFICATES_MAX)  # evicts the oldest
         if holder.checkpoint is not None:
             self.remember(self.checkpoints, holder.checkpoint, None)
 
     def _recent_prepared(self) -> list[Certificate]:
-        """Return the last `capacity` prepared certificates."""
+        """Return the last `capacity` prepared certificates; `capacity` is the size of the base class's memories."""
         return list(self.certificates)[-self.capacity :]
 
     def _prepared_by_rank(self) -> list[Certificate]:
@@ -173,7 +177,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         """Announce a block as final with only this replica's COMMIT."""
         commit = self.core.own_commit(self.core.view, header.number, header.hash, self.me)
         certificate = self.core.codec.encode_finality(commit.statement, (commit.signed,), descendants=())
-        return Committed(header, certificate, (commit.claim,), block)
+        return Committed(header, certificate, proof=(commit.claim,), block=block)
 
     def _forge_prepared(self, name: str, view: int, height: int) -> Certificate:
         """Forge a certificate for an invented block; `name` selects the signers, which all get our own signature."""
@@ -207,7 +211,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         return super().lies(name, message)
 
     def false_header(self, name: str, header: Header) -> Header:
-        if name == "foreign-author":
+        if name == "foreign-author":  # `extra_data` holds the proposer's node id
             return replace(header, extra_data=self.random.choice(self.core.committee.ids))
         return super().false_header(name, header)
 
@@ -274,7 +278,10 @@ class PbftAdversary(CommitteeAdversary[Core]):
         }
 
     def rival_block(self, header: Header, rivals: dict[bytes, Any]) -> Block | None:
-        """Build a valid block that conflicts with `header`; None if that fails or it would have no transactions."""
+        """Build a valid block that conflicts with `header`; None if that fails or it would have no transactions.
+
+        `rivals` caches the rival's header by the original's hash.
+        """
         return rival_block(self.core.chain, header, rivals, empty=False)
 
     def with_other_proof(self, message: Message) -> Message | None:
@@ -312,14 +319,14 @@ class PbftAdversary(CommitteeAdversary[Core]):
         others = [change for change in self._changes_for(first).values() if change.sender != self.me]
         others.sort(key=lambda change: _rank_of(change.prepared))
         best = max((known for known in self._prepared_by_rank() if known.view < view), key=_rank_of, default=None)
-        start = core.chain.genesis
-        first_base = choose_base(first.view_changes, start)[:2]  # its height and hash
+        genesis = core.chain.genesis
+        first_base = choose_base(first.view_changes, genesis)[:2]  # its height and hash
         quorums = [
-            self._until_quorum([core.own_view_change(view, None, prepared, self.me), *chosen])
+            self._until_quorum([core.own_view_change(view, checkpoint=None, prepared=prepared, me=self.me), *chosen])
             for prepared in (None, best)
             for chosen in (others, others[::-1])
         ]
-        different = [changes for changes in quorums if choose_base(changes, start)[:2] != first_base]
+        different = [changes for changes in quorums if choose_base(changes, genesis)[:2] != first_base]
         return self._new_view(view, self.random.choice(different or quorums))
 
     def forge(self, name: str) -> Message | None:
@@ -346,8 +353,9 @@ class PbftAdversary(CommitteeAdversary[Core]):
                     view, final.number + 1, random.choice(self.hashes() or [random.bytes(32)]), other
                 )
             case "certificate-of-another-height" if certificate := core.chain.certificate(final.parent_hash):
-                return Committed(final, certificate, ())
+                return Committed(final, certificate, proof=())
             case "new-view-in-others-names":
+                # Each VIEW-CHANGE names a member of the quorum as its sender, but has our signature.
                 return self._new_view(own_view, (core.own_view_change(own_view, None, None, other) for other in quorum))
             case "hides-what-it-prepared":
                 return core.own_view_change(view + 1, core.checkpoint, prepared=None, me=me)
@@ -365,11 +373,13 @@ class PbftAdversary(CommitteeAdversary[Core]):
                 return self._new_view(own_view, self._until_quorum([latest[sender] for sender in sorted(latest)]))
             case "invented-checkpoint":
                 interval = core.parameters.checkpoint_interval
+                # One of the next four checkpoint heights.
                 height = core.low - core.low % interval + interval * (1 + random.below(4))
                 return core.own_checkpoint(height, random.bytes(32), me)
             case "boast":  # a STATUS that overstates this replica's progress
                 lead = random.choice((1, 10, FAR))
-                return Status(view + lead, random.chance(1, 2), final.number + lead, final.number + lead, core.low)
+                active, height = random.chance(1, 2), final.number + lead
+                return Status(view + lead, active, final=height, tip=height, low=core.low)
             case "vote-of-a-far-view":
                 height = final.number + 1 + random.below(window)
                 sign = core.own_commit if random.chance(1, 2) else core.own_prepare
@@ -394,12 +404,13 @@ class PbftAdversary(CommitteeAdversary[Core]):
             return self._self_certified(block.header, block)
         if not (real_certificate := core.chain.certificate(final.hash)):
             return None
+        # A certificate may prove a block final through its descendants. List `final` as one, though it is the parent.
         proof = core.codec.decode_finality(final, real_certificate)
         certificate = core.codec.encode_finality(proof.statement, proof.votes, (final, *proof.descendants))
-        return Committed(block.header, certificate, (), block)
+        return Committed(block.header, certificate, proof=(), block=block)
 
     def junk(self) -> Message:
-        """Return a well-formed but useless message, for spam. `FAR` is a number beyond any honest one."""
+        """Return a well-formed but useless message, for spam."""
         core, random = self.core, self.random
         view = random.choice((core.view, core.view + 1 + random.below(100), random.below(FAR)))
         height = random.choice((core.final.number + 1 + random.below(core.parameters.window), random.below(FAR)))
@@ -410,7 +421,10 @@ class PbftAdversary(CommitteeAdversary[Core]):
             case 1:
                 return core.own_checkpoint(height - height % core.parameters.checkpoint_interval, block_hash, self.me)
             case 2:
-                header = Header(block_hash, height, core.final.timestamp, extra_data=core.node_id)
+                header = Header(
+                    parent_hash=block_hash, number=height, timestamp=core.final.timestamp, extra_data=core.node_id
+                )
+                # Use a nearby view that we lead, if each replica has one seat.
                 return self._proposal(view - view % core.committee.size + self.me, header, Block(header, ()))
             case 3:
                 return Status(view, active=True, final=height, tip=height, low=height)

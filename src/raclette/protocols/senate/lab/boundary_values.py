@@ -7,6 +7,9 @@ implement.
 
 `seats` lists the owner of each voting seat. A *lot* is a verifiable random output, and a *ticket* the lot by which a
 holder competes to be the block's writer (*director*). T seats may be malicious. SENATE-n are rules of spec/senate.md.
+
+A *holder* is a node with stake, and an *owner* or *senator* is a holder with a seat. T is the parameter `malicious`,
+or (seats - 1) // 3 if that is negative. `TAKEN`, `EARLY` and `REFUSED` mean valid, not valid yet, and invalid.
 """
 
 from collections.abc import Sequence
@@ -96,14 +99,12 @@ def _check_initial_status(case: Case, engine: Any, chain: Any, seats: Sequence[b
 
 
 def _check_ticket_order(random: Random) -> None:
-    """Check that the ticket with the lower -log(u) / stake wins (SENATE-15)."""
+    """Check that the ticket with the lower -log(u) / stake wins, where u is its lot scaled to (0, 1] (SENATE-15)."""
     for _ in range(TICKETS):
         # Two tickets as (random output, stake).
         pair = [(random.bytes(64), random.choice((1, 2, 3, 10**18, 10**18 + 1))) for _ in range(2)]
-        (first, second), tickets = (
-            [-log((int.from_bytes(output[:32], "big") + 1) / 2**256) / stake for output, stake in pair],
-            [make_ticket(bytes((index,)) * 32, stake, output) for index, (output, stake) in enumerate(pair)],
-        )
+        first, second = [-log((int.from_bytes(output[:32], "big") + 1) / 2**256) / stake for output, stake in pair]
+        tickets = [make_ticket(bytes((index,)) * 32, stake, output) for index, (output, stake) in enumerate(pair)]
         if abs(first - second) > 1e-9 * max(first, second):  # floats cannot decide a near tie
             expect(f"does a ticket of {first} beat one of {second}", tickets[0].beats(tickets[1]), first < second)
 
@@ -117,7 +118,7 @@ def _make_header(chain: Any, parent: Header, time: int, seats: Sequence[bytes], 
 
 
 def _check_timestamps(case: Case, engine: Any, chain: Any, random: Random) -> None:
-    """Check the timestamps of headers (SENATE-19)."""
+    """Check that a timestamp equals the parent's, or is later but at most `clock_drift_s` ahead (SENATE-19)."""
     drift, parent_time = case.read.clock_drift_s, GENESIS.timestamp
     now = parent_time + random.choice((0, 3)) - random.choice((0, drift, drift + 2))
     for time in {parent_time - 1, parent_time, parent_time + 1, now + drift, now + drift + 1}:
@@ -130,12 +131,12 @@ def _check_timestamps(case: Case, engine: Any, chain: Any, random: Random) -> No
 def _check_certificates(case: Case, engine: Any, chain: Any, seats: Sequence[bytes], random: Random) -> None:
     """Check that certificates need a quorum of seats, whatever the number of signers (SENATE-41)."""
     owners = sorted(set(seats))
-    header = _make_header(chain, GENESIS, EPOCH_S, seats, owners[0])
+    header = _make_header(chain, GENESIS, EPOCH_S, seats, director=owners[0])
     weights = tuple((node, seats.count(node)) for node in owners)
     quorum = len(seats) - (len(seats) - 1) // 3
     subsets = [chosen for count in range(1, len(owners) + 1) for chosen in combinations(owners, count)]
     for signers in random.sample(subsets, min(len(subsets), 2**OWNERS_MAX)):
-        votes = tuple((node, bytes(SIGNATURE_BYTES)) for node in signers)
+        votes = tuple((node, bytes(SIGNATURE_BYTES)) for node in signers)  # the engine verifies no signature
         certificate = engine.core.codec.encode_finality(random.below(3), weights, votes)  # of any round
         try:
             # The engine returns what the node must verify: the director's two lots, then the COMMITs.
@@ -148,7 +149,10 @@ def _check_certificates(case: Case, engine: Any, chain: Any, seats: Sequence[byt
 
 
 def _check_round_changes(case: Case, engine: Any, chain: Any, seats: Sequence[bytes], random: Random) -> None:
-    """Check that a node joins more than T seats of TIMEOUTs and a quorum ends a round (SENATE-33 to SENATE-35)."""
+    """Check that a node sends its own TIMEOUT after those of more than T seats, and that a quorum ends the round.
+
+    The rules are SENATE-33 to SENATE-35.
+    """
     parameters, core = case.read, engine.core
     faults = (parameters.seats - 1) // 3 if parameters.malicious < 0 else parameters.malicious
     quorum, now, round_number = parameters.seats - (parameters.seats - 1) // 3, EPOCH_S * SECOND, 0
@@ -161,19 +165,20 @@ def _check_round_changes(case: Case, engine: Any, chain: Any, seats: Sequence[by
             timeout = core.codec.make_timeout(1, round_number, None, sender, bytes(SIGNATURE_BYTES))
             effects = engine.handle(Received(now, sender, timeout))
             peer_seats += seats.count(sender)
+            # The node's own seats count once it should have joined. A node without seats never joins.
             own_seats = seats.count(core.me) if peer_seats > faults else own_seats
             joined = joined or any(_is_timeout(effect, core.me, round_number) for effect in effects)
             expect(
                 f"does {peer_seats} of {len(seats)} seats, T = {faults}, take a senator along", joined, own_seats > 0
             )
             ended = peer_seats + own_seats >= quorum
-            expected = round_number + ended
+            expected_round = round_number + ended
             what = f"the round after TIMEOUTs of {peer_seats} of {len(seats)} seats, T = {faults}"
-            expect(what, engine.status()["round"], expected)
+            expect(what, engine.status()["round"], expected_round)
             if ended:
                 waits = [e.delay // MILLISECOND for e in effects if isinstance(e, SetTimer) and e.name == "round"]
-                timeout_ms = min(parameters.round_timeout_cap_ms, parameters.round_timeout_ms * 2**expected)
-                expect(f"how long round {expected} lasts", waits[-1:], [timeout_ms])
+                timeout_ms = min(parameters.round_timeout_cap_ms, parameters.round_timeout_ms * 2**expected_round)
+                expect(f"how long round {expected_round} lasts", waits[-1:], [timeout_ms])
                 break
         else:
             return  # the others are no quorum, and too few to make this node join
@@ -190,6 +195,7 @@ def _check_inquiries(case: Case, seats: Sequence[bytes], random: Random) -> None
     # The timer "doubt" fires when no block has become final for a round's timeout.
     effects = [effect for _ in range(INQUIRIES) for effect in engine.handle(TimerFired(now, "doubt"))]
     asked = [effect.peer for effect in effects if isinstance(effect, Send) and isinstance(effect.message, Inquiry)]
+    # An owner has one turn for each of its seats. The inquiries may begin anywhere in this cycle.
     turns = [node for node in true_turns(seats, true_seed(chain, GENESIS)) if node != me]
     consecutive_turns = (list(islice(cycle(turns), first, first + INQUIRIES)) for first in range(len(turns) + 1))
     expect(
@@ -205,7 +211,8 @@ def _check_early_buffer(case: Case, random: Random) -> None:
     engine.handle(Started(now))
     for sender in case.ids:
         claim, lot = Claim(sender, bytes(32), bytes(SIGNATURE_BYTES)), Lot(sender, b"", bytes(LOT_BYTES))
-        engine.handle(Received(now, sender, Candidate(Header(bytes(32), 2, EPOCH_S), sender, claim, (lot, lot))))
+        header = Header(parent_hash=bytes(32), number=2, timestamp=EPOCH_S)
+        engine.handle(Received(now, sender, Candidate(header, sender, claim, (lot, lot))))
     buffered = sorted(stakes[case.ids.index(sender)] for _, sender in engine._early)  # keyed by (kind, sender)
     expect("the stakes behind the buffered candidates", buffered, sorted(stakes)[-EARLY_BLOCKS:])
 
@@ -217,10 +224,10 @@ def _is_timeout(effect: Effect, sender: bytes, round_number: int) -> bool:
 
 def _winner(members: Sequence[Member], seed: bytes, height: int) -> bytes:
     """Return the node id of the holder with the best ticket for this height."""
-    alpha = digest_of("raclette/senate/ticket", CHAIN_ID, height, seed)
+    lot_input = digest_of("raclette/senate/ticket", CHAIN_ID, height, seed)
 
     def score(member: Member) -> float:
-        draw = int.from_bytes(Lot(b"", b"", SIGNATURES.lot(member.node_id, alpha)).output[:32], "big")
+        draw = int.from_bytes(Lot(b"", b"", SIGNATURES.lot(member.node_id, lot_input)).output[:32], "big")
         return -log((draw + 1) / 2**256) / member.stake
 
     return min((member for member in members if member.stake), key=score).node_id
@@ -236,7 +243,7 @@ def _check_stake_age(case: Case) -> None:
     world.start()
     age, replica = case.read.stake_age, world[0]
     for number in range(1, BLOCKS + 1):
-        world.submit(b"border %d" % number)
+        world.submit(b"border %d" % number)  # any transaction causes a block
         if not world.run_until(lambda: replica.height >= number, 60_000):  # noqa: B023  # asked at once
             return  # another checker reports liveness
         final = replica.chain.finalized

@@ -7,6 +7,9 @@ then proposes the *border*, the term's last block, whose *mark* has the nonce `B
 
 The simulator calls `before` and `after` around each event, and `said` for each message that an honest replica sends. A
 *place* is a replica's index. `now` and dates are in seconds, while `now_ns` and `event.now` are in nanoseconds.
+
+`engine.instance` runs the current term's consensus, and its `frame.mark` gives the mark of the block that it would
+build on a parent. That parent is here the term's `base`, the block from which the term starts.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -41,7 +44,8 @@ class _ReplicaState:
 class ApprovalRules(Checker):
     """Invariant: a replica lists, repeats and acts on the approvals that count, and on no others.
 
-    `suffice(record, signers)` says whether approvals are complete.
+    `terms` is indexed by term number, and a term's `ids` are its validators. `suffice(record, signers)` says whether
+    approvals are complete. Violations are reported under the name `APPROVED`.
     """
 
     def __init__(self, terms: Sequence[TermScope], suffice: Callable[[TermRecord, Collection[bytes]], bool]) -> None:
@@ -65,7 +69,7 @@ class ApprovalRules(Checker):
             for (place, _), state in self._states.items():
                 if place == replica.place:
                     state.latest, state.withdrawn, state.repeats = dict(state.stored), dict(state.stored), False
-        # The exact type excludes the subclass `SignsOfLife`.
+        # The exact type excludes the subclass `SignsOfLife`, which holds heartbeats.
         elif isinstance(event, Received) and type(event.message) is Approvals:
             record = event.message.record
             self._state_of(replica, record.previous).shown.setdefault(record, set()).update(event.message.signed)
@@ -84,11 +88,11 @@ class ApprovalRules(Checker):
         proposals = replica.engine.proposals(event.now)
         self._listed_records.update(proposal.record for proposal in proposals)
         if isinstance(event, Received) and type(message) is Approvals and message.record.previous == state.term:
-            if event.peer != replica.node_id:
+            if event.peer != replica.node_id:  # not submitted locally
                 self._check_signers(replica, message)
             self._record_dates(state, message, now)
-        # `shortfall` says what a proposal still waits for. Among complete approvals, a replaced one still counts, and
-        # only a withdrawal cancels it.
+        # `shortfall` says what an incomplete proposal still waits for. There, a signer's newer approval cancels its
+        # older one. In a complete proposal, only a withdrawal cancels an approval.
         for approvals, shortfall in proposals:
             self._check_listed(replica, approvals, now, state.latest if shortfall else state.withdrawn)
         self._check_proposed(replica, state, event.now)
@@ -123,7 +127,7 @@ class ApprovalRules(Checker):
             raise Violation(APPROVED, detail, replica.number)
 
     def _check_proposed(self, replica: Replica, state: _ReplicaState, now_ns: int) -> None:
-        """Check the border that the replica would propose now (TERM-19, TERM-20)."""
+        """Check that any border that the replica would propose has complete, lasting approvals (TERM-19, TERM-20)."""
         instance, now = replica.engine.instance, now_ns // SECOND
         if instance is None:
             return  # TERM-40: it has stopped, since it does not know the term's rules
@@ -134,9 +138,9 @@ class ApprovalRules(Checker):
             signers = {
                 approval.signer
                 for approval in shown
-                if _is_valid(approval, now, now + EXPIRY_MARGIN_S, state.withdrawn)
+                if _is_valid(approval, now, until=now + EXPIRY_MARGIN_S, dates=state.withdrawn)
             }
-            # A newcomer makes its own approval, so that one is not among those it received.
+            # A newcomer signs its own approval, which is therefore missing from `shown`.
             if record.hash == mark.mix_hash and self._is_complete(
                 record, signers | self._own_id_if_newcomer(replica, record)
             ):
@@ -147,19 +151,21 @@ class ApprovalRules(Checker):
     def _check_due(self, replica: Replica, state: _ReplicaState, listed: Sequence[Approvals], now_ns: int) -> None:
         """Check that the replica would propose the lowest record hash with complete, lasting approvals (TERM-20)."""
         instance, now = replica.engine.instance, now_ns // SECOND
-        if instance is None or replica.engine.attempts.height:
-            return  # it has built a border and may be backing off, which the tests `term-rules` check
+        if instance is None or replica.engine.attempts.height:  # nonzero once it has built a border
+            return  # it may be backing off, which the tests `term-rules` check
         if any(approval.issued > now + CLOCK_DRIFT_S for shown in state.shown.values() for approval in shown):
             return  # whether an approval that is dated ahead counts changes with time
         mark = instance.frame.mark(instance.term.base, now_ns)
         for approvals in listed:
             outlasts_margin = all(now + EXPIRY_MARGIN_S < approval.expires for approval in approvals.signed)
+            # The replica would propose no border, or the border of a record with a higher hash.
             is_passed_over = mark.nonce != BORDER or mark.mix_hash > approvals.record.hash
             if outlasts_margin and is_passed_over and self._is_complete(approvals.record, approvals.signers):
                 raise Violation(APPROVED, f"{replica.name} would not propose a border that is due", replica.number)
 
     def _check_withdrawals_forwarded(self, replica: Replica, state: _ReplicaState, now_ns: int) -> None:
         """Check that the replica passes on the withdrawals that it has got (TERM-19)."""
+        # `offers` returns the messages that the engine would pass on to its peers.
         offered = {
             approval.signer
             for offer in replica.engine.offers(now_ns)

@@ -10,6 +10,8 @@ and the call's effects. `SyncingNode` has the state after it, and computes which
 - A *fetch* downloads a `target` block that the engine wants. Its `owner` is the peer that named the block. Without room
   it is deferred, and DEFERRED_TIMER later starts one deferred fetch in any case.
 - A peer *rests* during its back-off. A slow request is *overtaken* if sync repeats it to a faster peer.
+- A request is `late` once it has expired or was overtaken. A peer's failure is *noted* if sync reports a penalty.
+- An `ask` is the message to a peer, and a `Request` is sync's record of it. The main download has no `target`.
 """
 
 from collections import Counter
@@ -25,14 +27,15 @@ from raclette.node.sync.requests import TICK_TIMER, Request
 
 def check_requests(node: SyncingNode, turn: Turn) -> Iterator[str]:
     """Yield what is wrong with the turn's requests, deadlines and fetches."""
-    # Sync gives up blocks last in a call, so the queue then differs from the one on which it based its requests.
+    # Giving up blocks is sync's last step in a call. It alters the queue, so that call's requests cannot be checked.
     for peer, ask in turn.sent_requests if not turn.given_up else ():
-        request = node.sync._requests._open.get(ask.request)
+        request = node.sync._requests._open.get(ask.request)  # by request id
         if isinstance(ask, GetBodies):
             yield from _check_bodies(node, turn, peer, ask)
         elif request is not None and request.download is not None:
             yield from _check_headers(node, turn, ask, request.download)
     for wanted in turn.given_up:
+        # A block may be given up early only if no peer is left that could have its body.
         if node.body_holders(wanted) and wanted.rounds != node.sync.limits.rounds_max:
             yield f"block {wanted.header.number} is given up in round {wanted.rounds}"
         if wanted.source in node.sync._peers and "headers-without-bodies" not in turn.penalty_reasons(wanted.source):
@@ -54,9 +57,10 @@ def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) ->
         yield f"{peer!r} is asked for body {wanted[0].header.number}, but lacks it, rests, is slow or is not next"
     if any(peer in entry.refused or entry.body for entry in wanted):
         yield f"{peer!r} is asked for a body that it has refused, or that is here"
-    if node.is_busy(peer, sent=1):
+    if node.is_busy(peer, sent=1):  # not counting the request just sent
         yield f"{peer!r} has too many open requests"
     # `_window_count` counts the bodies that are requested or await import, and `_asked_count` only the requested ones.
+    # Beyond the limit of blocks, a single body may be open; beyond the limit of bytes, a single request.
     is_too_many = queue._window_count > limits.bodies_ahead_max and queue._asked_count > 1
     if is_too_many or (queue._bytes >= limits.bytes_ahead_max and queue._asked_count > len(wanted)):
         yield f"bodies are requested with {queue._window_count} blocks and {queue._bytes} bytes ahead"
@@ -64,9 +68,10 @@ def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) ->
 
 def _check_headers(node: SyncingNode, turn: Turn, ask: GetHeaders, download: HeaderDownload) -> Iterator[str]:
     """Check the size and locator (the node's known hashes) of a request for headers, and that it may be sent now."""
-    limits, queued = node.sync.limits, list(node.sync._queue._wanted)[::-1]
-    count = min(limits.headers_per_request, node.sync._peers[download.peer].header_batch)
-    if ask.count != (min(count, limits.fetch_gap) if download.target and not download.taken else count):
+    limits, queued = node.sync.limits, list(node.sync._queue._wanted)[::-1]  # newest first
+    batch_max = min(limits.headers_per_request, node.sync._peers[download.peer].header_batch)
+    # A fetch's first request is short: its target is near the head, or else the main download brings the headers.
+    if ask.count != (min(batch_max, limits.fetch_gap) if download.target and not download.taken else batch_max):
         yield f"{ask.count} headers are requested at once"
     # The queued hashes at distances 0, 1, 3, 7, ... from the newest.
     queued_sample = [queued[(1 << step) - 1] for step in range(len(queued).bit_length())]
@@ -82,6 +87,7 @@ def _check_headers(node: SyncingNode, turn: Turn, ask: GetHeaders, download: Hea
         download.target,
     )
     if continues_download and download.tip is not None:
+        # A download may continue if another full answer fits, or if the queue is at most half full.
         has_room = len(queued) + len(download.held) + limits.headers_per_request <= limits.headers_max
         if not has_room and len(queued) > limits.headers_max // 2:
             yield f"more headers are requested with {len(queued)} in the queue"
@@ -90,6 +96,7 @@ def _check_headers(node: SyncingNode, turn: Turn, ask: GetHeaders, download: Hea
     elif not download.target and len(queued) > limits.headers_max // 2:
         yield f"a download starts or resumes with {len(queued)} headers in the queue"
     elif not download.target and download is not turn.main_before:
+        # A new main download has begun.
         if download.peer not in node.ready_peers(node.peers_ahead()):
             yield f"{download.peer!r} is followed, although it lacks the next block, rests or is slow"
         if node.awaits_border():  # the last block of a validator set is queued
@@ -112,7 +119,9 @@ def _check_deadline(node: SyncingNode, turn: Turn, request_id: int, request: Req
         node.ticks[request_id] += 1
     ticks = node.ticks[request_id]
     # `patience` multiplies the deadline for a peer that has answered late before.
-    has_expired, is_slow = ticks > request.patience * (limits.deadline // limits.tick), ticks >= limits.overtake_ticks
+    has_expired = ticks > request.patience * (limits.deadline // limits.tick)
+    is_slow = ticks >= limits.overtake_ticks
+    # Exactly the expired requests are late without being overtaken, and only a slow request may be overtaken.
     if has_expired != (request.late and not request.overtaken) or (request.overtaken and not is_slow):
         yield f"after {ticks} ticks the request to {peer!r} {'is' if request.late else 'is not'} late"
     if request.late != (request_id in node.sync._requests._late) or (
@@ -122,6 +131,7 @@ def _check_deadline(node: SyncingNode, turn: Turn, request_id: int, request: Req
     if is_slow and not has_expired and node.sync._peers[peer].slow_until != node.now + limits.slow_rest:
         yield f"{peer!r} does not count as slow after {ticks} ticks"
     # Check overtaking only if no other request became late in this tick, since that changes which peers could answer.
+    # The number of late requests is then 1 if this request is overtaken, and otherwise 0.
     if is_slow and not has_expired and sum(other.late for other in turn.requests_before.values()) == request.overtaken:
         others = _alternative_peers(node, turn, request)
         if others is not None and request.overtaken != any(
@@ -139,6 +149,8 @@ def _alternative_peers(node: SyncingNode, turn: Turn, request: Request) -> list[
     # `doubted` is a claim of the peer that sync disbelieves for a while.
     if turn.given_up or any(before != peers[peer].doubted for peer, before in turn.doubted_before.items()):
         return None
+    # The request is for bodies, for the main download, or for a fetch. `ready_peers` takes each candidate with the
+    # earliest time at which it may be asked.
     if download is None:
         return [] if first_block is None else node.ready_peers(node.body_holders(first_block))
     if not download.target:
@@ -151,6 +163,7 @@ def _check_fetches(node: SyncingNode, turn: Turn) -> Iterator[str]:
     limits, downloads, peers = node.sync.limits, node.sync._downloads, node.sync._peers
     if not (turn.fetches_before or turn.deferred_before or turn.event == "fetch"):
         return
+    # Target -> owner, for the deferred and the running fetches.
     owners = {**downloads.deferred, **{target: download.owner for target, download in downloads.fetches.items()}}
     if len(owners) > limits.fetches_max or max(Counter(owners.values()).values(), default=0) > limits.fetches_per_peer:
         yield f"sync keeps {len(owners)} fetches, more than its limits allow in all or for a peer"
@@ -159,6 +172,7 @@ def _check_fetches(node: SyncingNode, turn: Turn) -> Iterator[str]:
     ]
     # In both comparisons the Boolean counts as 1: DEFERRED_TIMER may start one fetch regardless of room and rest.
     if len(started) > (turn.event == DEFERRED_TIMER) and not turn.given_up:
+        # With over `fetch_gap` blocks queued, the node is far behind and leaves the work to the main download.
         if len(downloads.fetches) > limits.fetches_at_once or len(node.sync._queue._wanted) > limits.fetch_gap:
             yield "a fetch starts although there is no room for it"
         if sum(peers[download.peer].backoff_end > node.now for download in started) > (turn.event == DEFERRED_TIMER):
@@ -182,6 +196,7 @@ def _check_fetches(node: SyncingNode, turn: Turn) -> Iterator[str]:
     still_needed = [target for target in turn.deferred_before if not _is_stored_or_queued(node, target)]
     if turn.event == DEFERRED_TIMER and still_needed and all(target in downloads.deferred for target in still_needed):
         yield "no deferred fetch starts after the pause"
+    # The engine has asked for `turn.block_hash`, which `turn.peer` named. Check only if no owner has disconnected.
     if turn.event == "fetch" and turn.peer in peers and all(owner in peers for owner in turn.deferred_before.values()):
         yield from _check_admission(node, turn, owners)
 
@@ -198,6 +213,7 @@ def _check_admission(node: SyncingNode, turn: Turn, owners: dict[bytes, bytes]) 
         **{target: download.owner for target, download in turn.fetches_before.items()},
     }
     if len(owners_before) >= limits.fetches_max:
+        # A full table first forgets the deferred fetches whose blocks have arrived meanwhile.
         owners_before = {
             target: owner
             for target, owner in owners_before.items()
