@@ -201,7 +201,7 @@ def _it_behaves_as_dictionaries(store: Store) -> None:
     for step in range(300):
         batch = Batch()
         for _ in range(random.below(12)):
-            # Keys have one byte, so that operations often hit the same key.
+            # Only the last byte drawn is the key, so that operations often hit the same key.
             table, key = random.choice(tables), random.bytes(1 + random.below(2))[-1:]
             if random.chance(1, 3):
                 batch.delete(table, key)

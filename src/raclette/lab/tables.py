@@ -179,13 +179,13 @@ def _run(
     }
     protocols = {point.scenario.protocol.name for point in points}
     code = measured_code(protocols, {point.scenario.ledger for point in points}, files)
-    cells = [(point, seed) for point in points for seed in point.scenario.seeds]
+    point_seeds = [(point, seed) for point in points for seed in point.scenario.seeds]
     folder = file.folder.absolute()
-    work = [Job(point.scenario, seed, folder, record=len(cells) <= RECORDS_MAX) for point, seed in cells]
+    work = [Job(point.scenario, seed, folder, record=len(point_seeds) <= RECORDS_MAX) for point, seed in point_seeds]
     finished = _execute(work, code, processes)
     outcomes = dict(_with_progress_line(finished, file.name, len(work)) if progress else finished)
     title = file.heading(points[0].scenario.title, overrides)
-    runs = (Run(title, point.values, work[i], outcomes[i], code) for i, (point, _) in enumerate(cells))
+    runs = (Run(title, point.values, work[i], outcomes[i], code) for i, (point, _) in enumerate(point_seeds))
     return Table(title, axes, runs)
 
 
@@ -206,7 +206,7 @@ def _execute(work: Sequence[Job], code: MeasuredCode, jobs: int) -> Iterator[tup
     run = partial(_run_numbered, code)
     # A daemon process is already a worker of some pool, so it runs one job at a time.
     processes_wanted = 1 if multiprocessing.current_process().daemon else jobs or usable_cores()
-    process_count = code.processes(min(processes_wanted, len(work)))
+    process_count = code.processes(min(processes_wanted, len(work)))  # 1 if workers cannot load the code
     # `tie_to_process` returns a reason if a worker could not load the same code from files.
     is_portable = not code.tie_to_process()
     waiting, started_at = enumerate(work), time.monotonic()
@@ -215,6 +215,7 @@ def _execute(work: Sequence[Job], code: MeasuredCode, jobs: int) -> Iterator[tup
         # Without an explicit `jobs`, extrapolate the remaining time from the runs so far.
         wants_workers = jobs or (done and (time.monotonic() - started_at) / done * remaining > PARALLEL_FROM_S)
         if is_portable and (code.extensions or (wants_workers and min(process_count, remaining) > 1)):
+            # `embedded`: the calling program may have threads and no `__main__` guard.
             with Workers(run, min(process_count, remaining), embedded=True) as workers:
                 for (index, job), result in workers.run(waiting):
                     yield index, outcome_of(job, result)

@@ -18,8 +18,8 @@ into the sender's list of neighbours.
 **Ports.** A block occupies its sender's port and, overlapping with that, its receiver's (PORT). The receiving port
 takes blocks in the order in which they reach it. All blocks have one size, and other messages occupy no port.
 
-**Order.** Events are ordered by (time, code), where the code packs kind, slot, receiver and sender. Draws are functions
-of the code (and of the time where a message may be sent twice). Neither depends on the order of insertion.
+**Order.** Events are ordered by (time, code), where the code is `pack(kind, slot, receiver, sender)`. Draws are
+functions of the code (and of the time where a message may be sent twice). Neither depends on the order of insertion.
 
 **Pruning.** An announcement that would arrive after another one to the same node is counted but not queued. Where
 messages are lost or links cut, it is a second source and is kept.
@@ -74,7 +74,7 @@ from raclette.sim.relay_network import (
 )
 
 _MASK = (1 << 64) - 1
-_TAIL_SHIFT = 64 - QUANTILE_BITS
+_TAIL_SHIFT = 64 - QUANTILE_BITS  # shifts a 64-bit draw to the index of its quantile
 # Integers that a `Trace` buffers before it hashes them.
 _BUFFER_INTEGERS = 1 << 15
 
@@ -133,14 +133,17 @@ class ReferenceRelay:
     def __init__(self, wiring: RelayNetwork, lookahead: int = 1) -> None:
         self.nodes = wiring.nodes
         self.lookahead = min(lookahead, wiring.lookahead, w.LOOKAHEAD_MAX_NS)
+        # `skipped` counts redundant announcements, and `incomplete` the blocks that some node lacks.
         self.now = self.events = self.skipped = self.lost = self.incomplete = 0
         self._wiring = wiring
         self._prune = wiring.is_pruned
-        self._impaired = wiring.is_impaired
+        self._impaired = wiring.is_impaired  # whether messages can be lost, at random or by cuts
         self._is_fault_free = not (wiring.is_impaired or wiring.duplicate_ppm)
+        # `_delays` and `_transfer_times` are indexed by the sender's place and then the receiver's.
         self._delays = [[(delay, delay.quantiles()) for delay in row] for row in wiring.delays]
         self._delay_key = draw64(wiring.seed, w.STREAM_DELAY, 0)
         self._fault_key = draw64(wiring.seed, w.STREAM_FATE, 0)
+        # A uniform 64-bit draw below its threshold loses or duplicates the message.
         self._loss_threshold, self._duplicate_threshold = (
             w.threshold(wiring.loss_ppm),
             w.threshold(wiring.duplicate_ppm),
@@ -150,9 +153,10 @@ class ReferenceRelay:
         self._transfer_times = wiring.transfers()
         self._pushed = wiring.is_pushed
         self._push_lag = wiring.lookahead
+        # With `eager_retry`, a node repeats a request even while the block is under way.
         self._postpones_retries = wiring.is_impaired and not (wiring.eager_retry or wiring.is_pushed)
         self._cpu_free_at = [0] * self.nodes
-        self._heap: list[tuple[int, int]] = []
+        self._heap: list[tuple[int, int]] = []  # (time, code)
         self._blocks = [_BlockProgress(0)]  # genesis is everywhere
         self._trace = Trace()
         # The batch that `run` is collecting: its end time, and its deliveries as (time, node, sender, slot).
@@ -169,6 +173,7 @@ class ReferenceRelay:
         return bool(self._heap)
 
     def add(self, time: int, node: int) -> int:
+        """Add a block that `node` has mined but not announced; return its slot."""
         self._blocks.append(_BlockProgress(self.nodes))
         self.incomplete += 1
         slot = len(self._blocks) - 1
@@ -182,6 +187,7 @@ class ReferenceRelay:
         return self._trace.hexdigest()
 
     def run(self, due: int) -> Batch:
+        """Run the events that are certain if no engine announces before `due`; return their deliveries."""
         self._batch_end = due + self.lookahead
         self._deliveries = []
         while self._heap and self._heap[0][0] < self._batch_end:
@@ -231,7 +237,7 @@ class ReferenceRelay:
         block.state[node] = HELD
         if self._pushed:
             self.events += len(neighbours)
-            heappush(self._heap, (time + self._push_lag, pack(INV, slot, 0, node)))
+            heappush(self._heap, (time + self._push_lag, pack(INV, slot, 0, node)))  # from the first neighbour on
             return
         for peer in neighbours:
             self._send_inv(time, slot, block, peer, node)
@@ -251,8 +257,8 @@ class ReferenceRelay:
             block.earliest[peer] = arrival
         if self._impaired:
             fault_draw = self._draw_fault(time, code)
-            while fault_draw < self._loss_threshold:
-                fault_draw = mix64((fault_draw + GOLDEN) & _MASK)
+            while fault_draw < self._loss_threshold:  # each loss delays the announcement by one `retry`
+                fault_draw = mix64((fault_draw + GOLDEN) & _MASK)  # the next draw of splitmix64
                 arrival += self._wiring.retry
                 self.lost += 1
             if self._is_cut(peer, node, time, arrival):
@@ -261,6 +267,7 @@ class ReferenceRelay:
         heappush(self._heap, (arrival, code))
 
     def _on_inv(self, time: int, slot: int, node: int, peer: int) -> bool:
+        """Request an unknown block. If a request may be lost, remember a second announcer."""
         block = self._blocks[slot]
         state = block.state[node]
         if state == UNKNOWN:
@@ -302,6 +309,7 @@ class ReferenceRelay:
         """Occupy the uplink of `node` with a block for `peer`; return whether the block will arrive."""
         wiring = self._wiring
         sending_ns, receiving_ns, _ = self._transfer_times[wiring.places[node]][wiring.places[peer]]
+        # With `stop_and_wait`, a node sends its next block only when this one has arrived.
         self._uplink_free_at[node] = arrival if wiring.stop_and_wait else start + sending_ns
         port_lead_ns = receiving_ns + self._check_ns() if receiving_ns else 0
         return self._send(start, arrival, pack(BLOCK, slot, peer, node), port_lead_ns)
@@ -328,10 +336,10 @@ class ReferenceRelay:
         """Carry out an INV, RETRY or LINK event of the pushed relay. Only the BLOCK events that follow are traced."""
         if kind == INV:
             # Here `peer` is the pushing node, and `node` an index into its neighbours.
-            self._push_round(time, slot, peer, node)
+            self._push_round(time, slot, node=peer, first=node)
         elif kind == RETRY:
             self._push(time, slot, peer, node)
-        else:
+        else:  # LINK: both ends of the restored link push the blocks that they have
             for block_slot in range(1, len(self._blocks)):
                 block = self._blocks[block_slot]
                 for sender, receiver in ((node, peer), (peer, node)):
@@ -358,7 +366,7 @@ class ReferenceRelay:
         if arrival >= block.earliest[peer]:
             return False
         if self._is_cut(node, peer, start, start):
-            self.lost += 1
+            self.lost += 1  # the LINK event at the cut's end pushes again
         elif self._transfer(start, arrival, slot, node, peer):
             block.earliest[peer] = arrival
         else:
@@ -369,8 +377,9 @@ class ReferenceRelay:
     # Blocks that arrive
 
     def _on_block(self, time: int, slot: int, node: int, peer: int) -> bool:
+        """Deliver a new block. With `serial` validation it first queues for the node's CPU, until a READY event."""
         block = self._blocks[slot]
-        if block.state[node] >= RECEIVED:
+        if block.state[node] >= RECEIVED:  # also HELD and KEPT
             return False
         if not self._wiring.serial:
             self._deliver(time, slot, node, peer)
@@ -389,7 +398,7 @@ class ReferenceRelay:
         self._record_arrival(time, slot, node, HELD)
         self.announce(time, slot, node)
         self._deliveries.append((time, node, peer, slot))
-        self._batch_end = min(self._batch_end, time + self.lookahead)
+        self._batch_end = min(self._batch_end, time + self.lookahead)  # the engine may react to this delivery
 
     def _record_arrival(self, time: int, slot: int, node: int, state: int) -> None:
         """Record that `node` has the block. Once all nodes have it, free the lists that only relaying needs."""
@@ -440,9 +449,8 @@ class ReferenceRelay:
             heappush(self._heap, (arrival - port_lead_ns, event))
             return True
         fault_draw = self._draw_fault(start, code)
-        if fault_draw < self._loss_threshold or self._is_cut(
-            code >> NODE_BITS & NODE_MASK, code & NODE_MASK, start, arrival
-        ):
+        receiver, sender = code >> NODE_BITS & NODE_MASK, code & NODE_MASK
+        if fault_draw < self._loss_threshold or self._is_cut(receiver, sender, start, arrival):
             self.lost += 1
             return False
         heappush(self._heap, (arrival - port_lead_ns, event))
@@ -462,7 +470,8 @@ class ReferenceRelay:
     def _draw_delay(self, code: int) -> int:
         """Draw the latency of the message `code` from a table of quantiles, or exactly in the long tail (index 0)."""
         places = self._wiring.places
-        delay, quantiles = self._delays[places[code & NODE_MASK]][places[code >> NODE_BITS & NODE_MASK]]
+        receiver, sender = code >> NODE_BITS & NODE_MASK, code & NODE_MASK
+        delay, quantiles = self._delays[places[sender]][places[receiver]]
         draw = mix64((self._delay_key + code * GOLDEN) & _MASK)
         index = draw >> _TAIL_SHIFT
         return quantiles[index] if index else delay.exact(draw)

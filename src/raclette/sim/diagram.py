@@ -8,7 +8,8 @@ Idle periods are shortened. Plain SVG 1.1 without scripts or fonts of its own, o
 readable on any page.
 
 The input is the simulator's event log (`log.Entry`), in which "found" means mined. A *term* is the period of one
-validator set, a *liar* is a Byzantine node, and a *wait* is a shortened idle period. Times are virtual ns.
+validator set, a *liar* is a Byzantine node, and a *wait* is a shortened idle period. Times are virtual ns, and bare
+numbers in the drawing code are pixels.
 """
 
 from collections import Counter, defaultdict
@@ -109,7 +110,7 @@ def select(entries: Sequence[Entry], kinds: Collection[str] = ()) -> list[Entry]
     for kind in kinds:
         if kind not in seen | {ALL_KINDS}:
             raise Misuse(f"the run has no message of kind {kind!r}; {accepted_are(kind, [ALL_KINDS, *sorted(seen)])}")
-    selected = seen if ALL_KINDS in kinds else set(kinds) or seen - BACKGROUND
+    selected = seen if ALL_KINDS in kinds else (set(kinds) or seen - BACKGROUND)
     return [entry for entry in entries if entry.what not in _MESSAGES or entry.detail["kind"] in selected]
 
 
@@ -130,7 +131,7 @@ def before_fork(entries: Sequence[Entry]) -> list[Entry] | None:
 
     Retransmissions between the two decisions would otherwise push the first out of the diagram. None without a fork.
     """
-    first_final: dict[int, Entry] = {}
+    first_final: dict[int, Entry] = {}  # by height
     for later in (entry for entry in entries if entry.what == "final"):
         earlier = first_final.setdefault(later.detail["height"], later)
         if earlier.detail["block"] == later.detail["block"]:
@@ -179,13 +180,14 @@ class Diagram:
         spans = _spans(entries, self._end, name_of)
         self._spans = [span for span in spans if span.start <= self._end and span.end >= self._start]
         sides = dict.fromkeys(span.label for span in self._spans if span.what == "partition")
-        self._sides = dict(zip(sides, cycle(_PARTITION_TINTS)))
+        self._tint_by_side = dict(zip(sides, cycle(_PARTITION_TINTS)))
         self._colours = _choose_colours(arrows)
         self._marks = self._place_marks(_rank_blocks(entries))
 
     def svg(self) -> str:
         """Return the SVG text."""
         legend = self._legend()
+        # `_legend` emits an empty group for each of its rows, so that they can be counted here.
         height = self._y(self._nodes - 1) + 52 + 22 * legend.count("<g class='legend-row'")
         parts = [
             f"<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 {WIDTH} {height}' "
@@ -196,6 +198,7 @@ class Diagram:
             self._axis(),
             *(self._shade(span) for span in self._spans),
             self._lines(),
+            # Reversed, so that the first kinds of the legend are drawn on top.
             *reversed([self._draw_arrows(kind, index % 4) for index, kind in enumerate(self._colours)]),
             self._draw_violation(),
             *(self._flag(entry) for entry in self._entries if entry.what == "term-started"),
@@ -208,6 +211,7 @@ class Diagram:
     # Coordinates
 
     def _make_scale(self, start: int, stop: int) -> TimeScale:
+        """Map times to x. Gaps between drawn moments that are long compared with the median latency become waits."""
         moments = {time for arrow in self._arrows for time in (arrow.sent, arrow.arrived)}
         moments |= {entry.time for entry in self._entries if entry.what in _DRAWN}
         if self._broken is not None and start <= self._broken.time <= stop:
@@ -226,6 +230,7 @@ class Diagram:
     # Parts
 
     def _defs(self) -> str:
+        """Define an arrowhead for each colour, and the hatching."""
         heads = "".join(
             f"<marker id='head-{colour[1:]}' viewBox='0 0 8 8' refX='7.4' refY='4' markerWidth='7' markerHeight='7' "
             f"markerUnits='userSpaceOnUse' orient='auto'><path d='M0 .8 8 4 0 7.2z' fill='{colour}'/></marker>"
@@ -270,7 +275,7 @@ class Diagram:
         """Return round times as ticks, or the ends of the waits if any are shortened."""
         if not self._scale.waits:
             step, unit, name = _tick_spacing(self._end - self._start)
-            first = -(-self._start // step) * step
+            first = -(-self._start // step) * step  # rounded up to a multiple of `step`
             return [(time, f"{time / unit:g} {name}") for time in range(first, self._end + 1, step)]
         ticks: list[tuple[int, str]] = []
         for time in (self._start, *(wait.end for wait in self._scale.waits)):
@@ -312,7 +317,7 @@ class Diagram:
     def _shade(self, span: _Span) -> str:
         x, y = self._x(span.start), self._y(span.node)
         width = max(2.0, round(self._x(span.end) - x, 1))
-        fill = self._sides.get(span.label, "url(#hatch)")
+        fill = self._tint_by_side.get(span.label, "url(#hatch)")
         body = f"<rect x='{x}' y='{y - 24}' width='{width}' height='48' rx='4' fill='{fill}'/>"
         # A line marks the span's start, because a short span is easily overlooked.
         began = f"<path d='M{x} {y - 24}v48' stroke='{_ALERT}' stroke-width='2'/>" if span.start >= self._start else ""
@@ -325,7 +330,7 @@ class Diagram:
             x1, y1, y2 = round(self._x(arrow.sent)), self._y(arrow.sender), self._y(arrow.receiver)
             name = f"<title>{escape(kind)} {self._name_of(arrow.sender)} to {self._name_of(arrow.receiver)}</title>"
             if arrow.lost:
-                line = f"M{x1} {y1}l12 {round((y2 - y1) * 0.3)}m-3-3l6 6m0-6l-6 6"
+                line = f"M{x1} {y1}l12 {round((y2 - y1) * 0.3)}m-3-3l6 6m0-6l-6 6"  # a short stub that ends in a cross
                 parts.append(f"<g marker-end='none'>{name}<path d='{line}'/></g>")
             else:
                 parts.append(f"<path d='M{x1} {y1}L{round(self._x(arrow.arrived))} {y2}'>{name}</path>")
@@ -341,7 +346,7 @@ class Diagram:
             f"term {entry.detail['term']}</text>"
         )
 
-    def _place_marks(self, rivals: Mapping[int, Sequence[str]]) -> list[_Mark]:
+    def _place_marks(self, ranked_blocks: Mapping[int, Sequence[str]]) -> list[_Mark]:
         """Return the marks of blocks, one per position: that of the greatest height, and of these the latest."""
         marks: dict[tuple[int, int], _Mark] = {}
         for entry in self._entries:
@@ -349,7 +354,7 @@ class Diagram:
             if entry.what not in _MARKED or not isinstance(height, int):
                 continue
             block, x = str(entry.detail["block"]), round(self._x(entry.time))
-            colour = _BLOCK_COLOURS[rivals[height].index(block) % len(_BLOCK_COLOURS)]
+            colour = _BLOCK_COLOURS[ranked_blocks[height].index(block) % len(_BLOCK_COLOURS)]
             mark = _Mark(entry.node, x, height, block, entry.what, colour)
             # Positions are buckets of 3 pixels on a node's line.
             before = marks.get((entry.node, x // 3), mark)
@@ -363,7 +368,7 @@ class Diagram:
         items = [(f"{kind} ({counts[kind]})", self._colours[kind], "arrow") for kind in self._colours]
         if any(arrow.lost for arrow in self._arrows):
             items.append(("lost", _FAINT, "cross"))
-        items += [(label, tint, "box") for label, tint in self._sides.items()]
+        items += [(label, tint, "box") for label, tint in self._tint_by_side.items()]
         items += [(what, "url(#hatch)", "box") for what in sorted({span.what for span in self._spans} - {"partition"})]
         marked = {mark.what for mark in self._marks}
         names = {"found": "mined block", "head": "new head", "final": "final"}
@@ -372,7 +377,7 @@ class Diagram:
             items.append(("other block of that height", _BLOCK_COLOURS[1], "head"))
         parts, x, y = ["<g class='legend-row'/>"], _RIGHT, self._y(self._nodes - 1) + 52
         for label, colour, shape in items:
-            width = 44 + round(6.6 * len(label))
+            width = 44 + round(6.6 * len(label))  # the symbol, and an estimate of the text's width
             if x + width > WIDTH - _RIGHT:
                 x, y = _RIGHT, y + 22
                 parts.append("<g class='legend-row'/>")
@@ -422,8 +427,8 @@ def _arrows(entries: Sequence[Entry]) -> list[_Arrow]:
 def _rank_blocks(entries: Sequence[Entry]) -> dict[int, list[str]]:
     """Return the blocks of each height: those that stayed adopted, then those never adopted, then reverted ones."""
     adopted, unadopted, reverted = range(3)
-    ranks: dict[int, dict[str, int]] = defaultdict(dict)
-    chains: dict[int, dict[int, str]] = defaultdict(dict)
+    ranks: dict[int, dict[str, int]] = defaultdict(dict)  # height -> block -> rank
+    chains: dict[int, dict[int, str]] = defaultdict(dict)  # node -> height -> block
     for entry in entries:
         height = entry.detail.get("height")
         if entry.what not in _MARKED or not isinstance(height, int):
@@ -449,7 +454,7 @@ def _spans(entries: Sequence[Entry], end: int, name_of: Callable[[int], str]) ->
     def close(what: str, node: int, until: int) -> None:
         began = open_since.pop((what, node), None)
         if began is not None:
-            side = began.detail.get("with", ())
+            side = began.detail.get("with", ())  # the nodes on this side of a partition
             members = " ".join(map(name_of, side)) if len(side) <= 8 else f"{name_of(min(side))} and others"
             label = f"{'one-way ' if began.detail.get('one_way') else ''}partition: {members}" if side else names[what]
             spans.append(_Span(names[what], node, began.time, until, label))
@@ -461,6 +466,7 @@ def _spans(entries: Sequence[Entry], end: int, name_of: Callable[[int], str]) ->
             close(start_event_of[entry.what], entry.node, entry.time)
     for what, node in list(open_since):
         close(what, node, end)
+    # Partitions come first, so that their tints do not cover the hatching.
     return sorted(spans, key=lambda span: (span.what != "partition", span.start, span.node))
 
 
@@ -476,7 +482,10 @@ def _choose_colours(arrows: Sequence[_Arrow]) -> dict[str, str]:
 
 
 def _tick_spacing(span: int) -> tuple[int, int, str]:
-    """Return (tick distance in ns, ns per displayed unit, unit name) for at most 10 ticks."""
+    """Return (tick distance in ns, ns per displayed unit, unit name) for at most 10 ticks.
+
+    The distance is 1, 2 or 5 times a power of ten.
+    """
     unit, name = (SECOND, "s") if span >= 2 * SECOND else (MILLISECOND, "ms") if span >= 20_000 else (MICROSECOND, "us")
     step = 1
     while span // step > 10:

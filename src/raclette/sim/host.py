@@ -6,7 +6,8 @@ requested meanwhile share the next one (group commit). A crash drops all held ef
 A node does no input or output: its host passes it events and carries out the *effects* that it returns
 (`node/host.py`). The effects of one event are an *emission*. A *frame* is an encoded message, and its *lane* is its
 priority class. The node's *gate* decodes and verifies (*opens*) a frame into a `Parcel`. To *seal* is to search for a
-proof of work. Times are in ns: `kernel.now` is the true virtual time, and `Host.now` the node's own clock.
+proof of work. The *kernel* is the world's event queue, and a *ticket* is the handle that cancels one of its events.
+Times are in ns: `kernel.now` is the true virtual time, and `Host.now` the node's own clock.
 """
 
 from collections import deque
@@ -158,7 +159,7 @@ class Host:
         self.ready_at = 0
         # Hashes of the transactions that this process has accepted from clients.
         self.promised: set[bytes] = set()
-        # The ends of `stand_still` and of `pause`.
+        # The ends of `stand_still` and of `pause`. Both hold back events; only the former also delays a running fsync.
         self.still_until = self._paused_until = 0
         # By name: (ticket of the kernel's event, virtual time at which it is due).
         self._timers: dict[str, tuple[Ticket, int]] = {}
@@ -203,7 +204,7 @@ class Host:
             self.happen(self._event_of(frame, self._world.open_frame(self.node, frame.payload)))
 
     def open(self, frame: Frame) -> Parcel | PeerFault | None:
-        """Open a queued frame at the gate; return None if its link is gone or the node defers it."""
+        """Open a frame that the CPU model has queued; return None if its link is gone or the node defers it."""
         link = self._world.network.link(frame.sender, frame.receiver)
         if not link.up or link.session != frame.session:
             return None
@@ -245,7 +246,7 @@ class Host:
         now = self._advance_clock()
         if world.cpu_per_event:
             self.ready_at = world.kernel.now + world.cpu_per_event
-        if event_class is None:
+        if event_class is None:  # a client's submission
             return self._submit(now, fields[0])
         if world.listeners and event_class is Delivered:
             peer, parcel = fields
@@ -283,7 +284,7 @@ class Host:
         self._monotonic_ns = now = now if now > wall_clock else wall_clock
         # Carry an odd nanosecond over to the next call. Otherwise a series of 1 ns timers would never advance the time.
         self._monotonic_updated_at += 2 * half_elapsed
-        if ClockSet.is_due(now - wall_clock, self._reported_lead):
+        if ClockSet.is_due(now - wall_clock, self._reported_lead):  # the lead has changed enough to report
             self._reported_lead = now - wall_clock
             self.carry_out(self.node.handle(ClockSet(now, now - wall_clock)))
         return now
@@ -358,7 +359,7 @@ class Host:
             if self._wake_ticket is not None:
                 self._world.kernel.cancel(self._wake_ticket)
                 self._wake_ticket = None
-            self.processor.adopt(waiting, self.ready_at)
+            self.processor.adopt(waiting, self.ready_at)  # it takes over the inbox
         return self.processor
 
     def plan_wake(self, time: int, action: Callable[[None], None]) -> Ticket:
@@ -414,6 +415,7 @@ class Host:
         return True
 
     def _finish_fsync(self, emission: int) -> None:
+        """Make the writes durable and release the held effects. During a standstill, wait for its end."""
         if self.still_until > self._world.kernel.now:
             self._fsync_ticket = self._schedule(self.still_until, Kind.SYNCED, emission, self._finish_fsync, emission)
             return
@@ -466,6 +468,7 @@ class Host:
         self.seals += 1
         world = self._world
         draw = draw64(world.seed, _STREAM_SEALING + self.index, self.seals)
+        # A search takes 2**256 / (target + 1) hashes on average.
         mean_ns = ((1 << 256) // (effect.target + 1)) * 1_000_000_000 // self.hash_power
         time = world.kernel.now + 1 + fixed_point.exponential(mean_ns, draw)
         content = int.from_bytes(effect.header.prehash[:8], "little")
@@ -490,13 +493,13 @@ class Host:
         self.alive = False
         self.crashes += 1
         timers = (ticket for ticket, _ in self._timers.values())
-        wake = self.processor.take_wake() if self.processor is not None else None
-        for ticket in (*timers, self._fsync_ticket, self._wake_ticket, wake, self._seal_ticket):
+        processor_ticket = self.processor.take_wake() if self.processor is not None else None
+        for ticket in (*timers, self._fsync_ticket, self._wake_ticket, processor_ticket, self._seal_ticket):
             if ticket is not None:
                 self._world.kernel.cancel(ticket)
         self._reset_volatile()
         if self.processor is not None:
-            self.processor.forget()
+            self.processor.forget()  # drops its queued work
 
     @contextmanager
     def changing_machine(self) -> Iterator[None]:
@@ -519,5 +522,6 @@ class Host:
         self.failed = False
 
     def _schedule(self, time: int, kind: Kind, content: int, action: Any, argument: Any) -> Ticket:
+        """Schedule `action(argument)`. `content` (64 bits) represents the event in the run's digest."""
         self._counter += 1
         return self._world.kernel.schedule(time, place(kind, self.index), self._counter, content, action, argument)

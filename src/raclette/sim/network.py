@@ -11,6 +11,9 @@ never disturbs the draws of another. A delay is drawn once for each period of ti
 
 A *frame* is one encoded message, and its *lane* is its priority class. A node's *uplink* is its sending port. The *live
 host* is what runs a node on real sockets. Nodes are numbers, and times are virtual ns.
+
+The *kernel* is the event queue. `schedule(time, where, counter, content, action, argument)` orders events by its first
+three arguments, where `place` makes the second. `content` represents the event in the *trace*, a hash of the run.
 """
 
 from collections import Counter, defaultdict, deque
@@ -139,7 +142,7 @@ class Link:
         self.queued = self.queued_at = self.busy_until = 0
 
     def is_busy(self, now: int) -> bool:
-        """Return whether the link is busy with a transfer."""
+        """Return whether a long frame is under way, its receiver is still behind, or frames have waited long."""
         is_receiving = self.busy_until > 0 and self.unreceived > BUSY_BYTES
         return self.up and (
             self.busy_until > now or is_receiving or (self.queued > 0 and self.queued_at + BUSY_NS < now)
@@ -210,6 +213,7 @@ class Network:
         self._rates = [port_rates(model, node) for node in range(nodes)]
         self._delay_period_ns = delay_period(model)
         self._has_constant_delay = type(model) is Lan and not model.jitter
+        # By (sender, receiver): the number of `block` calls in force, and the extra delay from `slow`.
         self._blocked: Counter[tuple[int, int]] = Counter()
         self._slowness: dict[tuple[int, int], int] = {}
         # Receiver -> the time until which its frames are lost.
@@ -351,6 +355,7 @@ class Network:
                     self._schedule_drain(sender, uplink)
 
     def _schedule_drain(self, node: int, uplink: _Uplink) -> None:
+        """Schedule `_drain_uplink` for when the socket buffer has room again."""
         uplink.turn += 1
         time = uplink.free_at - SOCKET_BUFFER_NS
         self._kernel.schedule(time, place(Kind.UPLINK, node), uplink.turn, 0, self._drain_uplink, (node, uplink.turn))
@@ -377,7 +382,7 @@ class Network:
             self._schedule_drain(node, uplink)
 
     def _transmit(self, uplink: _Uplink, link: Link, frame: Frame) -> None:
-        """Transmit `frame` after the earlier frames of its uplink."""
+        """Occupy the uplink with `frame` after its earlier frames, draw the delay, and schedule the arrival."""
         sender, receiver, payload, kind, _, _, _, _ = frame
         now = self._kernel.now
         start = now if now > uplink.free_at else uplink.free_at
@@ -385,6 +390,7 @@ class Network:
         if link.unreceived and link.unreceived + size > LANE_BYTES_MAX:
             self._lose(frame, "lane-full")
             return
+        # The frame's time at the sender, at the receiving port, and over the whole path if that is idle.
         sending_ns, port_ns, path_ns = transfer_times(size, *link.rates)
         uplink.free_at = start + sending_ns
         self.traffic.messages[kind] += 1
@@ -396,6 +402,7 @@ class Network:
         if self._blocked and self._blocked.get((sender, receiver), 0) > 0:
             self._lose(frame, "partition")
             return
+        # Frames of one period have the same index, and so share a delay.
         draw_index = 0 if self._has_constant_delay else delay_number(link.key, self._delay_period_ns, start, number)
         if draw_index != link.drawn:
             link.drawn, link.delay = (
@@ -443,7 +450,7 @@ class Network:
     def _schedule_arrival(self, link: Link, begin: int, due: int, port_ns: int, frame: Frame, number: int) -> None:
         """Queue `frame` for the receiving port from `begin` on. It arrives at `due`, or later if that port is busy."""
         sender, receiver, payload, _, _, _, content, _ = frame
-        if not port_ns:
+        if not port_ns:  # the download rate is unlimited
             self._kernel.schedule(due, link.where, number, content, self._arrive, frame)
             return
         link.unreceived += len(payload) + FRAME_OVERHEAD_BYTES
@@ -461,6 +468,7 @@ class Network:
             self._arrive(frame)
 
     def _plan_wake(self, node: int, downlink: _Downlink) -> None:
+        """Schedule a wake-up for an overdue frame that the port is serving, since its own event has passed."""
         time = downlink.port.late_finish(self._kernel.now)
         if time is not None and time != downlink.wake_at:
             downlink.wake_at = time

@@ -5,7 +5,7 @@ block, only the shortest few are kept in order.
 
 A *search* is a miner's work on one block; the time at which it succeeds is drawn when it starts. Queue entries are
 (virtual time in ns, code). The *code* (`relay_network.pack`) breaks ties: it packs the kind of event, the number of the
-timer's name (in the field "slot") and the node.
+timer's name (in the field "slot") and the node (in the field "receiver").
 """
 
 from array import array
@@ -72,7 +72,7 @@ class Timers:
         number, node = code >> SLOT_SHIFT & SLOT_MASK, code >> NODE_BITS & NODE_MASK
         name = ""
         queued = self._queued_at[number]
-        if queued[node] == time:
+        if queued[node] == time:  # otherwise an earlier entry has superseded this one
             due = self._due_at[number][node]
             queued[node] = 0
             if due == time:
@@ -92,7 +92,7 @@ class Timers:
     def _register(self, name: str) -> int:
         """Allocate the tables of a new timer name, and return its number."""
         self._names.append(name)
-        self._codes.append(pack(TIMER, len(self._codes), 0, 0))
+        self._codes.append(pack(TIMER, slot=len(self._codes), receiver=0, sender=0))
         self._due_at.append(array("q", [0]) * self._nodes)
         self._queued_at.append(array("q", [0]) * self._nodes)
         return self._numbers.setdefault(name, len(self._numbers))

@@ -114,18 +114,18 @@ class World:
         self.ideal_seal = make_seal(setup.seed)
         self.verifier: Verifier = verifier if verifier is not None else self.signatures
         self.kernel = Kernel()
-        self.pace = RunawayTimerCheck()
+        self.pace = RunawayTimerCheck()  # hosts report each timer that fires; it raises if one fires too often
         self.network = Network(self.kernel, setup.model, len(setup.graph), setup.seed, self._deliver)
         self.observers: list[Observer] = []
         self.listeners: list[Listener] = []
         # Called before a node's first event, also after each restart.
         self.on_boot: list[Callable[[World, Host], None]] = []
         self.watcher: Watcher | None = None
-        # Hook that may replace a frame on arrival; normally it returns the frame unchanged.
+        # Hook that returns the frames to deliver in place of an arriving one.
         self.tamper: Callable[[Frame], Sequence[Frame]] | None = None
         # Hook that returns the delay of a node's timer, from its name and the delay that the node asked for.
         self.timer_delay: Callable[[str, int], int] | None = None
-        # Subject of the current log entry: an arriving frame, or the header of a mined block.
+        # For the watcher: the arriving frame or the mined header that the current log entry is about.
         self.subject: Frame | Header | None = None
         self.hosts: list[Host] = []
         self._factory = factory
@@ -135,7 +135,7 @@ class World:
         self._banned_until: dict[tuple[int, int], int] = {}
         self._event_counter = 0
         for index in range(len(setup.graph)):
-            store = MemoryStore(crash_model=True)
+            store = MemoryStore(crash_model=True)  # tracks unsynced writes, so that a crash can lose them
             host = Host(self, index, factory(index, store), store)
             host.fsync = setup.fsync
             host.hash_power = setup.hash_power[index] if setup.hash_power else 0
@@ -147,7 +147,7 @@ class World:
         if len(self._index_by_id) != len(self.hosts):
             raise Misuse("two nodes of one world have the same id; put twins behind one host")
         for host in self.hosts:
-            self.plan(0, Kind.START, host.index, 0, self._start, host.index)
+            self.plan(0, Kind.START, host.index, content=0, action=self._start, argument=host.index)
         for a, neighbours in enumerate(setup.graph):
             for b in neighbours:
                 if a < b:
@@ -181,6 +181,7 @@ class World:
         self._send_event(index, (NodeStarted, ()))
 
     def _send_event(self, index: int, queued: QueuedEvent) -> None:
+        """Pass (event class, fields) to a running node, which handles it now or once it is no longer busy."""
         host = self.hosts[index]
         if host.alive:
             host.happen(queued)
@@ -249,7 +250,7 @@ class World:
     # Links
 
     def _plan_connect(self, time: int, a: int, b: int) -> None:
-        self.plan(time, Kind.LINK, a, b, self.connect, (a, b))
+        self.plan(time, Kind.LINK, node=a, content=b, action=self.connect, argument=(a, b))
 
     def connect(self, pair: tuple[int, int]) -> None:
         """Link two nodes, unless one is down, stopped or banned or the path is blocked. There is no retry."""
@@ -257,7 +258,7 @@ class World:
         network, now = self.network, self.kernel.now
         if network.is_up(a, b) or not (self.hosts[a].alive and self.hosts[b].alive):
             return
-        if max(self.hosts[a].still_until, self.hosts[b].still_until) > now:
+        if max(self.hosts[a].still_until, self.hosts[b].still_until) > now:  # one is frozen by `stand_still`
             return
         if (
             network.is_blocked(a, b)
@@ -350,11 +351,11 @@ class World:
         host.stops += 1  # faults can overlap, so each `crash` needs its own `restart`
         if not host.alive:
             return
-        unsynced = host.store.unsynced
+        unsynced = host.store.unsynced  # a number of batches
         if mode == "clean":
-            surviving_store = host.store.crash(unsynced)
+            surviving_store = host.store.crash(keep=unsynced)
         elif mode == "lose":
-            surviving_store = host.store.crash(0)
+            surviving_store = host.store.crash(keep=0)
         elif mode == "tear":
             # Each node and each of its crashes has a random stream of its own.
             surviving_store = host.store.crash(Random(self.seed, (_STREAM_CRASH + 16 * host.crashes) << 24 | index))
@@ -366,13 +367,13 @@ class World:
     def fail(self, host: Host, reason: str) -> None:
         """Stop a node after a failed write, keeping earlier writes. It restarts when the disk has room."""
         self.note(host.index, "failed", {"reason": reason})
-        self._end_process(host, host.store.crash(host.store.unsynced))
+        self._end_process(host, host.store.crash(keep=host.store.unsynced))
         host.failed = True
 
     def _end_process(self, host: Host, surviving_store: MemoryStore) -> None:
         """End the process, keep `surviving_store` as its disk, and disconnect its neighbours."""
         host.die()
-        surviving_store.full = host.disk_full > 0
+        surviving_store.full = host.disk_full > 0  # `disk_full` counts the `fill_disk` calls in force
         host.store = surviving_store
         self.network.clear_uplink(host.index)
         for peer in range(len(self.hosts)):

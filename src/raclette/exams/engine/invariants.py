@@ -106,7 +106,7 @@ def _run_question(
 
 
 def _run_with_crash(world: ExamWorld) -> None:
-    world.run(CRASH_EVENTS)
+    world.run(CRASH_EVENTS)  # starts the world, which `run_actions` continues
     world.crash(0)
     world.submit(b"during the outage")
     world.run_actions(CRASH_EVENTS)
@@ -121,7 +121,7 @@ def _run_with_adversary(adapter: Adapter, world: ExamWorld) -> bool:
     liar = world[weights.index(min(weights))]
     others = [replica for replica in world.instances if replica is not liar]
     world.liars.add(liar.number)
-    world.boot()
+    world.boot()  # creates the engines without starting them
     adversary, retort_count, can_lie = adapter.make_adversary(liar, random), 0, False
 
     def replace_with_lies(sender: Replica, message: Message) -> Mapping[int, Sequence[Message]] | None:
@@ -143,6 +143,6 @@ def _run_with_adversary(adapter: Adapter, world: ExamWorld) -> bool:
                 retort_count += 1
                 world.tell(liar, random.choice(others), retort)
 
-    world.twist, world.overhear = replace_with_lies, overhear
+    world.twist, world.overhear = replace_with_lies, overhear  # hooks for what liars send and receive
     world.run(ADVERSARY_EVENTS)
     return can_lie or retort_count > 0

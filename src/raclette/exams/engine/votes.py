@@ -46,7 +46,7 @@ def _check_ballot(message: Message, ballot: VoteInfo) -> None:
     hash(ballot.place)  # raises TypeError unless a host can use it as a key
     if ballot.author not in {claim.author for claim in message.claims()}:
         fail_requirement(f"{message.kind}: a vote's author has signed it")
-    acts_at = ballot.acts_at
+    acts_at = ballot.acts_at  # the vote counts at which the engine reacts
     if not acts_at or acts_at[0] < 1 or any(a >= b for a, b in pairwise(acts_at)):
         fail_requirement(
             f"{message.kind}: the counts at which the engine acts are ascending and at least 1, not {acts_at}"
@@ -64,6 +64,7 @@ def check_gathering(exam: ExamWorld, replica: RecordedReplica) -> None:
     if not isinstance(engine, CountsVotes):
         return
     events = gathered(engine, [step.event for step in replica.history])
+    # `feed` passes an event to the engine, applies the effects to the chain, and returns them.
     effects = [effect for event in events for effect in feed(engine, chain, event)]
     if _summarise(engine, effects) != _summarise(engine, replica.effects()):
         fail_requirement("votes handed over together have the effects that they have one by one")

@@ -41,7 +41,7 @@ from raclette.sim.simulate import Simulation
 
 # Size of a gossiped transaction; blocks carry its short id.
 ITEM_BYTES = 250
-BLOCK_ITEMS = GAS_LIMIT_DEFAULT // GAS_PER_TRANSACTION
+BLOCK_ITEMS = GAS_LIMIT_DEFAULT // GAS_PER_TRANSACTION  # transactions in a full block
 # An assumption: the transactions per second that one core validates and executes. It is a round number near what
 # `raclette lab bench live` finds on a server.
 CPU_RATE_LIMIT = 5_000
@@ -57,8 +57,8 @@ UPLINK_RESERVE = 0.04
 # A latency is steady if it grows by no more than the first factor within a run (`steady.growth`). A load is over the
 # limit if it still grows by the second factor in the longest run.
 STEADY_GROWTH, OVERLOAD_GROWTH = 1.04, 1.25
-# A latency above this multiple of the idle one indicates a queue. It may grow too slowly to show in a short run, so the
-# run is extended.
+# A latency above this multiple of the idle one indicates a queue. The queue may grow too slowly to show in a short run,
+# so the run is extended.
 QUEUEING_FACTOR = 1.75
 # Fraction of the offered rate that the throughput must reach in a run that was extended twice or more.
 SUSTAINED_FRACTION = 0.95
@@ -111,6 +111,7 @@ class Place:
 
     def spare_bits_per_s(self, speed: float) -> float:
         """Return the bits per second left of an uplink after gossiping `speed` transactions per second."""
+        # Each transaction goes to all other replicas, and all uplinks share that traffic equally.
         return self.mbit_s * 1e6 - speed * 8 * ITEM_BYTES * (self.nodes - 1) / self.nodes
 
     @property
@@ -266,7 +267,7 @@ class Outcome:
 class Trial:
     """A protocol in a place, to be run with several loads, and with the user's `rate` if that is not 0."""
 
-    comparison: Comparison
+    comparison: Comparison  # the settings that all protocols share
     protocol: str
     place: Place
     rate: int = 0
@@ -312,7 +313,7 @@ class Trial:
             block_items=BLOCK_ITEMS,
             pace=pace,
             seed=self.comparison.first_seed,
-            kernel="reference",
+            kernel="reference",  # the plain Python simulator, not the compiled one
             deadline=WORK_START + portions * pace + self._deadline,
         )
         # With finality by depth, block i is final when block i + depth is adopted. `settled[0]` is when the first node
@@ -344,20 +345,22 @@ class Trial:
             return Curve(self.protocol, self.place, why=why)
         rate_limit = min(burst.speed or self.place.peak_rate, self.place.peak_rate)
         burst_duration, _ = burst.ends[-1]
-        duration_ns = schedule.span * fmean(idle.waits) or burst_duration
+        duration_ns = (schedule.span * fmean(idle.waits)) or burst_duration
         # In a shorter run, a single pause would look like an overload.
         duration_ns = max(duration_ns, burst.longest_pause / (1 - schedule.carried))
         pace = round(MINED_BLOCKS * block_ns if by_depth else duration_ns) // PORTIONS
-        loads, sustained = [self._curve_point(idle)], 0.0
+        idle_load = self._curve_point(idle)
+        loads, sustained = [idle_load], 0.0
         # The first load is the processor's limit, if that is lower than the schedule's.
-        for fraction in (
+        fractions = (
             MINED_LOAD_FRACTIONS
             if by_depth
             else (min(schedule.parts[0], CPU_RATE_LIMIT / rate_limit), *schedule.parts[1:])
-        ):
-            load = self._measure_steady(fraction * rate_limit, pace, loads[0])
+        )
+        for fraction in fractions:
+            load = self._measure_steady(fraction * rate_limit, pace, idle_load)
             if load is None:
-                loads += self._bisect(sustained, fraction, rate_limit, pace, loads[0])
+                loads += self._bisect(sustained, fraction, rate_limit, pace, idle_load)
                 break
             loads.append(load)
             sustained = fraction
@@ -367,7 +370,7 @@ class Trial:
         is_possible = self.rate <= (
             curve.peak_rate if by_depth else min(self.place.peak_rate, curve.peak_rate + LOAD_RESOLUTION * rate_limit)
         )
-        return replace(curve, asked=self._measure_user_rate(pace, loads[0])) if self.rate and is_possible else curve
+        return replace(curve, asked=self._measure_user_rate(pace, idle_load)) if self.rate and is_possible else curve
 
     def _measure_user_rate(self, pace: int, idle: Load) -> Load | None:
         """Run the user's rate, on whole nodes if that is affordable; return None if it is not sustained."""
@@ -376,6 +379,7 @@ class Trial:
             USER_RUN_TRANSACTIONS, ceil(rate * max(USER_RUN_SECONDS, USER_RUN_LATENCIES * idle.latency_ms / 1_000))
         )
         if self.by_depth or nodes > WHOLE_NODES_MAX or nodes * count > EXECUTIONS_MAX:
+            # Run only engines. A portion has a whole number of transactions, so adjust the pace to keep the rate.
             items = max(1, round(rate * pace / SECOND))
             return self._measure_steady(rate, items * SECOND // rate, idle)
         config = SimConfig(
@@ -386,6 +390,7 @@ class Trial:
             parameters=self.parameters,
             workload=Workload(count=count, interval=SECOND // rate),
         )
+        # Depth 0 means finality by certificate, for which `load_end` is unused.
         _, record = run_until_final(Simulation(config, record=True), depth=0, load_end=0)
         transaction_times = measures.confirmations(record, depth=0)
         waits = [(final - start) / MILLISECOND for start, final in transaction_times if final != NEVER]
@@ -418,7 +423,8 @@ class Trial:
             outcome = self.run(length * PORTIONS, items, pace)
             if outcome is None or outcome.count < length * PORTIONS * items:
                 return None
-            if outcome.speed < (SUSTAINED_FRACTION if length > lengths[1] else schedule.carried) * outcome.offered_rate:
+            required_fraction = SUSTAINED_FRACTION if length > lengths[1] else schedule.carried
+            if outcome.speed < required_fraction * outcome.offered_rate:
                 return None
             load, latency_growth = self._curve_point(outcome), growth(outcome.waits)
             if length < lengths[-2] and load.latency_ms > QUEUEING_FACTOR * idle.latency_ms:
@@ -448,6 +454,7 @@ class Trial:
             equivocation_row.timeout_ms,
             equivocation_row.timeout_parameter,
             place=place,
+            # The shortest of the runs that ended while transactions still waited.
             virtual_s=min(
                 (row.virtual_s or 0 for row in (crash_row, equivocation_row) if not row.recovered), default=None
             ),
@@ -465,6 +472,7 @@ def _idle_pace(burst: Outcome) -> int:
 
 
 def _load_of(speed: float, waits_ms: Sequence[float], seconds: float) -> Load:
+    """Return a point with the mean wait after the warm-up, and its confidence interval."""
     estimate = steady_mean(waits_ms)
     low, high = (max(0.0, estimate.low), estimate.high) if estimate.has_interval else (None, None)
     return Load(speed, estimate.value, low, high, seconds)
@@ -502,7 +510,7 @@ def measure_all(
     code = measured_code(comparison.protocols, [comparison.ledger])
     longest_first = sorted(tasks, key=lambda task: -task[0].place.nodes)
     for (trial, has_faulty_leader), result in each_run(code, _run_task, longest_first, jobs):
-        if isinstance(result, Died):
+        if isinstance(result, Died):  # its worker process died
             result = _failure_result(trial, has_faulty_leader, str(result))
         results.append(result)
         progress(result)

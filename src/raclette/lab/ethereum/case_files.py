@@ -61,7 +61,7 @@ def _cases_in(path: Path) -> Iterator[Case]:
 def run(task: Task) -> Report:
     """Run the cases of one file."""
     if task.fence:
-        fence(task.fence)
+        fence(task.fence)  # applies to this whole process from now on
     if task.machine == "native":
         enable_compiled_functions()  # also test the compiled trie; runs of the plain machine test the Python one
     make_machine, began = machine_called(task.machine), time.process_time()

@@ -49,7 +49,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 def _rows_for_load(settings: Settings, load: float) -> list[Row]:
     """Mine at one load, and compare growth, stale rate and fork rate with their formulas."""
     blocks, seed, point = settings.whole("blocks"), settings.seed, {"load": load}
-    grown = mine_tree(point_seed(seed, load), _STREAM, load, blocks, ghost=False)
+    grown = mine_tree(point_seed(seed, load), _STREAM, load, blocks, ghost=False)  # longest chain, not GHOST
     share, theory, error = grown.height / blocks, growth(load), growth_error(load, blocks)
     fork_rate = 1 - exp(-load)
     rows = []
@@ -89,7 +89,7 @@ def _rows_for_load(settings: Settings, load: float) -> list[Row]:
 
 
 def _figure(rows: list[Row]) -> Figure:
-    curve = [10 ** (i / 20) for i in range(-60, 21)]
+    curve = [10 ** (i / 20) for i in range(-60, 21)]  # loads from 0.001 to 10
     return Figure(
         "chain-growth",
         "The longest chain under load",

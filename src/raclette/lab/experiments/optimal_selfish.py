@@ -61,7 +61,8 @@ def execute(best: "Attack", blocks: int, seed: int) -> tuple[float, StandardErro
     from raclette.lab.experiments.jit.draws import stream_key, threshold
 
     actions = {"adopt": race.ADOPT, "override": race.OVERRIDE, "match": race.MATCH}
-    # The action by (whether the attacker can tie or has tied, attacker's blocks, honest blocks).
+    # The action by (fork, attacker's blocks, honest blocks). As in the paper, a fork is ACTIVE if the attacker has tied
+    # (*matched*), RELEVANT if the last block is honest so that it may match, and otherwise IRRELEVANT.
     table = np.full((3, best.depth + 1, best.depth + 1), race.WAIT, np.int8)
     for state in best.policy:
         fork = race.ACTIVE if state.split else race.RELEVANT if state.last == "honest" else race.IRRELEVANT
@@ -99,6 +100,7 @@ def _revenue_rows(settings: Settings, search: "Search", alpha: float, gamma: flo
     from raclette.lab.attack.paper_models import SapirshteinRaces
     from raclette.lab.attack.search import Search
 
+    # `best.revenue` is a lower bound of the optimum, and `best.bound` an upper one. No threshold is computed here.
     best = search.attack(alpha, settings.whole("top"), threshold=False)
     point, seed, blocks = {"alpha": alpha, "gamma": gamma}, settings.seed, settings.whole("blocks")
     gap = best.bound - best.revenue

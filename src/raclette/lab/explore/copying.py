@@ -51,7 +51,7 @@ def is_frozen(kind: type) -> bool:
 
 
 def is_immutable_type(kind: type) -> bool:
-    """Return whether all objects of a type are immutable."""
+    """Return whether all objects of a type are immutable. For a tuple, that depends on its items."""
     if is_frozen(kind) and kind.__module__.startswith(TRUSTED):
         return True
     return issubclass(kind, (*_ATOMIC_TYPES, Enum, Immutable)) and not issubclass(kind, tuple)
@@ -195,7 +195,7 @@ class Copier:
         items = [self._copy(item, memo) for item in value]
         if all(map(_is, items, value)):
             return value
-        clone = memo[id(value)] = tuple.__new__(type(value), items)
+        clone = memo[id(value)] = tuple.__new__(type(value), items)  # also builds a named tuple from a list
         return clone
 
     def _attribute_copier(self, slots: tuple[str, ...]) -> _CopyFunction:

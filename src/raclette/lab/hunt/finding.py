@@ -62,8 +62,8 @@ def read_replay(path: Path, protocol: str) -> Replay:
     if not isinstance(values, dict) or values.get("format") != FORMAT:
         raise ConfigError(f"{path}: not a replay file of format {FORMAT}; use a {REPLAY} that a hunt has written")
     if values.get("tactic") == "forks" and isinstance(values.get("schedule"), dict):
-        # A schedule of `forks` names only message kinds, so it fits every protocol that has them. Its seed matters
-        # little.
+        # A schedule of the tactic `forks` names only message kinds, so it fits every protocol that has those kinds.
+        # Its seed matters little, and may be omitted.
         values["schedule"] = {"seed": 0, **values["schedule"], "protocol": protocol}
     elif values.get("protocol") != protocol:
         raise ConfigError(f"{path}: protocol: this is a run of {values.get('protocol')!r}, not of {protocol!r}")
@@ -139,9 +139,9 @@ def transcript(schedule: Schedule, outcome: Outcome, entries: Sequence[Entry], h
 
 def diagram(schedule: Schedule, outcome: Outcome, entries: Sequence[Entry]) -> str:
     """Return an SVG of the events before the first violation; empty if there is nothing to draw."""
-    if not entries or schedule.places > NODES_MAX:
+    if not entries or schedule.places > NODES_MAX:  # `places` counts the nodes, each of which gets a line
         return ""
-    timed = [breach for breach in outcome.breaches if breach.time >= 0]
+    timed = [breach for breach in outcome.breaches if breach.time >= 0]  # -1 means that it has no time
     # The diagram shows the time around the earliest violation, or else the end of the run.
     first = min(timed, key=lambda breach: breach.time, default=None)
     start, end = around(entries, entries[-1].time if first is None else first.time)

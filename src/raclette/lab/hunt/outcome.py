@@ -60,7 +60,7 @@ class Outcome:
     """Result of one seed's run.
 
     `happened` counts events for coverage ("view-changes", "forks", "liar:twins"...). `reached` names the situations
-    and lemmas reached, if measured. `digest` covers all events and is the same on every machine.
+    and lemmas (steps of the safety proof) reached, if measured. `digest` hashes all events, alike on every machine.
     """
 
     seed: int
@@ -74,7 +74,7 @@ class Outcome:
     story: tuple[str, ...] = field(default=(), compare=False, repr=False)
     # The schedule's steps that could not happen, each with the reason, where the tactic can tell.
     unplayed: tuple[str, ...] = field(default=(), compare=False, repr=False)
-    # Whether each of the schedule's parts happened; empty if the tactic cannot tell.
+    # Whether each of `Schedule.parts`, the pieces that shrinking may remove, happened; empty if the tactic cannot tell.
     played: tuple[bool, ...] = field(default=(), compare=False, repr=False)
     # The number of unplayed steps whose stored message or block does not decode.
     undecodable: int = field(default=0, compare=False, repr=False)

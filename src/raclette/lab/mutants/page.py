@@ -42,7 +42,7 @@ def measured_in(page: str) -> dict[tuple[str, str], dict[str, str]]:
     columns: list[str] = []
     for line in page.splitlines():
         cells = [cell.strip() for cell in line.strip().strip("|").split("|")]
-        if cells[0] == COLUMNS[0]:
+        if cells[0] == COLUMNS[0]:  # the table's heading
             columns = cells
         elif line.startswith("| ") and len(cells) == len(columns):
             row = dict(zip(columns, cells, strict=True))
@@ -73,7 +73,7 @@ def _planted_rows(measured: Mapping[tuple[str, str], Mapping[str, str]]) -> Iter
         cells = [result.get(key, NOT_MEASURED) for key in MEASURED]
         if mutant.no_effect:
             cells = [NO_EFFECT, mutant.no_effect]
-        elif mutant.test and not cells[1].isdecimal():  # no seed is known to show the bug
+        elif mutant.test and not cells[MEASURED.index("seed")].isdecimal():  # no seed is known to show the bug
             cells = [BY_TEST, mutant.test]
         yield [mutant.protocol, mutant.id, *bug, *cells]
 

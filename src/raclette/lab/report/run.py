@@ -150,6 +150,7 @@ def _cards(runs: Sequence[Run], summaries: Mapping[str, Mapping[str, Any]], metr
     kind = "mined" if declaration_of(record.protocol).final_by_work else "voted"
     if record.fidelity == "instant":
         kind = "double spends" if "success-rate" in summaries else "race"
+    # Evidence of misbehaviour gets a card only if there are liars.
     defaults = [name for name in _DEFAULT_CARDS[kind] if name != "evidence" or record.liars]
     chosen = [name for name in metrics or defaults if name in summaries]
     for name in chosen if metrics else chosen[:CARDS_MAX]:
@@ -191,7 +192,7 @@ def _add_violations(document: Document, runs: Sequence[Run]) -> None:
             violation["detail"],
         )
         for run in broken[:RUNS_SHOWN]
-        for violation in first_violations_per_checker(run.report["violations"])[0]
+        for violation in first_violations_per_checker(run.report["violations"])[0]  # [1] counts the omitted ones
     ]
     with document.folded("What broke, when and where"):
         document.table(("seed", "what broke", "at", "where", "how"), rows)

@@ -5,7 +5,8 @@ work runs on the block relay of `sim.relay`; voting protocols run on `sim.engine
 random choices of one seed made, such as its faults and its *liars* (Byzantine nodes).
 
 A run returns a *report* of totals and violations, and a *record* with the timeline of its blocks. Both have the same
-form as for whole nodes, but lack transaction latencies. Times are virtual nanoseconds.
+form as for whole nodes, but lack transaction latencies. Times are virtual nanoseconds. A scenario's `kernel` selects
+the plain Python simulator or the compiled one.
 """
 
 from collections.abc import Mapping, Sequence
@@ -61,7 +62,7 @@ def check_engine_scenario(resolved: Resolved) -> None:
     if resolved.liars:
         raise ScenarioError("liars", 'engine fidelity has no liars; set fidelity = "full", or remove [[liars]]')
     for key in ("stake", "machine", "ledger"):
-        if key in scenario.model_fields_set:
+        if key in scenario.model_fields_set:  # the keys that the scenario sets explicitly
             raise ScenarioError(key, 'does not apply at engine fidelity; remove it, or set fidelity = "full"')
     _check_keys(scenario.stop, "stop", ("blocks", "warm_up") if uses_mining else ("blocks", "limit", "warm_up"))
     if not scenario.stop.blocks and scenario.warm_up.blocks >= BLOCKS_DEFAULT:
@@ -125,7 +126,7 @@ def run_engines(resolved: Resolved) -> tuple[SimReport, RunRecord]:
     """Run the scenario at engine fidelity. Raises ScenarioError."""
     config = to_config(resolved)
     report, record = (_run_relay if find_protocol(config.protocol).seals else _run_votes)(resolved, config)
-    record.warm_up = resolved.scenario.warm_up.end(record)
+    record.warm_up = resolved.scenario.warm_up.end(record)  # the time at which the warm-up ends
     return report, record
 
 
@@ -195,12 +196,13 @@ def _make_relay_network(resolved: Resolved, config: SimConfig) -> RelayNetwork:
     model = make_model(config.network, config.nodes, config.seed)
     block_bytes = scenario.workload.block_bytes
     network = scenario.network
-    # These two settings together select the model of the simulator SimBlock. There a node sends a block only when its
-    # previous one has arrived (`stop_and_wait`), and requests a block again while it is under way (`eager_retry`).
+    # Blocks that occupy only their sender's port and are announced before they are sent select SimBlock's model. There
+    # a node sends a block only when its previous one has arrived (`stop_and_wait`), and requests a block again while it
+    # is under way (`eager_retry`).
     is_simblock = network.ports == "sender" and network.relay == "announced"
     options = _fault_options(resolved, graph)
     options |= {"ports": network.ports, "relay": network.relay, "eager_retry": is_simblock}
-    if isinstance(model, Regions) and not model.table.fixed:
+    if isinstance(model, Regions) and not model.table.fixed:  # latencies are drawn at random
         return regional(graph, model, block_bytes, config.seed, stop_and_wait=is_simblock, **options)
     if isinstance(model, Lan) and not model.jitter:
         transmit_ns = block_bytes * 8 * SECOND // model.bits_per_s if model.bits_per_s else 0
@@ -252,6 +254,7 @@ def _hash_rates(resolved: Resolved) -> list[Rate]:
 
 
 def _run_relay(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRecord]:
+    """Run a proof-of-work scenario."""
     parameters = {"difficulty_rule": default_difficulty_rule(config.parameters), **config.parameters}
     if "block_interval_s" not in parameters:
         parameters = {"block_interval_s": INTERVAL_S, "half_life_s": HALF_LIFE_S} | parameters
@@ -370,7 +373,7 @@ def _make_voters(resolved: Resolved, config: SimConfig) -> EnginesRun:
             observers=config.observers,
             parameters=config.parameters,
             network=make_model(config.network, config.nodes, config.seed),
-            degree=config.degree if config.topology == "regular" else 0,
+            degree=config.degree if config.topology == "regular" else 0,  # 0 links all nodes directly
             blocks=blocks,
             items=batch_size,
             block_items=0,  # the default block size: one batch
@@ -383,7 +386,7 @@ def _make_voters(resolved: Resolved, config: SimConfig) -> EnginesRun:
             item_bytes=TRANSACTION_BYTES,
             loss_ppm=0,
             duplicate_ppm=0,
-            wrap=None,
+            wrap=None,  # no engine is replaced by a Byzantine one
         )
     except ConfigError as error:
         path, _, message = str(error).partition(": ")
@@ -464,7 +467,8 @@ def _votes_record(result: EnginesReport, config: SimConfig, power: Sequence[int]
         record.heads += [HeadChange(time, rank, index, removed=0) for rank, time in enumerate(decision.settled)]
         record.finals += [Finality(time, rank, index) for rank, time in enumerate(decision.settled)]
     # Every running node has settled on each decision, so the last ranks are those of crashed nodes.
-    record.down = list(range(min((len(each.settled) for each in result.decisions), default=config.nodes), config.nodes))
+    running = min((len(decision.settled) for decision in result.decisions), default=config.nodes)
+    record.down = list(range(running, config.nodes))
     record.heads.sort()
     record.finals.sort()
     return record

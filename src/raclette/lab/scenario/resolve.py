@@ -158,6 +158,7 @@ def _empty_shares(
     for index, fault in enumerate(scenario.faults):
         if (path := f"faults[{index}]") not in planned:
             empty[path] = fault.nodes
+    # A `Portion` selects nodes by a share of the voting power, and not by count or name.
     return {f"{path}.nodes": int(choice) for path, choice in empty.items() if isinstance(choice, Portion)}
 
 
@@ -215,7 +216,7 @@ def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list
         path = f"liars[{index}]"
         if group.power is not None and not uses_mining:
             raise ScenarioError(f"{path}.power", f"does not apply to {scenario.protocol.name!r}, which has no mining")
-        is_explicit = isinstance(group.nodes, (tuple, str))
+        is_explicit = isinstance(group.nodes, (tuple, str))  # node numbers or a name, as opposed to a count or share
         eligible = range(scenario.nodes) if is_explicit else [node for node in range(voters) if node not in taken]
         random = Random(seed, STREAM_LIARS << 32 | index)  # a separate stream for each group
         nodes = choose(

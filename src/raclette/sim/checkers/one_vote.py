@@ -94,7 +94,7 @@ class OneVote(Base):
                 detail: EthereumTransaction = transaction.detail
                 if detail.to == POLL_ADDRESS and (receipts is None or receipts[index].succeeded):
                     action = decode_action(detail.data, transaction.sender)
-                    if isinstance(action, Action):
+                    if isinstance(action, Action):  # actions of elections with encrypted ballots are not recounted
                         recount.take(transaction.sender, action)
         return [*recount.faults, *self._check_tallies(view, head, recount)]
 

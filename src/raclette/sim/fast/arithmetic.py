@@ -2,7 +2,8 @@
 
 The results equal those of `primitives.randomness` and `sim.fixed_point` (the *reference*) bit for bit. Those use
 Python's unbounded integers. Here a product of three numbers takes three 64-bit words, and a wide dividend needs long
-division. Compiled code never mixes signed and unsigned numbers, hence the casts.
+division. Compiled code never mixes signed and unsigned numbers, hence the casts. A helper without `@compiled` is
+compiled with its callers.
 
 Fixed-point numbers have `FRACTION` (48) binary places. Throughout, `u` is a uniform 64-bit draw and `table` the result
 of `tables()`. A *search* is a miner's search for a nonce, whose duration is drawn.
@@ -21,7 +22,7 @@ from raclette.sim.relay_network import DELAY_MAX_NS, GOLDEN, NEVER, STREAM_SEAL
 U64 = np.uint64
 Words = npt.NDArray[Any]
 
-_GOLDEN, _STREAM_SEAL = U64(GOLDEN), U64(STREAM_SEAL + 1)
+_GOLDEN, _STREAM_SEAL = U64(GOLDEN), U64(STREAM_SEAL + 1)  # `draw64` adds 1 to both stream and counter
 _MIX1, _MIX2 = U64(0xBF58476D1CE4E5B9), U64(0x94D049BB133111EB)
 _U0, _U1, _U27, _U30, _U31, _U32, _U64 = (U64(n) for n in (0, 1, 27, 30, 31, 32, 64))
 _NEVER = U64(NEVER)
@@ -70,9 +71,9 @@ def draw(key: Number, counter: Number) -> Number:
 def _wide_product(a: Number, b: Number) -> tuple[Number, Number]:
     """Return the high and low word of a product."""
     a1, a0, b1, b0 = a >> _U32, a & _LOW_32_BITS, b >> _U32, b & _LOW_32_BITS
-    low, middle, other = a0 * b0, a1 * b0, a0 * b1
-    carry = ((low >> _U32) + (middle & _LOW_32_BITS) + (other & _LOW_32_BITS)) >> _U32
-    return a1 * b1 + (middle >> _U32) + (other >> _U32) + carry, a * b
+    low, cross1, cross2 = a0 * b0, a1 * b0, a0 * b1
+    carry = ((low >> _U32) + (cross1 & _LOW_32_BITS) + (cross2 & _LOW_32_BITS)) >> _U32
+    return a1 * b1 + (cross1 >> _U32) + (cross2 >> _U32) + carry, a * b
 
 
 @compiled

@@ -1,7 +1,7 @@
 """Process faults: crashes, joins, restores, moves, old machines, pauses, slow processors and churn.
 
 Each class implements `contract.Fault` for the simulator: it begins at `at` and ends after `lasting` (virtual ns).
-`on_processes` says whether it can also be applied to real processes. Nodes are named by their index.
+`on_processes` says whether it can also be applied to real processes. `involved` has the indexes of its nodes.
 
 A validator's *voting record* is its stored votes, which keep it from contradicting itself. A node that knows it has
 lost them stops signing, until a validator change *renews* it or its operator *waives* that protection (spec/terms.md).
@@ -115,7 +115,7 @@ class Restore:
             store.write(Batch(*((table, key, value) for table, key, value in rows if belongs(table, key))))
         mark_lost(store, self.random)
         store.sync()
-        with host.changing_machine():
+        with host.changing_machine():  # on exit, `host.store` is that of the machine that now runs
             host.machines.append(store)
         world.note(self.node, "restore", {"wiped": self.wipe})
 
@@ -273,7 +273,7 @@ class SlowProcessor:
     at: int
     node: int
     lasting: int
-    times: int
+    times: int  # multiplies the CPU costs of `sim.processor`
 
     @property
     def involved(self) -> tuple[int, ...]:

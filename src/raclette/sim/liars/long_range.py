@@ -55,21 +55,21 @@ class LongRange(Pooled):
             return []
         self._lagging_peers.add(peer)
         tip = branch[-1].header
-        claim = Status(
-            tip.hash, tip.number + self._forged_count, CLAIMED_WORK_FACTOR * self.node.sync.weight, finalized=0
-        )
+        weight = CLAIMED_WORK_FACTOR * self.node.sync.weight
+        claim = Status(tip.hash, height=tip.number + self._forged_count, weight=weight, finalized=0)
         return [Transmit((peer,), Lane.CONSENSUS, encode_status(claim), "status")]
 
     def _serve_headers(self, peer: bytes, branch: list[Block], request: GetHeaders) -> Transmit | None:
         """Answer from the secret branch; return None if the locator shares no block with it."""
         history = [block.header for block in branch]
+        # The locator lists hashes that the peer has. The block on which the branch begins also counts as shared.
         if not branch or not {branch[0].parent_hash, *(header.hash for header in history)} & set(request.locator):
             return None
         while len(history) < len(branch) + self._forged_count:
             history.append(_child_without_work(history[-1]))
         indexes = {header.hash: index for index, header in enumerate(history)}
         start = max((indexes[known] + 1 for known in request.locator if known in indexes), default=0)
-        # Mined blocks have no certificates.
+        # An item is (header, certificate), and mined blocks have no certificate. `request.request` is the request's id.
         items = tuple((header, b"") for header in history[start : start + request.count])
         return Transmit((peer,), Lane.BLOCKS, encode_headers(Headers(request.request, items)), "headers")
 

@@ -5,6 +5,7 @@
 To *ask* is to compare an engine's behaviour with the specification. A `Case` is one committee with its parameters,
 which `case.read` has in parsed form. A *seat* is a unit of voting weight, and `weights` are the seats of each member. A
 *turn* is one leader's view or round, and `turns` lists the leaders of one rotation. A *world* is a simulated network.
+`expect(what, actual, expected)` reports a difference. `case.complete` is the case's parameters with its validators.
 """
 
 from abc import ABC, abstractmethod
@@ -40,7 +41,7 @@ TIMEOUT_TEST_NODES = 4
 SEATS_MAX, TIMEOUT_MS = 16, 100
 # Turn length assumed for an unknown protocol with default parameters.
 DEFAULT_TURN_MS = 2_000
-_SEAT_PARAMETERS = ("weights", "alternate")
+_SEAT_PARAMETERS = ("weights", "alternate")  # `alternate` spreads a member's turns over the rotation
 # A placeholder for the signature of a message that a dialect makes.
 UNSIGNED = Claim(bytes(32), bytes(32), bytes(SIGNATURE_BYTES))
 
@@ -48,7 +49,7 @@ UNSIGNED = Claim(bytes(32), bytes(32), bytes(SIGNATURE_BYTES))
 class Dialect(ABC):
     """The messages and certificates of one leader-based protocol, for `ask_in_dialect`."""
 
-    first_round: int
+    first_round: int  # the number of the protocol's first turn
     # Parameters that make a turn last about `TIMEOUT_MS`.
     timing: Mapping[str, Any]
     # Kinds of messages without which no leader makes progress.
@@ -135,9 +136,9 @@ def _check_timeout_recovery(case: Case, dialect: Dialect, weights: Sequence[int]
         return  # a replica that is a quorum alone never times out
     parameters = {**case.complete, **dialect.timing}
     world = EngineWorld(case.factory(), parameters, case.ids, seed=case.seed, checkers=[dialect.patience()])
-    world.wire = False
+    world.wire = False  # pass messages as objects, which is faster than encoding them
     world.start()
-    world.withhold(*dialect.lost)
+    world.withhold(*dialect.lost)  # until `heal`
     world.submit(b"lost")
     world.run_for(8 * TIMEOUT_MS)
     world.heal()
@@ -158,18 +159,18 @@ def ask(case: Case) -> None:
         default_case = replace(
             case, parameters={name: case.parameters[name] for name in _SEAT_PARAMETERS if name in case.parameters}
         )
-        slots = slots_of(case.protocol)
+        slots = slots_of(case.protocol)  # the measured timing if rounds follow the clock, else None
         _check_progress(default_case, {}, weights, max(DEFAULT_TURN_MS, slots.unit_ms if slots else 0))
 
 
 def _check_committee_numbers(case: Case, engine: Any, weights: Sequence[int]) -> None:
     """Check the engine's validators, seats, tolerated faults and quorum, and that genesis has no reward."""
-    seats, status, model = sum(weights), engine.status(), type(case.read)
+    seats, status, parameter_class = sum(weights), engine.status(), type(case.read)
     expect("validators", list(engine.validators()), case.ids)
     if "quorum" in status:  # optional for custom engines
         expect("seats", status["seats"], seats)
-        expect("faults borne", status["faults"], faults_under(model, seats))
-        expect("seats of a quorum", status["quorum"], quorum_under(model, seats))
+        expect("faults borne", status["faults"], faults_under(parameter_class, seats))
+        expect("seats of a quorum", status["quorum"], quorum_under(parameter_class, seats))
     expect("what genesis earns", engine.reward(0), 0)
 
 
@@ -179,6 +180,7 @@ def _check_leaders(case: Case, engine: Any, dialect: Dialect, turns: Sequence[in
     header = _child(GENESIS, EPOCH_S)
     for turn in (*range(dialect.first_round, min(3 * len(turns), 64)), distant_turn):
         proposal = dialect.proposal(dialect.header(header, case.ids[0], turn), turn)
+        # Decoding derives whose signature the proposal needs, which shows whom the engine takes for the leader.
         author = engine.decode(engine.encode(proposal)).claims()[0].author
         expect(f"who leads turn {turn}", case.ids.index(author), turns[turn % len(turns)])
 
@@ -188,11 +190,11 @@ def _check_certificates(case: Case, engine: Any, dialect: Dialect, weights: Sequ
     header = dialect.header(_child(GENESIS, EPOCH_S), case.ids[0], 1)
     quorum = quorum_of(sum(weights))
     for signers in _subsets(weights, random):
-        enough = sum(weights[number] for number in signers) >= quorum
+        is_quorum = sum(weights[number] for number in signers) >= quorum
         expect(
             f"a certificate by {signers} of seats {list(weights)}",
             _signers(case, engine, header, dialect.certificate(engine, _votes(signers), ())),
-            [case.ids[number] for number in signers] if enough else None,
+            [case.ids[number] for number in signers] if is_quorum else None,
         )
     with_non_member = _votes((*range(case.nodes), case.nodes))
     expect(
@@ -213,7 +215,7 @@ def _votes(signers: Sequence[int]) -> tuple[tuple[int, bytes], ...]:
 
 
 def _signers(case: Case, engine: Any, header: Header, certificate: bytes) -> list[bytes] | None:
-    """Return the signers of a valid certificate; None if it is invalid."""
+    """Return the signers of a well-formed certificate, without verifying signatures; None if it is invalid."""
     try:
         return [claim.author for claim in engine.check_certificate(header, certificate)]
     except InvalidCertificate:
@@ -248,7 +250,7 @@ def _check_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[in
     A timestamp before the parent's is refused. One that is over `clock_drift_s` ahead of the clock is too early, unless
     it equals the parent's.
     """
-    drift, now = case.read.clock_drift_s, EPOCH_S + random.below(1_000)
+    drift, now = case.read.clock_drift_s, EPOCH_S + random.below(1_000)  # seconds
     parent_time = now + random.choice((-5, 0, drift, drift + 7))
     parent_turn = random.between(1, 5)
     parent = dialect.header(Header(bytes(32), random.between(1, 5), parent_time), case.ids[0], parent_turn)
@@ -257,7 +259,7 @@ def _check_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[in
     clock_ns = now * SECOND + random.below(SECOND)
 
     def verdict_on(header: Header) -> str:
-        return verdict(engine, header, parent, lambda block_hash: None, clock_ns)
+        return verdict(engine, header, parent, lookup=lambda block_hash: None, now=clock_ns)
 
     for time in {parent_time - 1, parent_time, parent_time + 1, now + drift, now + drift + 1}:
         expected = REFUSED if time < parent_time else TAKEN if time == parent_time or time <= now + drift else EARLY
@@ -294,8 +296,8 @@ def _check_timeout_joining(case: Case, dialect: Dialect, weights: Sequence[int],
 def _check_progress(case: Case, timing: Mapping[str, Any], weights: Sequence[int], timeout_ms: int) -> None:
     """Check that enough seats decide without the others, and that less than a quorum never does.
 
-    In a built-in protocol a quorum is enough. Another protocol may need several live leaders in a row, so it must
-    decide only if no more seats are offline than it tolerates.
+    In a built-in protocol a quorum is enough. Another protocol (`may_be_clocked`) may need several live leaders in a
+    row, so it must decide only if no more seats are offline than it tolerates.
     """
     subsets = [chosen for count in range(1, case.nodes + 1) for chosen in combinations(range(case.nodes), count)]
     seats = {chosen: sum(weights[number] for number in chosen) for chosen in subsets}
@@ -309,7 +311,7 @@ def _check_progress(case: Case, timing: Mapping[str, Any], weights: Sequence[int
     )
     for alive, must_decide in ((enough, True), (too_few, False)):
         if alive:
-            # A group that must not decide is watched for two leaders' turns.
+            # Allow four timeouts a turn. Wait for a rotation and four turns, or two turns if nothing may be decided.
             wait_ms = (sum(weights) + 4 if must_decide else 2) * 4 * timeout_ms
             decided = _decides(case, timing, alive, wait_ms)
             expect(f"do {alive} of seats {list(weights)} decide", decided, must_decide)
@@ -319,7 +321,7 @@ def _decides(case: Case, timing: Mapping[str, Any], alive: Sequence[int], ms: in
     """Return whether a block becomes final within `ms` with only the replicas in `alive` running."""
     parameters = {**case.complete, **timing}
     world = EngineWorld(case.factory(), parameters, case.ids, seed=case.seed, checkers=lemma_checkers(case.protocol))
-    world.wire = False
+    world.wire = False  # messages are not encoded
     world.start()
     for place in range(case.nodes):
         if place not in alive:

@@ -26,6 +26,7 @@ from raclette.primitives.randomness import Random
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.replica import FINAL, WORD
 
+# Independent random streams of one seed, so that the draws for one purpose do not shift those for another.
 _STREAM_SWARM, _STREAM_TWINS, _STREAM_FEW = 101, 102, 127
 _STREAM_AIM = 108
 _STREAM_PLANS = 152
@@ -76,6 +77,7 @@ class SwarmBuilder:
         self.adapter = adapter
         self.random = random = Random(seed, _STREAM_SWARM)
         self.features = [name for name in FEATURES if random.chance(3 if name == "lies" else 2, 4)]
+        # `fitted_size` adjusts a size for protocols that do not need exactly four replicas to tolerate a fault.
         self.nodes = fitted_size(adapter.protocol, _mostly_small(adapter, seed, random.choice(COMMITTEE_SIZES)))
         size_random = Random(seed, _STREAM_FEW)
         if size_random.chance(1, FEW_ONE_IN):
@@ -105,6 +107,7 @@ class SwarmBuilder:
 
     @property
     def places(self) -> int:
+        """The number of instances. Replicas come first, then the twins' second instances, then observers."""
         return self.nodes + len(self.twins) + self.observers
 
     def draw_subset(self) -> tuple[int, ...]:
@@ -117,7 +120,7 @@ class SwarmBuilder:
         return tuple(place for place in range(self.places) if place not in receivers)
 
     def groups(self) -> tuple[int, ...]:
-        """Draw a partition: two groups, sometimes three, or one isolated place."""
+        """Draw a partition as each place's group number: two groups, sometimes three, or one isolated place."""
         random = self.random
         if random.chance(1, 3):
             alone = random.below(self.places)
@@ -132,7 +135,7 @@ class SwarmBuilder:
     def draw(self, seed: int) -> EngineSchedule:
         random = self.random
         for _ in range(random.between(2, PHASES_MAX)):
-            length = max(1, self.unit * random.choice((20, 50, 100, 100, 150, 300)) // 100)
+            length = max(1, self.unit * random.choice((20, 50, 100, 100, 150, 300)) // 100)  # 20 to 300 % of a unit
             self.add_faults(length)
             self.add_load(length)
             self.now += length
@@ -162,7 +165,7 @@ class SwarmBuilder:
         random = self.random
         for _ in range(random.between(1, SUBMITS_MAX)):
             narrow = "narrow-clients" in self.features and random.chance(1, 2)
-            to = self.draw_subset() or (random.below(self.places),) if narrow else tuple(range(self.places))
+            to = (self.draw_subset() or (random.below(self.places),)) if narrow else tuple(range(self.places))
             self.steps.append(Submit(self.now + random.below(length), self.submitted, to))
             self.submitted += 1
 
@@ -269,12 +272,9 @@ def _draw_message_faults(builder: SwarmBuilder, length: int) -> list[Step]:
     steps: list[Step] = []
     for _ in range(random.between(1, 6) if builder.places > 1 else 0):
         sender, receiver = random.sample(range(builder.places), 2)
-        kind, nth = random.choice(builder.adapter.kinds), random.below(4)
-        steps.append(
-            MessageFault(
-                sender, receiver, kind, nth, random.choice(("lost", "twice", "late")), 1 + random.below(length)
-            )
-        )
+        kind, nth = random.choice(builder.adapter.kinds), random.below(4)  # the nth of that kind on the link
+        fate = random.choice(("lost", "twice", "late"))
+        steps.append(MessageFault(sender, receiver, kind, nth, fate, ms=1 + random.below(length)))
     return steps
 
 
@@ -333,6 +333,7 @@ def _with_targeted_crashes(steps: Sequence[Step], random: Random) -> Iterator[St
 def draw_twins(adapter: Adapter, seed: int) -> EngineSchedule:
     """Draw the twins scenario of this seed; its only faults are twins and per-round partitions."""
     random = Random(seed, _STREAM_TWINS)
+    # `varied_size` is `fitted_size`, except that it sometimes tries another size for a custom protocol.
     nodes = varied_size(adapter.protocol, seed, _mostly_small(adapter, seed, random.choice((4, 4, 4, 5, 7))))
     parameters: dict[str, Any] = adapter.draw_parameters(random)
     unit = adapter.unit_ms(parameters)
@@ -340,10 +341,10 @@ def draw_twins(adapter: Adapter, seed: int) -> EngineSchedule:
     places = nodes + len(twins)
     rounds = random.between(2, ROUNDS_MAX)
     steps: list[Step] = []
-    for number in range(rounds):
+    for round_number in range(rounds):
         groups = tuple(random.below(random.choice((2, 2, 3))) for _ in range(places))
         if random.chance(5, 6):
-            steps.append(RoundCut(number, groups))
+            steps.append(RoundCut(round_number, groups))
     duration = rounds * unit * random.choice((1, 2, 3))
     for number in range(random.between(2, 8)):
         to = range(places) if random.chance(1, 2) else random.sample(range(places), random.between(1, places))

@@ -101,7 +101,7 @@ class Clients:
         transaction = self._simulation.decode(raw)
         self.payments[transaction.hash] = Payment(number, node, len(raw), self._world.kernel.now)
         self._world.submit(node, transaction)
-        if transaction.hash not in self._world.hosts[node].promised:  # the node has refused it
+        if transaction.hash not in self._world.hosts[node].promised:  # the hashes that the node has accepted
             del self.payments[transaction.hash]
             return
         self._next_nonces[sender] += 1
@@ -137,6 +137,7 @@ class Clients:
             self._final_heights[host.index] = notice.header.number
 
     def _confirm_block(self, host: Host, header: Header) -> None:
+        """Record the block's payments as confirmed at this node, and schedule the next payment of a chain of them."""
         block, episode = view_of(host).block(header.hash), self._episode
         for payment in filter(None, map(self.payments.get, block.transaction_hashes if block else ())):
             if host.index not in payment.confirmed_at:

@@ -53,7 +53,7 @@ class PromiseTrial:
         narrow_gas_limit = moving_base_fee = False
         self._fixture = fixture = fixture_of(DEFAULT_LEDGER, narrow_gas_limit, moving_base_fee)
         self._limits = MempoolLimits(count_max=random.choice((2, 2, 3, _LARGE_CAPACITY)))
-        self._builder = builder_of(fixture, ChainLimits())
+        self._builder = builder_of(fixture, ChainLimits())  # builds blocks on a chain of its own
         self._node = NodeSubject(fixture, ChainLimits(), self._limits, MemoryStore())
         self._payments = [_payments(fixture.genesis.chain_id, tenant) for tenant in range(_TENANTS)]
         self._promised: set[bytes] = set()
@@ -108,7 +108,7 @@ class PromiseTrial:
     def _sweep_and_check(self) -> None:
         """Let the node try a proposal and sweep; then each funded promise must be executed, or pooled if it fits."""
         node, head = self._node, self._branch[-1]
-        node.chain.build(head.header, self._plan(head))
+        node.chain.build(head.header, self._plan(head))  # only its effect on the mempool matters
         for _ in range(_SWEEPS):
             node.sweep()
         executed = {raw for block in self._branch for raw in block.transactions}

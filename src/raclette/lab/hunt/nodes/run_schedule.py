@@ -19,7 +19,7 @@ from raclette.sim.simulate import SimReport, Simulation
 from raclette.sim.upkeep import running_nodes
 from raclette.sim.world import World
 
-# Events from its start after which a run with a violation is ended: ten times those of an ordinary run.
+# A run with a violation is ended once it has had this many events, ten times those of an ordinary run.
 FAILED_RUN_EVENTS_MAX = 40_000
 
 
@@ -47,16 +47,19 @@ class ForkCounter:
 
 
 def play(schedule: NodeSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule in the simulator."""
+    """Run the schedule in the simulator. `tactic` labels the outcome, and `sink` receives the event log."""
+    # This is a `Simulation` whose honest engines raise the scheduled exceptions, if there are any.
     simulation = FailingEngines(schedule.config, schedule.errors, sink)
+    # `PenaltyWatch` reports a breach if a peer is penalised in a run that gives no reason for it.
     counter, penalties = ForkCounter(), PenaltyWatch(schedule.config)
     simulation.world.observers += counter, penalties
     report = _run(simulation)
-    counter.counts.update(simulation.upkeep.counts)
+    counter.counts.update(simulation.upkeep.counts)  # maintenance of the nodes' databases
+    # `chain.first` is a node's lowest unpruned height.
     counter.counts["pruned-blocks"] = sum(node.chain.first for _, node in running_nodes(simulation.world))
     counter.counts["engine-errors"] = simulation.raised.total()
-    counter.counts["resets"] = len(simulation.resets.made)
-    counter.counts.update(simulation.usage.counts)
+    counter.counts["resets"] = len(simulation.resets.made)  # operators replaced the validators without a vote
+    counter.counts.update(simulation.usage.counts)  # the answers that simulated clients got
     counter.counts.update(EXCUSED + reason for reason in simulation.excuses)
     breaches = tuple(
         Breach(violation["checker"], violation["detail"], violation["time_ms"] * MILLISECOND, violation["node"])
@@ -72,7 +75,7 @@ def _run(simulation: Simulation) -> SimReport:
     for _ in simulation.steps():
         if simulation.world.kernel.events > FAILED_RUN_EVENTS_MAX:
             violated = (checker.name for checker in simulation.checkers if checker.violations)
-            if not all(map(is_omitted, violated)):
+            if not all(map(is_omitted, violated)):  # ignore invariants that this hunt leaves out
                 return simulation.report()
     return simulation.finish()
 
@@ -85,11 +88,11 @@ def _happened(schedule: NodeSchedule, report: SimReport, counter: ForkCounter) -
     counts["new-views"] = report.messages.get("new-view", 0)
     counts["evidence"] = report.evidence
     counts["crashes"] = report.crashes
-    counts["lost"] = sum(report.lost.values())
-    counts["accusations"] = sum(report.misbehaved.values())
+    counts["lost"] = sum(report.lost.values())  # frames
+    counts["accusations"] = sum(report.misbehaved.values())  # invalid frames from peers
     counts["validator-changes"] = len(config.changes)
     counts["blocks"] = report.height
-    counts["tricks"] = config.workload.mischief
+    counts["tricks"] = config.workload.mischief  # misbehaving clients
     counts["liars"] = len(config.liars)
     counts["events"] = report.events
     for spec in config.liars.values():

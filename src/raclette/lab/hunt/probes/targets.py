@@ -4,6 +4,10 @@ A *lemma* is a step of the protocol's safety proof, written as a check of each *
 these proposals from a Byzantine leader to a copy of an honest replica, the *victim*, which must not vote for them. A
 *kind* is a message class. A `BlockWord` proposes a new block; a leader's other words may propose an earlier one again.
 A word's *proofs* are the fields that justify it, such as quorums.
+
+The `Forger` makes the liars' messages: `draw_proofs` draws the proofs, `fit_scalars` adds the other fields as an honest
+replica might, and `draft` builds the unsigned word. Its `knowledge.model` describes the roles of the protocol's kinds.
+`ODDS` has the tuning constants of all draws.
 """
 
 from collections.abc import Hashable, Iterator
@@ -28,9 +32,9 @@ class Target(NamedTuple):
     kinds: list[Kind]
     # The hash that the proposal's proofs should name: that of a new block's parent, or of an earlier block itself.
     subject: bytes
-    # Targets of the same case test much the same, so a frequent case gets fewer attempts. A higher weight gives more.
+    # Targets with an equal `case` test much the same thing, so a frequent case gets fewer attempts.
     case: Hashable
-    weight: int
+    weight: int  # a higher weight gives more attempts
 
 
 def targets_of(forger: Forger, round: int) -> Iterator[Target]:
@@ -38,16 +42,18 @@ def targets_of(forger: Forger, round: int) -> Iterator[Target]:
     victim, model, final = forger.victim, forger.knowledge.model, forger.victim.final
     if not model.vote_kinds or victim.round > round:
         return
-    vote_kind = model.vote_kinds[0]
+    vote_kind = model.vote_kinds[0]  # the first voting phase
+    # The latest proposals of earlier rounds that lie above the victim's final block.
     earlier = [block.header for block in forger.knowledge.proposed if victim.round_of(block.header) < round]
     earlier = [header for header in earlier[-_BLOCKS_MAX:] if header.number > final.number]
     quorums_since_final = sum(
         victim.round_of(final) < quorum.word.round < round for quorum in forger.quorums(vote_kind)
     )
     # Try a new block on the final block and on each earlier proposal, and then the earlier proposals themselves.
-    for header in (*(forger.block(round, parent.hash).header for parent in (final, *earlier)), *earlier):
+    new_headers = [forger.block(round, parent.hash).header for parent in (final, *earlier)]
+    for header in (*new_headers, *earlier):
         is_new, extends_final = header not in earlier, header.parent_hash == final.hash
-        leader_kinds = [kind for kind in victim.messages if model.is_leader_kind(kind)]
+        leader_kinds = [kind for kind in victim.messages if model.is_leader_kind(kind)]  # `messages` lists all kinds
         kinds = [kind for kind in leader_kinds if issubclass(kind, BlockWord) == is_new]
         if kinds and (broken_lemmas := _lemmas_broken_by_vote(forger, vote_kind, round, header)):
             subject = header.parent_hash if is_new else header.hash
@@ -68,14 +74,15 @@ def _lemmas_broken_by_vote(forger: Forger, kind: Kind, round: int, header: Heade
         )
     except CannotForge:
         return []
+    # Judge an unsigned vote on a copy of the lemma checker, so that the real history stays unchanged.
     lemmas = forger.network.lemmas.copy()
-    history = lemmas.history_of(forger.network[0])
+    history = lemmas.history_of(forger.network[0])  # shared by all replicas
     history.add_header(header)
     return lemmas.broken_by(kind(**fields, claim=Claim(forger.victim.node_id, digest=b"", signature=b"")), history)
 
 
 def _field_naming_block(kind: Kind, header: Header) -> Fields:
-    """Return the field by which a message of this kind names the block; empty if it has no such field."""
+    """Return {field name: header or hash} by which this kind names the block; empty if it has no such field."""
     name = block_field(kind)
     return {name: header if shapes_of(kind)[name].base is Header else header.hash} if name else {}
 
@@ -85,9 +92,10 @@ def proposal_of(target: Target, forger: Forger, round: int) -> Word:
     random = forger.random
     kind = random.choice(target.kinds)
     examples = forger.sent_messages(kind, round)
+    # Start from a recent real message of this kind, or else from fresh proofs.
     is_copy = examples and random.percent(ODDS.copied_proposal_percent)
     fields = fields_of(random.recent(examples)) if is_copy else forger.draw_proofs(kind, round)
     word: Word = forger.draft(kind, forger.fit_scalars(kind, fields | _field_naming_block(kind, target.header)))
-    for _ in range(random.pick(ODDS.proposal_flaws)):
+    for _ in range(random.pick(ODDS.proposal_flaws)):  # a weighted draw of the number of flaws
         word = with_flaw(forger, word, round, spared=block_field(kind))
     return word

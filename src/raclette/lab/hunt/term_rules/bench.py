@@ -105,7 +105,13 @@ class Bench:
         self._protocol = find_protocol(adapter.protocol)
         weights = tuple(founders.values())
         parameters = adapter.parameters({**drawn, "weights": list(weights)}, list(founders))
-        record = TermRecord(0, ZERO_HASH, tuple(founders), weights, encode_parameters(parameters))
+        record = TermRecord(
+            number=0,
+            previous=ZERO_HASH,
+            validators=tuple(founders),
+            weights=weights,
+            settings=encode_parameters(parameters),
+        )
         # Term 0, as the specification defines it.
         self.first_term = SpecTerm(record, GENESIS, CHAIN_ID, self._protocol.parameters)
         self.chain = LightChain(CHAIN_ID, GENESIS)
@@ -142,7 +148,7 @@ class Bench:
         self.inner_events, self.built = [], []
         effects = self.engine.handle(event)
         for effect in effects:
-            if isinstance(effect, Persist):
+            if isinstance(effect, Persist):  # a value of None deletes the key
                 self.records.pop(effect.key, None)
                 self.records.update({} if effect.value is None else {effect.key: effect.value})
             elif isinstance(effect, SetTimer):
@@ -159,7 +165,7 @@ class Bench:
         return self.handle(TimerFired(self.now, name))
 
     def require(self, holds: object, fault: str) -> None:
-        """Report `fault` unless the condition holds."""
+        """Raise Violation with `fault`, unless the condition holds or the run leaves this invariant out."""
         if not holds:
             Violation(self._invariant, f"after {self.step}: {fault}", node=0).report()
 

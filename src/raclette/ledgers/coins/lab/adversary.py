@@ -128,7 +128,7 @@ def other_chain(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
         other_chain_id,
         [genesis_coin_of(accounts.key)],
         [Output(SAMPLE_BALANCE, lock_to(accounts.other.address))],
-        [[accounts.key]],
+        [[accounts.key]],  # the signing keys of each input
     )
     return [Attempt(0, 0, raw, lawful=False)]
 

@@ -119,6 +119,7 @@ class ElectionState:
 
 def _is_line(text: str, bytes_max: int, every_script: bool) -> bool:
     """Return whether `text` is one non-empty line of at most `bytes_max` bytes. A joiner needs `every_script`."""
+    # The second range has Unicode's line and paragraph separators, and controls of the text's direction.
     has_controls = any(ord(char) < 32 or 0x2028 <= ord(char) <= 0x202E for char in text)
     return 1 <= len(text.encode()) <= bytes_max and not has_controls and (every_script or _JOINER not in text)
 
@@ -130,13 +131,16 @@ def commitment_of(chain: int, name: str, voter: bytes, choice: int) -> str:
 
 
 class PollModel(Accounts):
-    """Reference model of `poll`."""
+    """Reference model of `poll`.
+
+    It inherits `balances`, `nonces`, the current `block`, the validator `registers`, and the orders drawn (`sent`).
+    """
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         rules = setting.parameters
         self.keeps_failed = bool(rules.get("keepFailed"))  # blocks include failed actions, which use their nonces
-        self.every_script = bool(rules.get("everyScript"))
+        self.every_script = bool(rules.get("everyScript"))  # texts may have the joiners that some scripts need
         self.has_times = rules.get("rules", 1) >= 3  # this version of the rules allows timed elections
         self.time = 0  # the chain's time: the greatest block timestamp so far
         funded = [address(index) for index in range(ACCOUNTS) if text_of(index) in setting.alloc]
@@ -162,19 +166,20 @@ class PollModel(Accounts):
         to, gas = bytes.fromhex(order.to), intrinsic_gas_of(order)
         if to == ROLL:
             try:
-                node_entered(order.payload, order.sender, self.setting.chain)
+                node_entered(order.payload, order.sender, self.setting.chain)  # only validates the data
             except ValueError:
                 return None
             gas += GAS_ENTRY
         elif to == POLL and self._is_action(order.action):
             kind = order.action[0]
             gas += GAS_ELECTION * (kind in OPENINGS)
-            gas += GAS_VOTER * len(order.action[-1]) if kind in (*OPENINGS, ENROL) else GAS_BALLOT
+            gas += GAS_VOTER * len(order.action[-1]) if kind in (*OPENINGS, ENROL) else GAS_BALLOT  # [-1]: voters
         else:
             return None
         return Reading(order.sender, order.nonce, fee=0, gas=gas) if gas <= order.gas <= self.gas_limit else None
 
     def _is_action(self, action: tuple[Any, ...]) -> bool:
+        """Return whether an action is well-formed, whatever the state."""
         if not action or len(action) != _ACTION_LENGTHS.get(action[0]):
             return False
         kind, name, *rest = action
@@ -190,7 +195,9 @@ class PollModel(Accounts):
             return (kind == OPEN or self.has_times) and election.is_valid(every_script=self.every_script)
         # A commitment or salt has 32 bytes, which are 66 characters as 0x-hex.
         if kind == COMMIT:
-            return len(rest[0]) == 66
+            (commitment,) = rest
+            return len(commitment) == 66
+        # A vote has (choice), and a reveal (choice, salt).
         return kind == ENROL or (rest[0] < 2**32 and (kind == VOTE or len(rest[1]) == 66))
 
     def _obstacle(self, order: Order) -> str | None:
@@ -203,15 +210,16 @@ class PollModel(Accounts):
         if kind in OPENINGS:
             if sender not in self.organisers:
                 return _UNAUTHORISED
-            closes = rest[3]
+            _question, _choices, _opens, closes, _reveals, _voters = rest
             return _OTHER_FAILURE if election is not None or (kind == OPEN and closes <= height) else None
         if election is None:
             return _NOT_A_VOTER
         if kind == ENROL:
             if sender != election.organiser:
                 return _UNAUTHORISED
-            known = any(bytes.fromhex(voter[2:]) in election.ballots for voter in rest[0])
-            return _OTHER_FAILURE if known or self._has_voting_ended(election) else None
+            (voters,) = rest
+            is_any_enrolled = any(bytes.fromhex(voter[2:]) in election.ballots for voter in voters)
+            return _OTHER_FAILURE if is_any_enrolled or self._has_voting_ended(election) else None
         if sender not in election.ballots:
             return _NOT_A_VOTER
         return None if self._is_valid_ballot(order, election) else _OTHER_FAILURE
@@ -237,7 +245,7 @@ class PollModel(Accounts):
             is_right_kind
             and status == "enrolled"
             and phase == "voting"
-            and (kind == COMMIT or rest[0] < len(election.choices))
+            and (kind == COMMIT or rest[0] < len(election.choices))  # a vote's choice must exist
         )
 
     def admit(self, sent: Sent) -> Standing | None:
@@ -288,17 +296,18 @@ class PollModel(Accounts):
             self.elections[name].ballots |= voters
         else:
             status = {VOTE: "cast", COMMIT: "committed", REVEAL: "revealed"}[kind]
-            self.elections[name].ballots[order.sender] = status, rest[0]
+            self.elections[name].ballots[order.sender] = status, rest[0]  # the choice or the commitment
         return Done(succeeded=True, gas=sent.reading.gas)
 
     def answers(self) -> Iterator[Answer]:
         yield from super().answers()
-        yield Answer("elections", (), list(self.elections))
+        yield Answer("elections", (), list(self.elections))  # (query, arguments, expected result)
         yield Answer("tally", ("nobody-opened-this",), None)
         for election in self.elections.values():
             yield from self._answers_of(election)
 
     def _answers_of(self, election: ElectionState) -> Iterator[Answer]:
+        """Yield the expected answers about one election. Queries report the phase of the next block."""
         height, name = self.block.number, election.name
         common: dict[str, Any] = {"id": name, "question": election.question, "choices": list(election.choices)}
         common |= {"secret": election.reveals > 0, "height": height, "phase": election.phase(height + 1, self.time)}
@@ -313,7 +322,7 @@ class PollModel(Accounts):
             times |= {"time": self.time, "closes_at": times["closes"], "reveals_at": times["reveals"]}
             # For a timed election, these two keys hold heights that are estimated at one block per second.
             for key, end in (("closes", election.closes), ("reveals", election.reveals)):
-                times[key] = times[key] and height + 1 + max(end, self.time) - self.time
+                times[key] = times[key] and (height + 1 + max(end, self.time) - self.time)  # None stays None
         yield Answer("election", (name,), common | times)
         counts, is_final = election.counts, common["phase"] == "closed"
         cast = sum(status != "enrolled" for status, _ in election.ballots.values())
@@ -332,7 +341,7 @@ class PollModel(Accounts):
             yield Answer("ballot", (name, address(index)), ballot if status else None)
 
     def records(self) -> Mapping[bytes, bytes | None]:
-        """Return the expected state records, including the height."""
+        """Return the expected state records, including the height under the ledger's `HEIGHT_KEY`."""
         return {**super().records(), b"\x0cheight": self.block.number.to_bytes(8)}
 
     @classmethod
@@ -340,7 +349,7 @@ class PollModel(Accounts):
         alloc: dict[str, Any] = {}
         for index in range(random.between(0, ACCOUNTS)):
             alloc[text_of(index)] = {"balance": str(near(random, 0, 1, 10**18, SUPPLY_MAX if index == 0 else 3))}
-        draw_entries(random, alloc)
+        draw_entries(random, alloc)  # registers names or nodes for some accounts
         accounts = [text_of(index) for index in range(ACCOUNTS)]
         rules: dict[str, Any] = {
             "elections": [_draw_genesis_election(random, name, accounts) for name in some(random, "ab")]
@@ -390,8 +399,8 @@ class PollModel(Accounts):
             known = election.ballots if random.chance(3, 4) else ()
             return _draw_signer(random, eligible), (ENROL, election.name, _draw_voters(random, known))
         is_late = self._has_voting_ended(election)
-        wanted = "committed" if election.reveals and is_late else "enrolled"
-        eligible = [index for index in accounts if election.ballots.get(address(index), ("", 0))[0] == wanted]
+        wanted_status = "committed" if election.reveals and is_late else "enrolled"
+        eligible = [index for index in accounts if election.ballots.get(address(index), ("", 0))[0] == wanted_status]
         signer = _draw_signer(random, eligible)
         kind = random.choice((VOTE, COMMIT, REVEAL))
         if random.chance(9, 10):
@@ -406,6 +415,7 @@ class PollModel(Accounts):
             return VOTE, name, choice
         if kind == COMMIT:
             return COMMIT, name, commitment_of(self.setting.chain, name, address(signer), choice)
+        # A reveal usually names the choice to which the signer has committed.
         _, commitment = election.ballots.get(address(signer), ("", None))
         for index in range(len(election.choices)):
             if commitment == commitment_of(self.setting.chain, name, address(signer), index) and random.chance(5, 6):
@@ -425,6 +435,7 @@ class PollModel(Accounts):
                     ("x", "x"),
                     ("é" * 32, "x"),
                     ("é" * 32 + "x", "x"),
+                    # The numbers 0 to 31, spelt with the letters a to j as digits.
                     tuple(
                         str(index).translate({ord("0") + digit: ord("a") + digit for digit in range(10)})
                         for index in range(32)

@@ -75,7 +75,7 @@ def pseudonym(number: int) -> bytes:
 
 
 def pseudonyms_of(roll: Iterable[Member]) -> list[bytes]:
-    """Return the liars' pseudonyms on a roll."""
+    """Return the liars' pseudonyms on a roll. A pseudonym's second byte is its number."""
     return [member.node_id for member in roll if member.node_id == pseudonym(member.node_id[1])]
 
 
@@ -84,7 +84,7 @@ _fraction = lru_cache(maxsize=16)(Fraction)
 
 
 def quorum_of(world: EngineWorld) -> Fraction:
-    """Return the chain's quorum."""
+    """Return the chain's quorum, as a share of the weight."""
     return _fraction(world.parameters["quorum"])
 
 

@@ -9,6 +9,10 @@ A replica's `place` is its index in the simulation. HYB-n are rules of spec/hybr
   `mix_hash` is the election in charge of the next block, which differs from the day's own only at the day's end.
 - Members sign an *entry* for each log block. Signatures of a third of the seats (more than f) are its *proof*.
 - Snail blocks *record* proofs. A day whose end is not recorded in time is *cut*: its members must stop signing.
+
+A `Committee` is a day, elected by the snail block `snail_hash` at the height `elected`. A branch's `stable` is its
+newest stable ancestor, and its `end_of(day)` is None while that day is still *open*. The simulator calls a checker's
+`after` for each event, `said` for each message sent, and `finalized` for each final block.
 """
 
 from collections.abc import Sequence, Set
@@ -98,20 +102,22 @@ class Certificates(invariants.Certificates):
         day = self._reference.head_of(replica.engine, replica.world.parameters).day(day_number(header))
         if day is None:
             raise Violation("certificates", f"{what} is of a day that was never elected", replica.number)
-        entry = Entry(day.number, header.number, header.hash, header.mix_hash != day.snail_hash, day.snail_hash)
+        ends_day = header.mix_hash != day.snail_hash
+        entry = Entry(day.number, header.number, header.hash, ends=ends_day, election=day.snail_hash)
         if proof.entry != entry:
             raise Violation("certificates", f"{what} has a proof for {proof.entry}", replica.number)
-        if any(first >= second for first, second in pairwise(proof.nodes)):
+        if any(first >= second for first, second in pairwise(proof.nodes)):  # signers must be sorted
             raise Violation("certificates", f"{what} has repeated signers", replica.number)
         # Verify the signatures again, against a digest computed here. A node verifies only those that its engine lists,
         # and a faulty engine could omit some or name another digest.
         digest = entry_digest(replica.chain.chain_id, entry)
-        signed = [Claim(node_id, digest, signature) for node_id, signature in proof.signers]
+        signed = [Claim(node_id, digest, signature) for node_id, signature in proof.signers]  # signatures to verify
         _require_seats(replica, what, day, signers_of(replica, signed, what) & signers)
         return True
 
 
 def _require_seats(replica: Replica, what: str, day: Committee, signers: Set[bytes]) -> None:
+    """Raise Violation unless the signers own more than f of the day's seats."""
     require_weight(replica, what, day.seats_of(signers), len(day.seats), faults_of(len(day.seats)) + 1)
 
 
@@ -160,7 +166,7 @@ class Days(Checker):
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         if not self.claim.holds:
             return
-        for ancestor in _new_ancestors(replica, block, self.claim.final_blocks):
+        for ancestor in _new_ancestors(replica, block, self.claim.final_blocks):  # the blocks checked so far
             if day_number(ancestor.header) != day_number(block.header):
                 detail = f"{replica.name} takes block {ancestor.number} by the proof of another day"
                 raise Violation("days", detail, replica.number)
@@ -169,6 +175,7 @@ class Days(Checker):
         self._certificates.check(replica, block.header, certificate)
 
     def _check_day(self, replica: Replica, block: Block) -> None:
+        """Check that a final block's day has a stable election, is in charge, and was not ended or cut below it."""
         head, number = self.claim.head_of(replica), day_number(block.header)
         day, parent = head.day(number), replica.chain.header(block.parent_hash)
         what = f"{replica.name} takes block {block.number} of day {number}"
@@ -216,11 +223,13 @@ class Honesty(Checker):
         header = replica.chain.header(entry.block_hash)
         if header is None:
             return
-        # Any node's view suffices: a lagging member signs an end that a quorum has ordered, before it sees that depth.
-        stable = (self.claim.head_of(other).stable for other in replica.world.alive)
-        if entry.ends and not any(branch.elected_by(header.mix_hash) for branch in stable):
+        # Any node's view suffices: a lagging member signs an end that a quorum has ordered, even before the election
+        # is stable in its own view.
+        stable_branches = (self.claim.head_of(other).stable for other in replica.world.alive)
+        if entry.ends and not any(branch.elected_by(header.mix_hash) for branch in stable_branches):
             detail = f"{replica.name} ends day {entry.day} for an election that is stable at no node"
             raise Violation("stable-seats", detail, replica.number)
+        # Last, the day must not have ended with the parent. Genesis and a parent of another day cannot end it.
         parent, day = replica.chain.header(header.parent_hash), head.day(entry.day)
         if parent is None or day is None or not parent.number or parent.nonce != header.nonce:
             return
@@ -250,11 +259,12 @@ class Signing(Checker):
         place, core = replica.place, replica.engine.core
         if self._obliged_cores.setdefault(place, core if replica.boots == 1 else None) is core:
             self._check(replica, effects)
-        before, head = self._heads.get(place), self.claim.head_of(replica)
+        # End the exemption if this event's snail block has become the head and is recent.
+        previous_head, head = self._heads.get(place), self.claim.head_of(replica)
         self._heads[place] = head
         oldest_timestamp_s = event.now // SECOND - replica.world.parameters["future_limit_s"]
         if (
-            head is not before
+            head is not previous_head
             and head.header == _new_snail_header(event)
             and head.header.timestamp >= oldest_timestamp_s
         ):
@@ -264,9 +274,9 @@ class Signing(Checker):
         """Require a broadcast signature for each ordered block, which shows as a write under the prefix `RECORD`."""
         for effect in effects:
             if type(effect) is Persist and effect.value is not None and effect.key.startswith(RECORD):
-                sent = (one.message for one in effects if isinstance(one, Broadcast))
+                sent = (other.message for other in effects if isinstance(other, Broadcast))
                 block_hash = effect.key.removeprefix(RECORD)
-                if not any(isinstance(one, Signed) and one.entry.block_hash == block_hash for one in sent):
+                if not any(isinstance(message, Signed) and message.entry.block_hash == block_hash for message in sent):
                     detail = f"{replica.name} orders block {block_hash.hex()[:12]} and does not sign it"
                     raise Violation("liveness", detail, replica.number)
 
@@ -318,18 +328,18 @@ class Records(Checker):
 def _check_entry(replica: Replica, parent: Branch, proof: Proof) -> None:
     """Check the entry that the child of `parent` records (HYB-13)."""
     entry, what = proof.entry, f"the entry in snail block {parent.number + 1}"
-    day, known = parent.day(entry.day), parent.records.get(entry.day)
+    day, last_recorded = parent.day(entry.day), parent.records.get(entry.day)
     if day is None or day.snail_hash != entry.election:
         raise Violation("certificates", f"{what} is of a day that was never elected", replica.number)
     _require_seats(replica, what, day, set(proof.nodes))
     if parent.end_of(day.number) is not None or (entry.ends and day == parent.days[-1]):
         raise Violation("almanac", f"{what} is of a settled day, or ends the newest", replica.number)
-    if known is not None and entry.number <= known.number:
-        raise Violation("almanac", f"{what} has number {entry.number} after {known.number}", replica.number)
+    if last_recorded is not None and entry.number <= last_recorded.number:
+        raise Violation("almanac", f"{what} has number {entry.number} after {last_recorded.number}", replica.number)
 
 
 def _check_fruits(replica: Replica, parent: Branch, fruits: Sequence[Fruit]) -> None:
-    """Check the fruits that the child of `parent` includes (HYB-42)."""
+    """Check that each fruit in the child of `parent` is new and points to a recent snail block (HYB-42)."""
     window, height = list(islice(parent.downwards(), replica.world.parameters["freshness"])), parent.number + 1
     pointers = {branch.hash for branch in window}
     included = {fruit.hash for branch in window if branch.body is not None for fruit in branch.body.fruits}
@@ -348,15 +358,15 @@ class Memory(Checker):
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
-        log, snail, size = replica.engine.log, replica.engine.snail, len(replica.world.ids)
+        log, snail, nodes = replica.engine.log, replica.engine.snail, len(replica.world.ids)
         # (size, limit) of: log blocks that cannot be validated yet; proofs that wait for a lower one; heights with
         # signatures; signers at one height; complaints and fruits to record; own blocks being mined; sync requests.
         bounds = {
             "held": (len(log._held), HELD_MAX),
             "ready": (len(log._queued_proofs), AHEAD_MAX),
             "signed": (len(log._signed), AHEAD_MAX),
-            "signers": (max(map(len, log._signed.values()), default=0), size),
-            "complaints": (len(snail.complaints), size),
+            "signers": (max(map(len, log._signed.values()), default=0), nodes),
+            "complaints": (len(snail.complaints), nodes),
             "fruits": (len(snail._fruits), WAITING_MAX),
             "candidates": (len(snail._candidates), CANDIDATES_MAX),
             "asked": (len(snail._questions), len(replica.world.instances)),

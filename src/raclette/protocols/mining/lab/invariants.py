@@ -61,13 +61,14 @@ class Headers(Checker):
         self._blocks: dict[bytes, PlainBlock] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        """Check the new head, if the effects adopt one, and its unchecked ancestors, oldest first."""
         header = replica.chain.header(adopted(effects)) if effects and replica.honest else None
         unchecked: list[Header] = []
         while header is not None and header.hash not in self._blocks:
             unchecked.append(header)
             header = replica.chain.header(header.parent_hash) if header.number else None
         for header in reversed(unchecked):
-            parent = self._blocks.get(header.parent_hash)
+            parent = self._blocks.get(header.parent_hash)  # None for genesis
             stale = () if parent is None else self._check(replica, header, parent)
             self._blocks[header.hash] = _plain_block(_sealed_form(header), parent, stale)
 
@@ -80,11 +81,11 @@ class Headers(Checker):
         # A simulated seal ignores the target, here 0.
         if not all(replica.world.seal.holds(other, 0) for other in (_sealed_form(header), *references)):
             raise Violation("proof-of-work", f"{label} or a block that it references is not sealed", replica.number)
-        # MIN-4: the rule adjusts the difficulty that `nakamoto` would require.
+        # MIN-4: the rule adjusts the difficulty that `nakamoto` would require, within the least and the greatest.
         wanted = rule.difficulty(parent, nakamoto.usual_difficulty(replica, header))
         if header.difficulty != min(max(wanted, rule.parameters.least_difficulty), nakamoto.HARDEST):
             raise Violation("difficulty", f"{label}: difficulty {header.difficulty}, expected {wanted}", replica.number)
-        ancestors = [parent]
+        ancestors = [parent]  # newest first, down to the parent of the oldest block that may be referenced
         while len(ancestors) <= rule.reference_depth and isinstance(below := ancestors[-1].parent, PlainBlock):
             ancestors.append(below)
         # MIN-7: a block may reference neither an ancestor nor a block that is referenced already.

@@ -41,6 +41,7 @@ class PbftDialect(Dialect):
 
     def proposal(self, header: Header, turn: int) -> Message:
         """Make an unsigned PRE-PREPARE for view `turn`, in the name of replica 0."""
+        # A statement is (view, height, block hash).
         return PrePrepare.of(Prepare(*Statement(turn, header.number, header.hash), 0, UNSIGNED), header)
 
     def certificate(self, engine: Any, votes: Sequence[tuple[int, bytes]], above: Sequence[Header]) -> bytes:
@@ -76,10 +77,10 @@ class PbftDialect(Dialect):
 
 def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
     """Draw the seats, and in half of the cases a short log between close checkpoints."""
-    weights, interval = committees.draw_parameters(random, nodes), random.between(1, 3)
+    seat_parameters, interval = committees.draw_parameters(random, nodes), random.between(1, 3)
     if random.chance(1, 2):
-        return weights
-    return {**weights, "checkpoint_interval": interval, "window": 2 * interval + random.below(3)}
+        return seat_parameters
+    return {**seat_parameters, "checkpoint_interval": interval, "window": 2 * interval + random.below(3)}
 
 
 def ask(case: Case) -> None:

@@ -4,10 +4,13 @@ Each *mutant* monkey-patches the real code (`Swap`), and randomised tests must t
 `SAFETY` and `PROGRESS` list the checkers of agreement and of liveness. `source` says where the bug or the rule was
 published. SENATE-n are rules of spec/senate.md.
 
-A *senator* owns voting *seats*, of which T may be malicious. A *lot*, such as a *ticket*, is a verifiable random
-output; the best ticket's holder, the *director*, writes the block. A *lock* is a quorum's PREPAREs, and a
-*justification* the TIMEOUTs that began a round. `work` is the state of the current height, and `record` the node's
-voting record.
+Voting *seats* are drawn among the *holders* of stake, and T seats may be malicious. A *senator*, or *owner*, has seats.
+A *lot* is a verifiable random output. Holders announce lots (*tickets*) in *entries*. The best ticket makes its holder
+the *director*, whose block (*candidate*) a round's leader proposes. A *lock* is a quorum's PREPAREs, and a
+*justification* the TIMEOUTs that began a round.
+
+In a replacement, `self` is the patched object. `core.work` is the engine's state for the current height, and
+`work.record` the node's voting record.
 """
 
 from collections.abc import Mapping, Sequence
@@ -56,6 +59,7 @@ def _is_quorum_by_head_count(weights: Mapping[bytes, int], nodes: list[bytes]) -
 
 
 def _quorum_of_heads(self: Voting, votes: Mapping[bytes, Vote], round_number: int) -> tuple[bytes, Votes] | None:
+    """Return the block hash and the signatures of a quorum by head count in this round, or None."""
     in_round = [vote for vote in votes.values() if vote.round == round_number]
     for block_hash in dict.fromkeys(vote.block_hash for vote in in_round):
         senders = sorted(vote.sender for vote in in_round if vote.block_hash == block_hash)
@@ -70,10 +74,10 @@ def _accept_any_signers(self: Codec, weights: Mapping[bytes, int], votes: Votes)
 
 def _quorum_of_owners(self: Voting, votes: Mapping[bytes, Vote], round_number: int) -> tuple[bytes, Votes] | None:
     """Count one vote per owner against a quorum of seats."""
-    heads = Tally[Vote](dict.fromkeys(votes, 1))
+    unweighted = Tally[Vote](dict.fromkeys(votes, 1))
     for sender, vote in votes.items():
-        heads[sender] = vote
-    return _real_quorum(self, heads, round_number)
+        unweighted[sender] = vote
+    return _real_quorum(self, unweighted, round_number)
 
 
 def _timeout_without_lock(self: Rounds) -> None:
@@ -117,9 +121,11 @@ def _propose_ignoring_lock(self: Voting) -> Proposal | None:
         core.statements.proposal_digest(work.height, work.round, block.hash, hash_justification(work.justification))
     )
     # A proposal whose justification has a lock carries no director's signature.
-    signature = b"" if work.justification.lock is not None else candidate.claim.signature
-    free = core.codec.make_proposal(work.round, block.header, work.justification, signature, core.me, claim.signature)
-    return free.with_block(block)
+    director_signature = b"" if work.justification.lock is not None else candidate.claim.signature
+    faulty = core.codec.make_proposal(
+        work.round, block.header, work.justification, director_signature, core.me, claim.signature
+    )
+    return faulty.with_block(block)
 
 
 def _may_prepare_ignoring_lock(self: Voting, proposal: Proposal) -> bool:
@@ -128,7 +134,7 @@ def _may_prepare_ignoring_lock(self: Voting, proposal: Proposal) -> bool:
     if justification is None or justification.lock is None:
         return _real_may_prepare(self, proposal)
     lock = justification.lock._replace(block_hash=proposal.header.hash)
-    object.__setattr__(proposal, "justification", justification._replace(lock=lock))
+    object.__setattr__(proposal, "justification", justification._replace(lock=lock))  # the proposal is frozen
     try:
         return _real_may_prepare(self, proposal)
     finally:
@@ -136,6 +142,7 @@ def _may_prepare_ignoring_lock(self: Voting, proposal: Proposal) -> bool:
 
 
 def _leader_by_seat(self: Senate, round_number: int) -> bytes:
+    """Rotate through `seats`, which lists the owner of each seat, without spacing an owner's turns."""
     return self.seats[round_number % len(self.seats)] if self.seats else b""
 
 
@@ -146,20 +153,22 @@ def _each_owner_once(self: Senate, round_number: int) -> bytes:
 
 def _make_room_without_evicting(self: SenateEngine, kind: str, author: bytes) -> bool:
     """Admit a message to the buffer for the next height (`_early`) only while it has room; evict none."""
-    blocks = sum(other in WITH_BLOCK for other, _ in self._early) if kind in WITH_BLOCK else 0
+    blocks = sum(early_kind in WITH_BLOCK for early_kind, _ in self._early) if kind in WITH_BLOCK else 0
     return len(self._early) < EARLY_MAX and blocks < EARLY_BLOCKS_MAX
 
 
 def _turns_by_node_id(self: Senate, node: bytes) -> list[bytes]:
+    """Return the other owners sorted by node id, as the order in which `node` asks them for blocks."""
     return [owner for owner, _ in self.owners if owner != node]
 
 
 def _seat_by_seat(members: Sequence[Member], seed: bytes, count: int) -> tuple[bytes, ...]:
     """Draw each seat independently, even where genesis asks for the `residual` draw."""
+    # Each seat goes to the holder in whose stake a random point falls.
     return walk_seats(members, draw_points(seed, sum(member.stake for member in members), count))
 
 
-# Planted bugs outside the protocols that need stakes are also tested under `senate`.
+# Bugs that are planted outside any protocol, and that need stakes to show, are also tested under `senate`.
 HOSTS = (ON_STAKE,)
 MUTANTS: tuple[Mutant, ...] = (
     mutant(

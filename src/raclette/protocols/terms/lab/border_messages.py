@@ -40,33 +40,37 @@ class BorderMessages(Checker):
         self._openings: dict[int, _Opening] = {}  # by the replica's index (`place`)
 
     def said(self, replica: Replica, message: Message) -> None:
-        """Check that a release without terms cannot read a block that names an approved record (TERM-8)."""
+        """Check that a marked block is sent in an envelope, even in term 0 (TERM-8).
+
+        Old releases that know no terms cannot read an envelope, so they stop instead of accusing the block's author.
+        """
         if not replica.honest or not carries_block(message):
             return
-        # This is the database key of the complete approvals of the record that the block names.
-        is_approved = APPROVED + COMPLETE + message.header.mix_hash in replica.disk.records
+        # A block's mark is its `mix_hash`. The replica stores the complete approvals of that record under this key.
+        is_approved = (APPROVED + COMPLETE + message.header.mix_hash) in replica.disk.records
         if is_approved and not replica.engine.encode(message).startswith(ENVELOPE):
             detail = f"{replica.name} sends the marked block {message.header.number} without a label"
             raise Violation(BORDERS, detail, replica.number)
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        """Check the handovers and repetitions of this event, then record what the instance has sent."""
         running = cast(TermReplica, replica).running
-        base = running.setup.chain.genesis
+        base = running.setup.chain.genesis  # an instance sees its term's base as genesis
         # Check only terms after the first, and only until they have a final block of their own.
         if not replica.honest or not base.number or replica.chain.finalized.hash != base.hash:
             return
         opening = self._openings.get(replica.place)
-        if opening is None or opening.running is not running:
+        if opening is None or opening.running is not running:  # a new term, or a restart
             opening = self._openings[replica.place] = _Opening(running)
-        number = [scope.base.hash for scope in self._changes.terms].index(base.hash)
-        previous, term = self._changes.terms[number - 1 : number + 1]
+        term_number = [known_term.base.hash for known_term in self._changes.terms].index(base.hash)
+        previous, term = self._changes.terms[term_number - 1 : term_number + 1]
         sends = [effect for effect in effects if isinstance(effect, Send)]
-        # `handled` has the (event, effects) pairs of the instance within this event of the outer engine.
-        if any(isinstance(inner, Started) for inner, _ in running.handled):
+        # The replica's engine wraps the instance. `handled` has the instance's (event, effects) within this event.
+        if any(isinstance(inner_event, Started) for inner_event, _ in running.handled):
             _check_handover(replica, {*previous.ids, *term.ids}, sends)
         if isinstance(event, Received) and isinstance(event.message, Handover):
-            is_of_term = event.message.border.header.hash == base.hash
-            if is_of_term and event.peer in term.ids:
+            opens_this_term = event.message.border.header.hash == base.hash
+            if opens_this_term and event.peer in term.ids:
                 _check_repeated(replica, opening, event.peer, sends)
         for _, inner_effects in running.handled:
             opening.sent += [effect for effect in inner_effects if isinstance(effect, Broadcast | Send)]
@@ -87,7 +91,7 @@ def _check_repeated(replica: Replica, opening: _Opening, peer: bytes, sends: lis
         return
     opening.greeted.add(peer)
     repeated = [send.message.inner for send in sends if send.peer == peer and isinstance(send.message, Enveloped)]
-    for effect in opening.sent[:OPENING_MAX]:
+    for effect in opening.sent[:OPENING_MAX]:  # an engine keeps only so many for repetition
         if (isinstance(effect, Broadcast) or effect.peer == peer) and effect.message not in repeated:
             detail = f"{replica.name} does not repeat its {effect.message.kind} for a validator that starts the term"
             raise Violation(BORDERS, detail, replica.number)

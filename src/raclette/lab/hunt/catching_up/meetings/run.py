@@ -65,11 +65,13 @@ class MeetingRun:
         self.happened: Counter[str] = Counter()
         self._meeting, random = meeting, Random(len(meeting.steps), _STREAM)
         self._peers = {b"p%d" % index: ScriptedPeer(meeting, plan, random) for index, plan in enumerate(meeting.peers)}
+        # `meeting.own` is the node's branch at the start, final up to the height `meeting.final`. `meeting.rule` is the
+        # kind of consensus: proof of work (WORK), or certificates. With TERMS, the validators also change.
         own, is_mined = blocks_of(meeting.own), meeting.rule == WORK
-        self._chain = chain = StoredBlocks(own if is_mined else own[: meeting.final + 1], own)
+        self._chain = chain = StoredBlocks(own if is_mined else own[: meeting.final + 1], beside=own)
         chain.finalized = own[meeting.final].header
         validators = tuple(name for name, peer in self._peers.items() if peer.plan.is_validator)
-        self._rules = rules = HeaderRules(meeting.rule, chain, validators)
+        self._rules = rules = HeaderRules(meeting.rule, chain, validators)  # the engine, as sync sees it
         limits = SyncLimits(**meeting.limits)
         self._sync = Sync(cast(ChainView, chain), cast(Engine, rules), random, chain.weight, limits, root_of)
         # With certificates, the node's blocks above its final one are `bare`: stored, but not yet certified.
@@ -91,7 +93,7 @@ class MeetingRun:
         node = self.node
         self._finish_turn(Turn(node, "start"), self._sync.start(node.now, node.bare))
         for step in self._meeting.steps:
-            while self.happened["events"] < step.after and self._run_next_event():
+            while self.happened["events"] < step.after and self._run_next_event():  # `after` is a count of events
                 pass
             self._play_step(step)
         self._link(b"p0")
@@ -123,6 +125,7 @@ class MeetingRun:
     def _check_fault_free_efficiency(self) -> None:
         """Check that, in a meeting without faults, sync never backs off and downloads nothing needlessly often."""
         meeting = self._meeting
+        # A faultless peer has true blocks and default options, but may send certificates only `every` so many heights.
         are_peers_faultless = all(peer == Peer(Branch(peer.branch.height), every=peer.every) for peer in meeting.peers)
         if (
             not are_peers_faultless
@@ -176,24 +179,26 @@ class MeetingRun:
                 self._queued_until[name] = node.now + QUEUED_NS
             case schedule.REFUSE:
                 self._refuses_until = node.now + REFUSED_NS
-            case schedule.FETCH:
+            case schedule.FETCH:  # the engine asks sync for a block
                 blocks = blocks_of(step.branch)
                 self._targets.add(target := blocks[-1].hash)
                 self._wanted.update(block.hash for block in blocks)
                 self._finish_turn(
                     Turn(node, "fetch", name, block_hash=target), self._sync.fetch(node.now, name, target)
                 )
-            case schedule.GOSSIP:
+            case schedule.GOSSIP:  # the next true block arrives without sync
                 block = blocks_of(Branch(self._chain.head.number + 1))[-1]
                 if block.parent_hash == self._chain.head.hash and self._store(block, is_decided=True):
                     self._finish_turn(Turn(node, "imported"), self._sync.imported(node.now, block.hash))
+            # `BORDERS` has the heights of the border blocks.
             case schedule.RESET if self._meeting.rule == TERMS and step.branch.height not in BORDERS:
+                # The reset is at the true block of that height. `proven` is the height proven final since a reset.
                 self._rules.reset, node.proven = blocks_of(Branch(step.branch.height))[-1].hash, 0
                 self._finish_turn(Turn(node, "reset"), self._sync.retry(node.now))
 
     def _link(self, name: bytes) -> None:
         if name not in self._sync._peers:
-            self._peers[name].session += 1
+            self._peers[name].session += 1  # answers of earlier sessions are dropped
             self._finish_turn(Turn(self.node, "up", name), self._sync.up(self.node.now, name))
             self._send_status(name)
 
@@ -233,7 +238,7 @@ class MeetingRun:
             return
         node = self.node
         turn.record_effects(node, effects)
-        # Keep count of the answers that each peer owes.
+        # Keep count of the answers that each peer owes: one less for a requested answer, one more for each request.
         node.owed[turn.peer] -= turn.answer is not None and not turn.is_unasked
         node.owed.update(ask.peer for ask in turn.sent_requests)
         for timer in (effect for effect in effects if isinstance(effect, SetTimer)):
@@ -252,7 +257,8 @@ class MeetingRun:
         node = self.node
         if node.timers.get(name) == node.now:
             del node.timers[name]
-            node.imported = 0 if name == IMPORT_TIMER else node.imported  # that timer starts a new batch
+            # `imported` counts the work of the current batch of imports, and `IMPORT_TIMER` starts a new batch.
+            node.imported = 0 if name == IMPORT_TIMER else node.imported
             backlogged_peers = [peer for peer, until in self._queued_until.items() if until > node.now]
             self._finish_turn(
                 Turn(node, name, backlogged_peers=backlogged_peers), self._sync.fired(node.now, name, backlogged_peers)
@@ -266,8 +272,10 @@ class MeetingRun:
         delay = max(delay, self._queued_until[ask.peer] - self.node.now)
         if fault == GONE:
             self._schedule(delay, partial(self._unlink, ask.peer))
+            # The peer returns a second later, unless the node has caught up.
             self._schedule(delay + SECOND * (not self._has_caught_up()), partial(self._relink, ask.peer))
-        for _ in range({SILENT: 0, GONE: 0, TWICE: 2}.get(fault, 1)):
+        copies = {SILENT: 0, GONE: 0, TWICE: 2}.get(fault, 1)
+        for _ in range(copies):
             self._schedule(delay, partial(self._deliver, ask.peer, peer.session, answer))
 
     def _relink(self, name: bytes) -> None:
@@ -299,6 +307,7 @@ class MeetingRun:
         A true block that the engine has requested becomes final, as if the engine already had the votes for it.
         """
         block, rules = offer.block, self._rules
+        # A block that `is_proven` needs no certificate of its own, for example as an ancestor of a certified one.
         is_decided = bool(offer.certificate) or (offer.is_proven and block.hash == rules.reset)
         is_acceptable = is_decided or offer.is_proven or not rules.needs_certificate or block.hash in self._wanted
         if is_acceptable and self.node.now >= self._refuses_until:
@@ -310,7 +319,7 @@ class MeetingRun:
         chain = self._chain
         if block.parent_hash not in chain.blocks or kind_of(block.header) == INVALID:
             return False
-        path, final = chain.path_to(block.header), chain.finalized.number
+        path, final = chain.path_to(block.header), chain.finalized.number  # `path` is indexed by height
         # Refuse a block that conflicts with the final one, or lies above a term's end that is not final yet.
         if (
             len(path) <= final
