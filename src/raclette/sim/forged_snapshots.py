@@ -153,6 +153,7 @@ class Forger:
     def _forge_certificates(self) -> Iterator[tuple[str, Offer]]:
         honest, certificates = self._honest, self._honest[Table.CERTIFICATES]
         yield "no certificate of its block", honest.without(Table.CERTIFICATES, self._snapshot_header.hash)
+        # Drop the other certificates, so that the added one is not refused merely for exceeding the limit on rows.
         first_only = honest.without(Table.CERTIFICATES, *list(certificates)[1:])
         if len(certificates) > 1:
             yield (
@@ -170,6 +171,7 @@ class Forger:
                 yield f"a false signature for block {block.number}", honest.put(Table.CERTIFICATES, block.hash, forged)
 
     def _corrupt_certificate(self, header: Header, certificate: bytes) -> bytes:
+        """Flip a bit in one of the certificate's signatures (`claims`)."""
         signature = self._random.choice(self._terms.claims(header, certificate)).signature
         return certificate.replace(signature, flip_last_bit(signature))
 
@@ -187,6 +189,7 @@ class Forger:
         honest, terms = self._honest, self._terms
         yield (
             "a reset that no operator ordered",
+            # `successor()` makes a record for the next term.
             honest.with_border(Border(self._snapshot_header, terms.current.successor())),
         )
         for term, border in zip(terms.all, terms.borders, strict=False):

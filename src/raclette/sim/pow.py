@@ -186,7 +186,7 @@ def run_pow(
         wiring = make_wiring(nodes, seed=seed, **network)
     chosen = choose_kernel(kernel)
     if fidelity == "model" and (chosen != "fast" or parameters):
-        why = f"; {reason}" if (reason := why_not()) else ""
+        why = f"; {reason}" if (reason := why_not()) else ""  # why the fast kernel is unavailable
         raise ConfigError(f"fidelity: the model runs on the fast kernel only, and takes no engine parameters{why}")
     rates = draw_power(wiring.nodes, wiring.seed) if power is None else power
     if fidelity == "engine" or parameters or chosen != "fast":
@@ -198,7 +198,7 @@ def run_pow(
 
 def engine_run(relay: Relayed, wiring: RelayNetwork) -> PowRun:
     """Return the result of a finished relay of engines."""
-    register, slots = relay.register, relay.register.slots
+    register, slots = relay.register, relay.register.slots  # `slots` has each block's number by its hash
     blocks = register.blocks
     return PowRun(
         kernel=relay.wires.name,
@@ -229,6 +229,7 @@ def run_model(
 
     if len(power) != wiring.nodes:
         raise ConfigError(f"power: {len(power)} hash rates for {wiring.nodes} nodes; give one for each node")
+    # Convert the difficulty to a hash target, and that to each miner's mean time for a block (`packed_search`).
     work = search_work((1 << 256) // difficulty_for(power, interval_ms) - 1)
     mined = model.Model(wiring, [packed_search(work, rate) for rate in power], blocks)
     mined.run(heard)

@@ -126,15 +126,14 @@ def _from_lines(text: str) -> Reading[Link]:
     attributes = [name for inner in _ATTRIBUTES.findall(text) for name in re.findall(r"(\w+)['\"]?\s*:", inner)]
     table = parse_table(
         _ATTRIBUTES.sub("", _COMMENT.sub("# ", text)),
-        lambda names: _names_of_ends(names) is not None,
-        lambda cell: parse_number(cell) is not None,
+        is_header=lambda names: _names_of_ends(names) is not None,
+        is_item=lambda cell: parse_number(cell) is not None,
     )
     if not table.rows:
         raise TextError("has names, but no links" if table.header else f"is empty; {ACCEPTED}")
     rows = list(_rows_as_links(table))
-    return _distinct_links(
-        rows, [*table.remarks(), *[_ONLY_LINKS_NOTE] * (table.width > 2), *_notes_on_ignored(attributes)]
-    )
+    extra_column_notes = [_ONLY_LINKS_NOTE] if table.width > 2 else []
+    return _distinct_links(rows, [*table.remarks(), *extra_column_notes, *_notes_on_ignored(attributes)])
 
 
 def _rows_as_links(table: Table) -> Iterator[tuple[int, int, int]]:
@@ -142,6 +141,7 @@ def _rows_as_links(table: Table) -> Iterator[tuple[int, int, int]]:
     ends = _names_of_ends(table.names)
     if table.header and ends is None:
         raise table.error(f"{quoted(table.header.cells[0])} is not a node number; {ACCEPTED}")
+    # Both names exist, so `or 0` only narrows the type.
     columns = [table.column([name]) or 0 for name in ends] if ends else [0, 1]
     for row in table.rows:
         # Without a header, a third number may be a weight, or another neighbour.

@@ -4,8 +4,10 @@ The recorded messages are replayed to a new node in several orders: parents afte
 their blocks, duplicated, with a restart, and with a slow clock. Heaviest-branch protocols must reach the same head or
 one of equal weight; protocols with finality must finalise the same blocks.
 
-A *world* is a simulated network of engines. `normal` has run without faults, and `degraded` with one engine that stops
-sending. An engine with `needs_certificate` finalises by quorum. `claims()` are a message's signatures.
+A *world* is a simulated network of engines: `world[i]` is replica i, and `world.sent` the recorded messages. `normal`
+has run without faults. In `degraded`, replica 0 stops sending, so replica 1 supplies the reference chain. An engine
+with `needs_certificate` finalises by quorum. `claims()` are a message's signatures. `fail_requirement` raises, and its
+text states what should have held.
 """
 
 from collections.abc import Sequence
@@ -25,8 +27,8 @@ from raclette.sim.harness.replica import Replica
 # (sender, message)
 SentMessage: TypeAlias = tuple[bytes, Message]
 
-# Messages replayed per world. Where they are all unsigned blocks, UNSIGNED_BLOCKS applies, so that they fit into an
-# engine's pool of blocks with unknown parents.
+# The most messages replayed per world. If they are all unsigned blocks, the limit is UNSIGNED_BLOCKS, so that they fit
+# into an engine's pool of blocks with unknown parents.
 MESSAGES, UNSIGNED_BLOCKS = 250, 40
 # After a replay, the new node runs on for AFTERWARDS_NS. Each stage of a replay has at most REPLAY_EVENTS events.
 AFTERWARDS_NS, REPLAY_EVENTS = 2 * SECOND, 2_000
@@ -54,12 +56,13 @@ class _Replay(ExamWorld):
             first.parameters,
             seed=1,
             sealer=lambda header, target: None,  # mining never succeeds
-            roll=lambda ids: first.roll,
+            roll=lambda ids: first.roll,  # the validator registry
             engines=len(first.ids),
         )
         self.unanswered: list[Fetch] = []
         self.now = self.start_time = max(world.now for world in recorded) - clock_lag_ns
-        self.node, needs_certificate = self[-1], first[0].engine.needs_certificate
+        self.node = self[-1]
+        needs_certificate = first[0].engine.needs_certificate
         for index, replica in enumerate(self.instances[:-1]):
             chain = recorded[index % len(recorded)][1].chain
             # Serve blocks without certificates, so that the messages must decide.
@@ -69,7 +72,7 @@ class _Replay(ExamWorld):
             self.node.node_id = NON_MEMBER
         # The new node only listens: a silent node's messages are dropped.
         self.silent, self.silent_from = self.node.node_id, self.now
-        self.node.boot(self.new_chain(), records={})
+        self.node.boot(self.new_chain(), records={})  # an empty disk
         self.node.handle(Started(self.now))
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
@@ -86,9 +89,10 @@ class _Replay(ExamWorld):
 
     def replay(self, messages: Sequence[SentMessage]) -> None:
         """Deliver the messages in order."""
-        for index, (author, message) in enumerate(messages):
-            if author != self.node.node_id:
-                self.at(index * STEP_NS, self.arrival(self[0], self.node, message, author))
+        for index, (sender, message) in enumerate(messages):
+            if sender != self.node.node_id:
+                # Replica 0 carries each message, but the node sees it as coming from the recorded sender.
+                self.at(index * STEP_NS, self.arrival(self[0], self.node, message, sender))
         self.run_past(len(messages) * STEP_NS)
 
     def shuffled(self, messages: Sequence[SentMessage]) -> list[SentMessage]:
@@ -104,7 +108,7 @@ class _Replay(ExamWorld):
     def restart_node(self) -> None:
         """Restart the new node from its disk and check that its head is not lighter."""
         node = self.node
-        snapshot_before(node, self.now + 1).restore(node)
+        snapshot_before(node, self.now + 1).restore(node)  # `+ 1` includes the events of this instant
         before = node.chain.head
         node.handle(Started(self.now))
         old_weight, new_weight = [_branch_weight(node.engine, node.chain, head) for head in (before, node.chain.head)]
@@ -226,6 +230,7 @@ def _replay_blocks_first(recorded: Sequence[ExamWorld], messages: Sequence[SentM
     """Deliver the blocks without certificates, then all other messages in reverse."""
     world = _Replay(recorded)
     blocks = {message.header.hash: message.block for _, message in messages if carries_block(message)}
+    # A message's `block` is None if no body is attached.
     for block in sorted(filter(None, blocks.values()), key=lambda block: block.number):
         world.give_block(world.node, world[0].node_id, block, certificate=b"")
     world.replay([(sender, message) for sender, message in messages[::-1] if not carries_block(message)])
@@ -238,7 +243,7 @@ def _replay_with_slow_clock(recorded: Sequence[ExamWorld], messages: Sequence[Se
     world.replay(messages)
     if world.accusations:
         fail_requirement("a node with a slow clock accuses no peer")
-    world.start_time = max(world.now for world in recorded)
+    world.start_time = max(finished.now for finished in recorded)  # the correct time
     world.skip_to(world.start_time)
     world.replay(messages)
     return world.run_past()

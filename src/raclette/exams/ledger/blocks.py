@@ -81,8 +81,8 @@ def _blocks_are_filled_to_the_size_limits(make_ledger: MakeLedger, samples: Ledg
 
 def _fits_first_block(setup: ChainSetup, samples: LedgerSamples) -> bool:
     """Return whether the child of genesis has the samples' base fee and gas limit; with dynamic fees it may not."""
-    terms = terms_after(setup.make_ledger(), setup.first.header)
-    return terms == (samples.context.base_fee, samples.context.gas_limit)
+    genesis = setup.first.header
+    return terms_after(setup.make_ledger(), genesis) == (samples.context.base_fee, samples.context.gas_limit)
 
 
 def _open_validator(setup: ChainSetup, limits: ChainLimits) -> Chain:
@@ -95,6 +95,7 @@ def _build_block(setup: ChainSetup, samples: LedgerSamples, limits: ChainLimits)
     context, ledger = samples.context, setup.make_ledger()
     # The lambda stands in for a mempool. It ignores `skip`, the hashes to leave out.
     chain = setup.open(MemoryStore(), ledger, lambda skip: map(ledger.decode, samples.valid), limits)
+    # `Plan` stands in for a consensus engine's choices for the header.
     return chain.build(chain.head, Plan(context.timestamp, beneficiary=context.beneficiary))
 
 

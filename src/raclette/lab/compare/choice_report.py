@@ -66,7 +66,7 @@ def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0
     yield from _fault_sentences(troubles, best, "crashes", lambda trouble: trouble.died_ms)
     yield from _fault_sentences(troubles, best, "equivocates", lambda trouble: trouble.lied_ms)
     names = dict.fromkeys(curve.protocol for curve in curves)
-    if mined := [name for name in names if find_protocol(name).seals]:
+    if mined := [name for name in names if find_protocol(name).seals]:  # `seals`: blocks are mined
         yield f"Open membership by proof of work: {listed(mined)}."
     for curve in curves:
         if not curve.loads:
@@ -83,7 +83,7 @@ def _rank_by_latency(place: Place, curves: Sequence[Curve], rate: float) -> tupl
     """
     place_curves = [curve for curve in curves if curve.place == place and curve.loads]
     loads = {curve.protocol: load for curve in place_curves if (load := curve.asked if rate else curve.loads[0])}
-    # A latency that was still growing when its run ended has no upper bound.
+    # `bounds` is the confidence interval. A latency that was still growing when its run ended has no upper bound.
     latencies = {
         name: Estimate(load.latency_ms, load.bounds[0], inf if load.growing else load.bounds[1])
         for name, load in loads.items()
@@ -174,6 +174,7 @@ def _fault_sentences(
         _, quickest = waits[0]
         phrases = [f"{say(wait, 'ms')} with {name}{timeout[name]}" for wait, name in waits if name in (quickest, *best)]
         yield f"When the leader {fault}, the longest wait is {listed(phrases)}."
+    # A wait of None without an error (`why`) means that a transaction was still not final after `virtual_s` seconds.
     if stuck := [trouble for trouble in troubles if wait_of(trouble) is None and not trouble.why]:
         names = listed([trouble.protocol for trouble in stuck])
         end = say(min(trouble.virtual_s or 0 for trouble in stuck), "s")

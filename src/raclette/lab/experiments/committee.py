@@ -107,7 +107,7 @@ def _rows_for_point(settings: Settings, p: float, n: int, population: int) -> li
 def _row(
     settings: Settings, quantity: str, point: dict[str, float], hits: int, exact: Fraction, bad: int, population: int
 ) -> Row:
-    """Compare the sampled or recounted probability of `bad` or more bad members with `exact`, at the point `at`."""
+    """Compare the sampled or recounted probability of `bad` or more bad members with `exact`; `point` has p and n."""
     trials, theory = settings.whole("trials"), float(exact)
     is_sampled = theory * trials >= _HITS_MIN or point["n"] > _COUNTED_MAX
     value = (
@@ -136,7 +136,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
         for dashed, (quantity, share) in enumerate(SHARES.items()):
             exact = [float(tail_probability(p, n, seats(share, n), population)) for n in sizes]
             layers.append(Line(f"{quantity}, p = {p:g}", sizes, exact, dashed=bool(dashed), series=series))
-        # A log axis cannot show 0.
+        # Show the sampled rows, except those whose interval begins at 0, which a log axis cannot show.
         drawn = [row for row in rows if row.parameters["p"] == p and row.trials and row.low > 0]
         layers.append(points(f"drawn, p = {p:g}", drawn, "n", series=series))
     return Figure(

@@ -6,7 +6,8 @@ finds a better attack, which has rows of its own and runs among engines.
 
 Under this rule, blocks that are published late have no weight, unless their branch leads by k blocks. Alpha is the
 attacker's share of the hash power. The *search* (`lab.attack`) computes the best policy for forks of up to `depth`
-blocks. *Among engines* means in a simulation of the real consensus code.
+blocks; `threshold=False` saves it from also finding the smallest profitable share. Gamma is the share of honest miners
+that receive the attacker's block first in a tie. *Among engines* means in a simulation of the real consensus code.
 """
 
 from functools import partial
@@ -48,7 +49,7 @@ def run(settings: Settings, progress: Progress) -> Result:
         point = {"alpha": alpha, "k": k, "depth": depth}
         best = searches[k].attack(alpha, depth, threshold=False)
         authors_revenue = simplified[k].attack(alpha, depth, threshold=False).revenue
-        authors_solution = published("publish-or-perish-revenue", point)
+        authors_solution = published("publish-or-perish-revenue", point)  # None if the point has no reference
         rows.append(computed_row(_AUTHORS, point, authors_revenue, authors_solution, seed))
         if printed := published("publish-or-perish-printed", point):
             rows.append(computed_row(f"{_AUTHORS}, as printed", point, authors_revenue, printed, seed))

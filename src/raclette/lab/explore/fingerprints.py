@@ -54,6 +54,7 @@ class Signatures(IdealSignatures):
         self.signed: dict[bytes, bytes] = {}
 
     def tag(self, author: bytes, digest: bytes) -> bytes:
+        """Return the author's signature of the digest, and record it in `signed`."""
         signature = super().tag(author, digest)
         self.signed[signature] = digest
         return signature
@@ -88,6 +89,7 @@ class Fingerprints:
             # A `Claim` is a signature with its author and digest.
             Claim: lambda claim: self.hash_string(claim.signature),
             MappingProxyType: self._hash_dict,
+            # A function's only state is its closure.
             FunctionType: lambda value: (
                 self._hash_sequence(value.__closure__)
                 if value.__closure__ and not self._inside_immutable
@@ -117,7 +119,7 @@ class Fingerprints:
         return (hasher or self._choose_hasher(type(value)))(value)
 
     def hash_string(self, value: bytes | str) -> int:
-        """Hash text or bytes."""
+        """Hash text or bytes, without Python's `hash`, which differs between processes for these types."""
         cached = self._string_hashes.get(value)
         if cached is None:
             certificate_hash = (
@@ -148,7 +150,7 @@ class Fingerprints:
             hasher = self._hash_int
         elif is_immutable_type(kind):
             hasher = self._object_hasher(kind, immutable=True)
-        elif is_frozen(kind):
+        elif is_frozen(kind):  # a frozen dataclass or pydantic model
             hasher = self._frozen_hasher(kind)
         elif is_opaque(kind):
             hasher = self._opaque_hasher(kind)
@@ -159,9 +161,11 @@ class Fingerprints:
 
     def _frozen_hasher(self, kind: type) -> _Hasher:
         """Return the hash function of a frozen type whose objects may hold mutable ones."""
-        constant, mutable = self._object_hasher(kind, immutable=True), self._object_hasher(kind, immutable=False)
+        hash_immutable = self._object_hasher(kind, immutable=True)
+        hash_mutable = self._object_hasher(kind, immutable=False)
+        # `is_constant` tests whether everything that the value holds is immutable too.
         return lambda value: (
-            constant(value) if id(value) in self._immutable_hashes or is_constant(value) else mutable(value)
+            hash_immutable(value) if id(value) in self._immutable_hashes or is_constant(value) else hash_mutable(value)
         )
 
     def _opaque_hasher(self, kind: type) -> _Hasher:
@@ -169,15 +173,15 @@ class Fingerprints:
 
         That function raises ConfigError for a value that is not a collection and cannot be pickled.
         """
-        attributes = self._object_hasher(kind, immutable=False)
+        hash_attributes = self._object_hasher(kind, immutable=False)
 
         def hasher(value: Any) -> int:
             if self._inside_immutable:
-                return attributes(value)
+                return hash_attributes(value)
             if isinstance(value, list | deque):
-                return hash((attributes(value), self._hash_sequence(value)))
+                return hash((hash_attributes(value), self._hash_sequence(value)))
             if isinstance(value, set | frozenset):
-                return hash((attributes(value), self._hash_set(value)))
+                return hash((hash_attributes(value), self._hash_set(value)))
             try:
                 return int.from_bytes(blake2b(pickle.dumps(value), digest_size=7).digest(), "big")
             except (TypeError, AttributeError, pickle.PicklingError) as error:
@@ -186,10 +190,11 @@ class Fingerprints:
         return hasher
 
     def _hash_cell(self, cell: CellType) -> int:
+        """Hash a variable of a closure."""
         if id(cell) in self._visited_ids:
             return _VISITED
         self._visited_ids.add(id(cell))
-        return self._hash_sequence(gc.get_referents(cell))
+        return self._hash_sequence(gc.get_referents(cell))  # unlike `cell_contents`, this allows an empty cell
 
     def _hash_int(self, value: int) -> int:
         return hash((_RELATIVE_TIME, self._clock - value)) if value >= TIME_MIN_NS else value
@@ -243,14 +248,14 @@ class Fingerprints:
 
     def _object_hasher(self, kind: type, *, immutable: bool) -> _Hasher:
         """Return a function that hashes an object's attributes; only once for each object if it is `immutable`."""
-        slots, name = slots_of(kind), self.hash_string(kind.__qualname__)
+        slots, type_hash = slots_of(kind), self.hash_string(kind.__qualname__)
         cached, visited = self._immutable_hashes, self._visited_ids
 
         def hash_attributes(value: Any) -> int:
             attributes = getattr(value, "__dict__", None)
-            hashes = [name]
+            hashes = [type_hash]
             if attributes:
-                # Ignore the cached properties of frozen objects.
+                # Of an immutable dataclass take only the fields, since its `__dict__` also holds cached properties.
                 names = kind.__dataclass_fields__ if immutable and hasattr(kind, "__dataclass_fields__") else attributes
                 hashes += self._hash_each(
                     attributes.values() if names is attributes else [attributes[field] for field in names]
@@ -297,6 +302,7 @@ class Fingerprints:
 
     def _hash_encoded_certificate(self, data: bytes) -> int | None:
         """Hash encoded data that may hold a quorum's signatures; return None if it cannot be parsed."""
+        # The signatures are either simply concatenated, or part of an RLP list.
         if len(data) % SIGNATURE_BYTES == 0 and data[:SIGNATURE_BYTES] in self._signed:
             digests = {self._signed.get(data[at : at + SIGNATURE_BYTES]) for at in range(0, len(data), SIGNATURE_BYTES)}
             if len(digests) == 1:

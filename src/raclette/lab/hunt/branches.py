@@ -83,6 +83,7 @@ class _Marker(ast.NodeTransformer):
         yes, no = self._add_outcomes(node)
         mark_and_true = ast.Compare(self._mark_call(yes), [ast.Is()], [ast.Constant(None)])
         mark_and_false = ast.Compare(self._mark_call(no), [ast.IsNot()], [ast.Constant(None)])
+        # Mark nested conditions too. For a comparison, `visit` would lead back here, so visit only its children.
         inner: Any = self.generic_visit(node) if isinstance(node, ast.Compare) else self.visit(node)
         return ast.copy_location(ast.IfExp(inner, mark_and_true, mark_and_false), node)
 
@@ -207,7 +208,7 @@ class Branches:
             with suppress(OSError, TypeError):  # no source to instrument
                 trees[module] = ast.parse(inspect.getsource(module))
         self._modules = list(trees)
-        proof_only = proof_functions(trees.values())
+        proof_only = proof_functions(trees.values())  # the lemmas of a safety proof, and their helpers
         for module, tree in trees.items():
             tree.body = [statement for statement in tree.body if statement not in proof_only]
             self._compile(module, tree)

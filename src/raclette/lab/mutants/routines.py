@@ -34,6 +34,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "pbft",
         "a validator that has lost its voting record signs at once",
         source="raclette docs terms, TERM-50",
+        # "one-machine" reports two machines that vote for one seat.
         invariants=("agreement", "one-machine", "accountability", "no-honest-ban", "no-false-accusation"),
         # An empty `Silence` means that there is no reason to refrain from signing.
         swaps=(Swap(lost_record, "silence_of", lambda store, node_id, terms=None: lost_record.Silence()),),
@@ -89,7 +90,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "pbft",
         "a node takes a peer's evidence as new, so a cut-off validator and its follower keep each other current",
         source="raclette docs repetition, REP-18",
-        invariants=("horizon",),
+        invariants=("horizon",),  # reports a node that is wrong about being up to date
         swaps=(Swap(Assurance, "_inherit", _inherit_without_age),),
     ),
 )

@@ -7,7 +7,10 @@ several runs names its seed.
 Each run has a *report* (`SimReport.to_json()`) and an *analysis* (the `RunAnalysis` of its events). A *liar* is a
 Byzantine node, and its *lie* is a role with parameters. A *race* (fidelity "instant") simulates mining without a
 network. A report's `attack.groups` has each group of miners with its `hash_share` and its blocks on the `main` chain. A
-*mining rule* is a variant of Bitcoin's rules. `say(x, "0 to 1")` formats a fraction as a percentage.
+*mining rule* is a variant of Bitcoin's rules.
+
+`say(x, "0 to 1")` formats a fraction as a percentage, and `say_time` takes ms. An analysis has its times in ns unless
+noted. `mean` returns an estimate, whose `value` is the number.
 """
 
 import re
@@ -55,7 +58,8 @@ def summarise_runs(
     if completed and completed[0].get("fidelity") == "instant":
         sentences += _describe_race(completed)
     elif completed:
-        plans, is_mined = _resolve_per_seed(completed, scenario), declaration_of(completed[0]["protocol"]).final_by_work
+        plans = _resolve_per_seed(completed, scenario)
+        is_mined = declaration_of(completed[0]["protocol"]).final_by_work
         sentences += [
             *_describe_liars(completed, plans),
             *_describe_slippage(completed),
@@ -70,6 +74,7 @@ def summarise_runs(
             *_describe_reorganisation(completed, analyses),
             *_describe_workload(completed, scenario),
         ]
+        # Begin with a warning for each share of liars or faults that selected no node.
         sentences = [*say_empty_shares(plans), *(sentences or _describe_performance(completed, analyses))]
         sentences += _describe_unexecuted(completed, analyses)
     if error := next(filter(None, (report.get("ledger_error") for report in completed)), ""):
@@ -91,11 +96,12 @@ def attack_result(reports: Sequence[Report]) -> str:
     if completed and completed[0].get("fidelity") == "instant":
         return next(_describe_race(completed))
     roles = roles_of(completed)
+    # A double spend has succeeded if it replaced an executed payment, or if both payments stayed on honest chains.
     if "private-chain" in roles or any(total_double_spends(completed, key) for key in ("replaced", "both_stayed")):
         return next(say_double_spends(completed), "No double spend was attempted.")
     if "front-run" in roles:
         return next(_describe_slippage(completed), "")
-    return next(_describe_attack_revenue(completed, (), None), "")
+    return next(_describe_attack_revenue(completed, analyses=(), scenario=None), "")
 
 
 def _resolve_per_seed(reports: Sequence[Report], scenario: "Scenario | None") -> "list[Resolved]":
@@ -125,10 +131,11 @@ def _describe_validator_changes(analyses: Sequence[RunAnalysis]) -> Iterator[str
 def _describe_race(reports: Sequence[Report]) -> Iterator[str]:
     """Describe the attacker's revenue or double spends, and the formula's value."""
     groups = [report["attack"]["groups"]["attacker"] for report in reports]
+    # "published" has the values that the papers' formulas predict.
     share, theory = say(groups[0]["hash_share"], "0 to 1"), reports[0]["attack"].get("published", {})
     won = sum(group.get("successes", 0) for group in groups)
     attempts = won + sum(group.get("failures", 0) for group in groups)
-    if attempts:
+    if attempts:  # the attacker tried double spends
         depth = _parameter(groups[0]["lie"], "confirmations")
         after = f" against {counted(int(depth), 'confirmation')}" if depth else ""
         yield f"With {share} of the hash power the attacker won {_format_ratio(won, attempts)} of the races{after}."
@@ -178,8 +185,8 @@ def _describe_attack_revenue(
             who = "The pool" if role in (*POOL_ROLES, "private-chain") else "The attackers"
             yield f"{who} had {say_shares(shares)} of the hash power and made {chain_share} of the main chain."
             yield from _describe_rewards(attackers, reports)
-            is_one_minority = len(set(shares)) == 1 and 2 * shares[0] < 1
-            if role == "selfish" and is_one_minority and not has_mining_rule(reports[0]["protocol"]):
+            is_constant_minority = len(set(shares)) == 1 and 2 * shares[0] < 1
+            if role == "selfish" and is_constant_minority and not has_mining_rule(reports[0]["protocol"]):
                 yield _describe_selfish_formula(shares[0])
             intervals = [analysis.interval for analysis in analyses if analysis.interval is not None]
             if role == "time-warp" and len(intervals) == len(reports):
@@ -206,6 +213,7 @@ def _describe_liars(reports: Sequence[Report], plans: "Sequence[Resolved]") -> I
     roles = roles_of(reports)
     is_one_pool = len(roles) == 1 and roles[0] in _CHAIN_SHARE_ROLES
     yield from (say_role(reports, role) for role in roles if not (is_one_pool and role in POOL_ROLES))
+    # Without plans, `say_power` omits the liars' share, and says only whether the protocol's tolerance was exceeded.
     yield from say_power(reports, () if is_one_pool else plans)
 
 
@@ -230,6 +238,7 @@ def _describe_reorganisation(reports: Sequence[Report], analyses: Sequence[RunAn
 def _describe_workload(reports: Sequence[Report], scenario: "Scenario | None") -> Iterator[str]:
     """Describe double spends and contract calls."""
     yield from say_double_spends(reports)
+    # The checker "outcomes" verifies the calls' results. An empty `checkers` selects all checkers.
     if scenario is None or (scenario.checkers and "outcomes" not in scenario.checkers):
         return
     # The planned outcomes are facts only if every call was executed and no checker objected ("agreed").
@@ -265,30 +274,33 @@ def _describe_performance(reports: Sequence[Report], analyses: Sequence[RunAnaly
             yield f"The largest of {first['nodes']:,} miners had {parts}{averaged}."
         # `spread` has the times for a block to reach (50 %, 90 %) of the miners; 0 if not measured.
         if all(min(analysis.spread) for analysis in analyses):
-            p50, p90 = (say_time(mean([c.spread[part] for c in analyses]).value / MILLISECOND) for part in (0, 1))
+            p50, p90 = (
+                say_time(mean([analysis.spread[part] for analysis in analyses]).value / MILLISECOND) for part in (0, 1)
+            )
             yield f"Half of the {first['nodes']:,} miners had a block after {p50}, nine tenths after {p90}{averaged}."
         if blocks:
             yield f"{_format_ratio(stale, blocks)} of the blocks were stale."
         return
     yield from _describe_latency(reports, analyses)
-    measured = [analysis.messages for analysis in analyses if analysis.messages is not None]
+    measured = [analysis.messages for analysis in analyses if analysis.messages is not None]  # per block
     # The reports' totals include the warm-up, so they can replace the measured values only if no run had one.
     is_known = len(measured) == len(reports) or not (measured or any(analysis.warm_up for analysis in analyses))
     if is_known and all(report["height"] and report["messages"] for report in reports):
         per_block = mean(measured or [sum(report["messages"].values()) / report["height"] for report in reports]).value
-        finality_ns = (
-            mean([analysis.final for analysis in analyses]).value if analyses and all(c.final for c in analyses) else 0
-        )
+        has_finality_times = bool(analyses) and all(analysis.final for analysis in analyses)
+        finality_ns = mean([analysis.final for analysis in analyses]).value if has_finality_times else 0
         after = f", and was final after a median of {say_time(finality_ns / MILLISECOND)}" if finality_ns else ""
         yield f"A block cost {per_block:,.0f} messages between {first['nodes']:,} nodes{after}{averaged}."
 
 
 def _describe_latency(reports: Sequence[Report], analyses: Sequence[RunAnalysis]) -> Iterator[str]:
     """State the median latency, and the 99th percentile if it is much higher. Each needs a value from every run."""
+    # Each run's (median, 99th percentile) in ms, from the reports if no analysis has them.
     waits = [analysis.waits for analysis in analyses if analysis.waits] or [(r["p50_ms"], r["p99_ms"]) for r in reports]
     p50s, p99s = ([wait for each in waits if (wait := each[column]) is not None] for column in (0, 1))
     if len(p50s) == len(waits):
-        median, p99 = mean(p50s).value, mean(p99s).value if len(p99s) == len(waits) else 0
+        median = mean(p50s).value
+        p99 = mean(p99s).value if len(p99s) == len(waits) else 0
         slow = f", and 99 % within {say_time(p99)}" if p99 > 1.5 * median else ""
         yield f"Half of the {_noun(reports[0])} were executed within {say_time(median)}{slow}{_mean_remark(reports)}."
 
@@ -324,6 +336,7 @@ def _describe_passed_checks(
         return [f"{verdict}{runs}."]
     executed = "the only transaction was" if sent == 1 else f"all {sent:,} {_noun(reports[0])} were"
     clauses = [f"{executed} executed{runs}"] if sent and done >= sent else []
+    # Claim agreement only if it was checked, and every run finalised a block.
     if (
         not is_mined
         and all(analysis.has_final for analysis in analyses)
@@ -339,12 +352,12 @@ def _describe_passed_checks(
 def _describe_violations(reports: Sequence[Report], *, several: bool) -> list[str]:
     """Return a sentence for each violated property, and one for the responsible nodes."""
     first_details: dict[str, str] = {}
-    runs: dict[str, int] = {}
+    run_counts: dict[str, int] = {}
     for report in reports:
         for violation in report["violations"]:
             first_details.setdefault(violation["checker"], violation["detail"])
         for checker in {violation["checker"] for violation in report["violations"]}:
-            runs[checker] = runs.get(checker, 0) + 1
+            run_counts[checker] = run_counts.get(checker, 0) + 1
     # A report's "verdict" names the culprits of a fork, or says why none can be named.
     blamed = next((report for report in reports if report.get("verdict")), None)
     if not first_details and blamed is None:
@@ -352,7 +365,9 @@ def _describe_violations(reports: Sequence[Report], *, several: bool) -> list[st
     from raclette.explorer.film.texts import what_broke  # late, since it loads the explorer and its server
 
     suffixes = {
-        checker: f" ({runs[checker]} of {len(reports)} runs)" if several else f": {_EXTRA_DECIMALS.sub('', detail)}"
+        checker: f" ({run_counts[checker]} of {len(reports)} runs)"
+        if several
+        else f": {_EXTRA_DECIMALS.sub('', detail)}"
         for checker, detail in first_details.items()
     }
     sentences = [f"{what_broke(checker)}{suffix}." for checker, suffix in suffixes.items()]

@@ -230,7 +230,7 @@ def plan_faults(
     """Return all faults in order, with `nodes` and `repeat` expanded. Raises ScenarioError.
 
     `weights` is each node's voting power, to which a selection such as "30%" refers. `groups` are the scenario's named
-    lists of nodes.
+    lists of nodes. Repetitions begin `every` ns apart, and the faults of one repetition's nodes `stagger` ns apart.
     """
     plans: list[FaultPlan] = []
     for index, fault in enumerate(faults):

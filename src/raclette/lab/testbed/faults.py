@@ -36,7 +36,7 @@ def split_faults(faults: Sequence[Fault], *, emulates: bool) -> tuple[list[Fault
                 skipped.append(Skipped(fault.kind, "only --wires namespaces emulates network faults"))
             case _ if fault.on_processes:  # the fault declares that it works on real processes unchanged
                 injected.append(fault)
-            case Crash():
+            case Crash():  # a crash that loses some unsynced writes
                 why = "a killed process loses no write that the operating system has accepted; done as a clean crash"
                 skipped.append(Skipped(f"{fault.kind} mode={fault.mode}", why))
                 injected.append(replace(fault, mode="clean"))

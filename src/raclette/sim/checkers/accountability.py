@@ -5,7 +5,7 @@ log; real nodes keep only what their protocol needs and do not exchange votes to
 
 The protocol's *judge* logs those messages and names the nodes that they convict. An *attending* judge also inspects the
 honest engines. Each *term* (the period of one validator set, which ends with its *border* block) has its own judge. A
-*forgetful* node has lost its stored votes, and so may rightly be convicted.
+*forgetful* node has lost its stored votes, and so may rightly be convicted. Other honest nodes are *blameless*.
 """
 
 from raclette.node.host import NewFinal, Notice, Parcel
@@ -31,12 +31,12 @@ class Accountability(Base):
     def __init__(self, subject: Subject, judge: Forensics) -> None:
         super().__init__(subject.view_of)
         self.judge = judge
-        self._judges = Judges(subject.genesis, judge)
+        self._judges = Judges(subject.genesis, judge)  # one for each term; `of(None)` is `judge`, that of the first
         self.verdict = ""
         self._attending_judge = self.judge if isinstance(self.judge, Attending) else None
         self._forgetful = subject.forgetful
-        self._replayer = subject.replayer
-        self._agreement = Agreement(subject.view_of)
+        self._replayer = subject.replayer  # gives the registered validators at a past height
+        self._agreement = Agreement(subject.view_of)  # used only to detect forks
         # Heights of the final blocks whose announcement revealed a fork.
         self._fork_heights: set[int] = set()
 
@@ -52,6 +52,7 @@ class Accountability(Base):
                 self.judge.hear(content)
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
+        """Note whether a node's notice of a new final block reveals a fork."""
         violations_before = len(self._agreement.violations)
         self._agreement.observe(world, host, notice)
         if isinstance(notice, NewFinal) and len(self._agreement.violations) > violations_before:
@@ -59,6 +60,7 @@ class Accountability(Base):
             self._show_all_engines(world, forked=True)
 
     def look(self, world: World) -> None:
+        """Inspect the engines; the simulator calls this periodically."""
         self._show_all_engines(world, forked=False)
 
     def _show_all_engines(self, world: World, *, forked: bool) -> None:
@@ -68,15 +70,16 @@ class Accountability(Base):
         for host in world.hosts:
             if host.honest and host.alive:
                 self._show_engine(host)
-        self._attending_judge.looked(forked=forked)
+        self._attending_judge.looked(forked=forked)  # tells the judge that this round of inspection is complete
 
     def finish(self, world: World) -> None:
+        """At the end of the run, report each blameless node that is convicted, and judge the fork if there is one."""
         self.look(world)
         honest = [host for host in world.hosts if host.honest and host.alive]
         for host in honest if self._fork_heights else ():
             # Read all heights: one notice can finalise several blocks, so the fork may begin below the announced one.
             self._read_certificates(host)
-        guilty = self._judges.culprits()
+        guilty = self._judges.culprits()  # the offence of each convicted node, by its id
         hosts = {host.node_id: host for host in world.hosts}
         for node_id, offence in guilty.items():
             host = hosts[node_id]
@@ -89,15 +92,18 @@ class Accountability(Base):
         """Set the verdict and report insufficient evidence; `guilty` maps node names to offences."""
         fork = self._lowest_fork(honest, frozenset(host.node_id for host in world.hosts if self._is_blameless(host)))
         offences = ", ".join(f"{name} ({offence})" for name, offence in guilty.items()) or "no node"
+        # A remark adds unproved findings, such as suspects or a failed assumption.
         remark = self._attending_judge.remark(fork) if self._attending_judge is not None else ""
         self.verdict = f"the fork at height {fork.height} is proved against {offences}"
         if remark:
             self.verdict += f"; {remark}"
-        terms = max((self.view_of(host) for host in honest), key=lambda view: view.finalized.number).terms()
+        furthest_view = max((self.view_of(host) for host in honest), key=lambda view: view.finalized.number)
+        terms = furthest_view.terms()
         # `lacking` describes the missing proof, and is empty if the convicted nodes have enough weight.
         lacking = self._judges.of(terms.at(fork.height) if terms else None).lacking(fork)
         if lacking:
             named = ", ".join(guilty) or "no node"
+            # Node -1 stands for the whole network.
             self.report(
                 world, -1, f"a fork at height {fork.height} is proved against {named}; expected proof {lacking}"
             )
@@ -107,7 +113,7 @@ class Accountability(Base):
         return host.honest and host.index not in self._forgetful
 
     def _show_engine(self, host: Host) -> None:
-        # The state of a wiped node says nothing about the protocol's assumptions.
+        # The state of a forgetful node says nothing about the protocol's assumptions.
         if self._attending_judge is not None and self._is_blameless(host) and isinstance(host.node, Node):
             self._attending_judge.attend(host.index, host.node.engine)
 
@@ -121,18 +127,20 @@ class Accountability(Base):
         return self._fork_at(min(self._fork_heights), views[0], blameless)
 
     def _fork_at(self, height: int, view: NodeView, blameless: frozenset[bytes]) -> Fork:
+        """Describe the fork for a judge. The validators before it are looked up only on demand."""
         return Fork(height, lambda: self._replayer.members(view, height - 1), blameless)
 
     def _read_certificates(self, host: Host) -> None:
         """Pass the certificates of the node's final blocks to their terms' judges, in the protocol's own format."""
         view = self.view_of(host)
         terms = view.terms()
-        for number in range(max(1, view.first), view.finalized.number + 1):
+        for number in range(max(1, view.first), view.finalized.number + 1):  # blocks below `first` are pruned
             header = view.canonical(number)
             if header is None:
                 continue
             certificate = view.certificate(header.hash)
             if terms is not None and header.nonce == BORDER:
+                # A border's certificate wraps the protocol's own, which is for the border or for a block above it.
                 _, header, certificate = read_border(header, certificate)
             self._judges.of(terms.at(number) if terms else None).certified(
                 header, unlabelled(certificate) if terms else certificate

@@ -41,6 +41,7 @@ _SUBJECTS_MAX = 200
 def wrong_lists(state: StateReader, lists: Lists) -> Iterator[str]:
     """Yield the differences between the state's keys and the lists."""
     stored = {key for key in state.keys(_PREFIX) if len(key) != ADDRESS_BYTES}
+    # The model's lists also hold an election's `ROLES`, which the ledger does not store with the permissions.
     expected = {_PREFIX + name.encode() + b"/" + subject for name, subject in lists if name not in ROLES}
     for key in sorted(stored ^ expected):
         name, _, subject = key[1:].partition(b"/")
@@ -51,8 +52,10 @@ def _borderline_changes(name: str, own: str, other: str) -> Iterator[str]:
     """Yield barely valid and barely invalid changes of permission `name`; `own` is the sender, `other` a subject."""
     for subjects in ([], [own], [other, own], [own, other], [other] * _SUBJECTS_MAX, [other] * (_SUBJECTS_MAX + 1)):
         yield from (" ".join((verb, name, *subjects)) for verb in ("grant", "revoke"))
+    # Subjects that are too short, too long, without "0x", with a capital, not hexadecimal, or empty.
     for malformed in (other[:-2], other + "00", "00" + other[2:], other[:-1] + "A", other[:-1] + "g", ""):
         yield from (f"grant {name} {malformed} {other}", f"grant {name} {other} {malformed}")
+    # Lists of several permissions, and "revoked", which is a mark on nodes and no permission.
     for names in (f"{name},{name}", f"{name},", f"{name},connect", f"admin,{name}", f"{name},deploy", "revoked"):
         yield from (f"revoke {names} {subject}" for subject in (own, other))
     yield f"allow {name} {other}"
@@ -64,6 +67,7 @@ def replay_refusal(ledger: Ledger, state: StateReader, transaction: Transaction)
     A ledger gives this reason in preference to a missing permission (REP-8).
     """
     if transaction.nonce is None:
+        # `detail` is the decoded entry, and `Past` the entries that the state has recorded.
         return "duplicate" if transaction.detail in Past(state) else ""
     return "nonce-too-low" if transaction.nonce < ledger.query("nonce", [transaction.sender], state) else ""
 
@@ -80,18 +84,20 @@ class Trials:
         self._genesis, self._ledger, self._state, self._lists = genesis, ledger, state, lists
         self._context = replace(context, gas_limit=GAS_LIMIT_DEFAULT)
         self._model = PermissionModel(genesis)
-        self._rules: Any = optional_members(ledger).permission_rules
+        self._rules: Any = optional_members(ledger).permission_rules  # the ledger's own implementation of permissions
 
     def queries(self) -> Iterator[str]:
         """Ask for all holders, and for the permissions of each member and its node."""
         model, lists = self._model, self._lists
         listing = self._ledger.query("permissions", [], self._state)
-        listed = {name: (one["count"], sorted(map(str.lower, one["holders"]))) for name, one in listing.items()}
+        listed = {name: (row["count"], sorted(map(str.lower, row["holders"]))) for name, row in listing.items()}
         holders = {
-            name: sorted("0x" + one.hex() for permission, one in lists if permission == name) for name in model.names
+            name: sorted("0x" + holder.hex() for permission, holder in lists if permission == name)
+            for name in model.names
         }
         if listed != {name: (len(texts), texts) for name, texts in holders.items()}:
             yield f"the query lists {listed!s:.200}; expected {holders!s:.200}"
+        # Accounts hold the first three permissions, and nodes the last. `subject_text` gives the matching id in hex.
         for kinds in (("admin", "send", "deploy"), ("connect",)):
             for text in (subject_text(member, kinds[0]) for member in range(MEMBERS)):
                 subject = bytes.fromhex(text[2:])
@@ -106,7 +112,7 @@ class Trials:
         for line in map(str.encode, _borderline_changes(name, "0x" + sender.hex(), subject_text(MEMBERS - 1, name))):
             answer, expected = "", self._model.refusal_of_change(self._lists, sender, line, value=0)
             try:
-                self._rules.check_change(sender, line, 0, self._state)
+                self._rules.check_change(sender, line, value=0, state=self._state)
             except Refused as refusal:
                 answer = refusal.reason
             if answer != expected:
@@ -119,6 +125,7 @@ class Trials:
         """
         for transaction, check in product(transactions, (self._ledger.admit, self._rules.check)):
             answer, expected = "", self._model.refusal(self._lists, transaction)
+            # Only refusals for permissions (`REASONS`) are compared. Any other, such as that of a replay, counts as "".
             if check == self._ledger.admit and replay_refusal(self._ledger, self._state, transaction):
                 expected = ""
             try:
@@ -129,30 +136,35 @@ class Trials:
                 yield f"{check.__name__} answers {answer!r} to {transaction.detail!s:.200}; expected {expected!r}"
 
     def block(self, random: Random, restricted: Sequence[str]) -> Iterator[str]:
-        """Check that building a block omits the forbidden attempts, and that validation rejects a block with one."""
+        """Check that building a block omits the forbidden attempts, and that validation rejects a block with one.
+
+        `restricted` names the permissions that genesis restricts.
+        """
         offered = self._draw_transactions(random, restricted)
         yield from self.admission(offered)
         reasons = [self._model.refusal(self._lists, tx) for tx in offered]
         permitted = [tx for tx, reason in zip(offered, reasons, strict=True) if not reason]
         forbidden = [(tx, reason) for tx, reason in zip(offered, reasons, strict=True) if reason]
-        context, journal = self._context, StateJournal(self._state)
+        context, journal = self._context, StateJournal(self._state)  # the journal takes all writes
         # With `strict=False` the ledger builds a block and skips refused transactions; with True it validates one.
         built = self._ledger.execute(context, offered, journal, strict=False)
         if (built.included, built.refused) != (permitted, forbidden):
             refused = [reason for _, reason in built.refused]
             yield f"a trial block takes {len(built.included)} and refuses {refused}; expected {reasons}"
+        # `succeeds` has the expected outcome by hash, only for transactions whose success depends on a permission.
         lists, succeeds = self._model.execute(self._lists, permitted)
         yield from (f"after a trial block {difference}" for difference in wrong_lists(journal, lists))
         for transaction, receipt in zip(built.included, built.receipts, strict=True):
             if succeeds.get(transaction.hash, receipt.succeeded) != receipt.succeeded:
                 yield f"in a trial block, {transaction.detail!s:.200} has succeeded={receipt.succeeded}"
+        # No change may be replayed.
         for change in (tx for tx in built.included if change_text(tx) is not None):
             if self._ledger.execute(context, [change], journal, strict=False).included:
                 yield f"after a trial block, its change {change.detail!s:.200} is executed again"
         for offender, reason in forbidden:
             # End the body at the offender: a later transaction may reuse its nonce, which would also be invalid.
             body = [*(tx for tx in offered[: offered.index(offender)] if tx in permitted), offender]
-            with suppress(InvalidBlock):
+            with suppress(InvalidBlock):  # the expected result, which skips the `yield`
                 self._ledger.execute(context, body, StateJournal(self._state), strict=True)
                 yield f"a trial block is valid although a transaction in it is {reason}"
 

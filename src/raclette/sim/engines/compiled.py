@@ -9,7 +9,8 @@ The second half, called by `rows` and `fast_delivery`, holds votes back until th
 value in one phase, view and height. Inserting into these nearly sorted lists is cheaper than one heap of all pending
 votes.
 
-All functions use only integers and the caller's buffers. Times are in ns.
+All functions use only integers and the caller's buffers. Times are in ns. A *draw* is a random 64-bit number, which
+`draw(key, counter)` computes from its arguments alone.
 """
 
 from typing import Any, NamedTuple
@@ -26,7 +27,7 @@ from raclette.sim.ports import BURST_NS, PAUSE_SHIFT
 IntArray = npt.NDArray[Any]
 
 U64 = np.uint64
-# A vote is three integers (see `VoteTable`): its arrival time, a key that breaks ties, and its author with two flags.
+# A vote is three integers (see `VoteTable`): its arrival time, an order to break ties, and its author with two flags.
 SENDER_SHIFT = 40
 ALONE, OWN = 1 << 20, 1 << 21
 VOTE_TIME, VOTE_ORDER, VOTE_TAG = 0, 1, 2
@@ -78,6 +79,7 @@ def _noise_at(noise: IntArray, time: Number) -> Number:
 def _is_blocked(
     spans: IntArray, pairs: IntArray, sender: Number, receiver: Number, sent_at: Number, arrival: Number
 ) -> bool:
+    """Return whether the link is blocked when the frame leaves or when it arrives."""
     for index in range(len(spans)):
         begin, end = spans[index, BEGIN], spans[index, END]
         if (begin <= sent_at < end or begin <= arrival < end) and pairs[index, sender, receiver]:
@@ -145,6 +147,7 @@ def _book_port(net: LinkArrays, node: Number, begin: Number, length: Number) -> 
     if first & 1:  # `begin` lies within a booked span
         merged_begin, time = edges[first - 1], edges[first]
         first, after = first - 1, first + 1
+    # Use up each gap that is too short for the remaining `length`, and continue after the span that ends the gap.
     while after < count and edges[after] - time < length:
         length -= edges[after] - time
         time = edges[after + 1]
@@ -154,6 +157,7 @@ def _book_port(net: LinkArrays, node: Number, begin: Number, length: Number) -> 
     if after < count and edges[after] == end:
         merged_end = edges[after + 1]
         after += 2
+    # Move the later edges, so that exactly two places remain for the merged span.
     shift = first + 2 - after
     if shift > 0:
         for at in range(count - 1, after - 1, -1):
@@ -179,7 +183,10 @@ def _prune_calendar(net: LinkArrays, node: Number, now: Number) -> bool:
 
 
 def _next_port_start(net: LinkArrays, link: Number, begin: Number, port_ns: Number) -> Number:
-    """Return when a frame may begin at the receiving port: after the link's last frame, and after its pause."""
+    """Return when a frame may begin at the receiving port, and add the frame to the link's burst.
+
+    The frame follows the link's last one. After a burst of `BURST_NS`, the link pauses to let other links use the port.
+    """
     burst = 0
     if begin <= net.state[link, LAST_ARRIVAL]:
         begin, burst = net.state[link, LAST_ARRIVAL], net.state[link, BURST]
@@ -207,6 +214,7 @@ def _fault_while_queued(
     for index in range(len(net.spans)):
         if due < net.spans[index, BEGIN] <= arrival and net.pairs[index, sender, receiver]:
             return _BLOCKED
+    # A queued frame counts as leaving its sender `flight_ns` before it arrives.
     if _crashes_between(net.down, sender, now, arrival - flight_ns) or _crashes_between(
         net.down, receiver, due, arrival
     ):
@@ -219,8 +227,9 @@ def delay_draw(net: LinkArrays, link: Number, start: Number) -> Number:
     """Return the draw behind the delay of the link's next frame, whose first bit leaves at `start`."""
     number = net.state[link, NEXT_NUMBER]
     if net.figures[DELAY_PERIOD]:
+        # Frames of one period share a draw. The key offsets the periods, so that links do not all change together.
         number = (start + np.int64(net.keys[link] >> _PHASE_SHIFT)) // net.figures[DELAY_PERIOD]
-    return draw(net.keys[link], U64(8 * number + 1))
+    return draw(net.keys[link], U64(8 * number + 1))  # the first of the frame's eight draws
 
 
 def _decide_fate(
@@ -274,7 +283,7 @@ def _decide_fate(
         return reason, 0
     duplicate_at = 0
     if noise_row >= 0 and _chance(net.keys[link], first_draw + 4, net.noise[noise_row, DUPLICATE_PPM]):
-        net.state[link, NEXT_NUMBER] = number + 2
+        net.state[link, NEXT_NUMBER] = number + 2  # the duplicate takes the next frame number
         duplicate_at = arrival + 1 + product3(draw(net.keys[link], U64(first_draw + 5)), net.figures[LATE_LIMIT], 1, 64)
         if port_ns:
             duplicate_at = _book_port(net, receiver, max(arrival, duplicate_at - port_ns), port_ns)
@@ -409,7 +418,7 @@ def is_closed(table: VoteTable, row: Number, node: Number, final_height: Number,
 
 @compiled
 def next_wake(table: VoteTable, row: Number, thresholds: IntArray) -> tuple[Number, Number, Number]:
-    """Return (time, node, key) of the first count that reaches its next threshold; time is NEVER if none does."""
+    """Return (time, node, order) of the earliest vote that completes a node's next threshold; time NEVER if none."""
     earliest, earliest_node, order = NEVER, 0, 0
     for node in range(table.filled.shape[1]):
         stage = table.stage[row, node]
@@ -438,9 +447,12 @@ def insert_broadcast(
 ) -> tuple[Number, Number, Number, Number, Number]:
     """Insert a vote into the row, at its sender and at every receiver that it reaches according to `fates`.
 
-    `final_height` is the sender's. If a receiver gets several copies, all but the earliest are written to
-    `again` for the caller to schedule, as (receiver, time, frame number, overtaken). `overtaken` is 1 for a copy that
-    was sent before this one but arrives no earlier.
+    `content` is the vote's entry in `contents`. `final_height` is the sender's, and `own_order` is the vote's order
+    at the sender.
+
+    If a receiver gets several copies, all but the earliest are written to `again` for the caller to schedule, as
+    (receiver, time, frame number, overtaken). `overtaken` is 1 for a copy that was sent before this one but arrives no
+    earlier.
 
     Returns (the threshold reached at the sender or 0, the rows written to `again`, *the result of `next_wake`).
     """
@@ -460,7 +472,7 @@ def insert_broadcast(
         )
         node = receivers[position]
         table.listeners[node] = 1
-        if arrival < 0:
+        if arrival < 0:  # the frame was dropped
             continue
         # A row keeps only the copy of an author's vote that arrives first.
         existing = find_vote(table, row, node, sender) if is_repeated else -1
@@ -529,7 +541,7 @@ def take_votes(table: VoteTable, row: Number, node: Number, count: Number) -> tu
     for index in range(table.handed[row, node], count):
         tag = table.votes[row, node, index, VOTE_TAG]
         if tag < ALONE:
-            table.authors[taken] = tag
+            table.authors[taken] = tag  # without flags, the tag is the author
             content_sum = (content_sum + table.contents[row, tag]) & _MASK63
             taken += 1
     table.handed[row, node] = max(table.handed[row, node], count)
@@ -573,7 +585,7 @@ def insert_now(
 
 @compiled
 def drop_arrived(table: VoteTable, row: Number, node: Number, now: Number) -> None:
-    """Drop the arrived votes and keep those in flight."""
+    """Drop the votes that arrived before `now`, keep those in flight, and start again at the first threshold."""
     votes = table.votes[row, node]
     dropped = 0
     while dropped < table.filled[row, node] and votes[dropped, VOTE_TIME] < now:

@@ -86,6 +86,7 @@ def drop_first(heap: Rows, size: Number) -> Number:
     for child in range(4 * hole + 1, min(4 * hole + 5, size)):
         if _before(heap[child, WHEN], heap[child, PAYLOAD], t1, p1):
             destination, t1, p1 = child, heap[child, WHEN], heap[child, PAYLOAD]
+    # The earliest row fills the hole. If that is the sifted row, `destination` is the hole, and both writes are equal.
     heap[hole, WHEN] = t1
     heap[hole, PAYLOAD] = p1
     heap[destination, WHEN] = time

@@ -4,6 +4,8 @@ Each attempt signs two transactions with one nonce: the *payment*, and the *retu
 return waits in the members' mempools until a secret block contains it; then the payment is broadcast. The branch is
 published when it is longer and honest miners have made `confirmations` blocks, and abandoned when it is `give_up`
 blocks behind.
+
+The *pool* is the group of attacking miners, its *members* (`accomplices`). `pool.hidden` has its secret blocks.
 """
 
 from collections.abc import Mapping
@@ -112,7 +114,7 @@ class DoubleSpender(Pooled):
         return self.node.decode(sign_transfer(self._key, chain_id=chain_id, nonce=nonce, to=to, value=PRICE))
 
     def _add_to_mempool(self, back: Transaction) -> None:
-        """Add the return to the mempool."""
+        """Add the return to this member's mempool, so that the member mines it."""
         node = self.node
         if back.hash not in node.mempool:
             try:

@@ -55,7 +55,7 @@ class Plan:
 
 
 class Liars:
-    """Controller of a world's Byzantine instances. `lies` and `plans` are the active steps."""
+    """Controller of a world's Byzantine instances. `lies` and `plans` are the active steps; `tally` counts uses."""
 
     def __init__(self, world: EngineWorld, adapter: Adapter, tally: Counter[str]) -> None:
         self.lies: list[Lie] = []
@@ -75,6 +75,7 @@ class Liars:
         for lie in self.lies:
             if lie.dutiful and (carries_block(message) or message.kind in self._adapter.duties):
                 continue
+            # The protocol's adapter maps each lie to the kinds of messages that it can replace.
             if lie.place == sender.place and message.kind in self._adapter.lies.get(lie.lie, ()):
                 forged = list(self._adversary(sender).lies(lie.lie, message))
                 self._tally[f"lie:{lie.lie}"] += 1
@@ -98,6 +99,7 @@ class Liars:
             replacements[place] = [item.message for item in planned if not item.delay_ms]
             for delayed in planned:
                 if delayed.delay_ms:
+                    # `tell` delivers a message only if it decodes and its signatures are valid; `at` takes a delay.
                     send = partial(self._world.tell, sender, self._world[place], delayed.message)
                     self._world.at(delayed.delay_ms * MILLISECOND, send)
         return replacements

@@ -1,12 +1,15 @@
 """Drawing of the forged messages (*lies*) of a Byzantine replica (the *liar*), from what it has heard in a run.
 
 Fields that are drawn alone seldom fit together, and the first check refuses them. So all fields of a message are filled
-around one *rival* block, and each departs from that only now and then. `falsified` may then replace any one value.
+around one *rival* block, and a field departs from it only rarely. `falsified` may then replace any one value.
 
 A *word* is a signed message, a *note* an unsigned one, and a `BlockWord` a proposal. A *report* is a word that states
-what its sender knows, as in a view change. The results are `Say` steps of
-a *schedule*, the run's input: JSON values that refer to blocks, quorums and honest words by names such as "block 2"
-(see `knowledge`). A schedule counts rounds from 1; the protocol's rounds are `rounds_before` higher.
+what its sender knows, as in a view change. A `Quorum`, or *proof*, holds a quorum's signatures of its `word`. A *phase*
+is the name of a message class, which the class has in its attribute `kind`.
+
+The results are `Say` steps of a *schedule*, the run's input: JSON values that refer to blocks, quorums and honest words
+by names such as "block 2" (see `knowledge`). A schedule counts rounds from 1; the protocol's rounds are `rounds_before`
+higher.
 
 `probes.forger` cannot replace this generator. The step `propose` of replay files and written attacks stores only seeds,
 so every draw here and in `falsify` is part of that format, and must keep its order. Add new kinds of lies to `probes`.
@@ -32,17 +35,21 @@ T = TypeVar("T")
 
 
 def draw_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Iterator[Say]:
-    """Yield the messages of a step, about blocks outside the branch that the liar `avoids`."""
+    """Yield the messages for the replicas `step.places`, about blocks outside the branch that the liar `avoids`.
+
+    Fields are drawn from the seed `step.choice`. Messages of the phase `step.false` then get one false value, drawn
+    from the seed `step.falsehood`.
+    """
     for lie in _draw_consistent_lies(liar, step, avoids):
         kind, fields = liar.message_classes[lie.phase], dict(lie.fields)
         if lie.phase == step.false:
-            round = {"round": f"round {step.round}"} if issubclass(kind, Word) else {}
-            fields = falsified(liar, Random(step.falsehood), kind, round | fields)
+            round_field = {"round": f"round {step.round}"} if issubclass(kind, Word) else {}
+            fields = falsified(liar, Random(step.falsehood), kind, round_field | fields)
         yield replace(lie, fields=fields)
 
 
 def _draw_consistent_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Iterator[Say]:
-    """Yield a proposal if the liar may propose, and the kinds in `step.also`, each with fields that fit together."""
+    """Yield a proposal if the liar may propose, and the phases in `step.also`, each with fields that fit together."""
     random, engine = Random(step.choice), liar.replica.engine
     round = liar.knowledge.rounds_before + step.round
     blocks = {name: header for name, header in liar.knowledge.blocks.items() if not avoids(header.hash)}
@@ -61,7 +68,7 @@ def _draw_consistent_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], b
             with suppress(CannotForge):
                 yield Say(step.round, kind.kind, step.places, _FieldDraw(liar, random, round, parent).fields(kind))
                 break
-    # The latest other block may have no quorum, or be the one that the liar has just proposed.
+    # Read the blocks again: the latest may be the one that the liar has just proposed. It need not have a quorum.
     latest = [name for name, header in liar.knowledge.blocks.items() if not avoids(header.hash)][-1]
     rival = random.choice((parent, latest))
     for phase in step.also:
@@ -87,7 +94,7 @@ def _proposal_kinds(liar: Liar, random: Random, parent: str) -> list[type[Word]]
 
 
 def is_report(kind: type) -> bool:
-    """Return whether this class of words is a report: it proposes no block, and may or may not hold a quorum."""
+    """Return whether this class of words is a report: it proposes no block, and has a field like `Quorum | None`."""
     inner_types = (inner for annotation in field_types(kind).values() for inner in get_args(annotation))
     return not issubclass(kind, BlockWord) and any(get_origin(inner) is Quorum for inner in inner_types)
 
@@ -114,13 +121,13 @@ class _FieldDraw:
         """Draw a message's fields, as a schedule writes them. Raises CannotForge if it needs an unknown quorum."""
         fields = {name: self.value(name, field_types(kind)[name]) for name in encoded_field_names(kind)}
         if issubclass(kind, Word):
-            del fields["round"]
+            del fields["round"]  # the `Say` step or the caller supplies it
         if issubclass(kind, BlockWord):
             fields["header"] = CHILD_OF + self.block
         return fields
 
     def value(self, name: str, kind: Any) -> Any:
-        """Draw the value of one field."""
+        """Draw the value of the field `name`, whose type annotation is `kind`."""
         origin, arguments = get_origin(kind), get_args(kind)
         if kind == Hash:
             return self.block
@@ -133,7 +140,7 @@ class _FieldDraw:
             return self._draw_forwarded_words(arguments[0])
         if origin is not None:  # a tuple, or an optional value
             try:
-                item = self.value(name, present_type(kind))
+                item = self.value(name, present_type(kind))  # the X of `tuple[X, ...]` or `X | None`
             except CannotForge:
                 return [] if origin is tuple else None
             return [item] if origin is tuple else item
@@ -146,16 +153,22 @@ class _FieldDraw:
         # A number in a proposal usually is 0, the parent's round, the previous round, or the new height.
         parent_round = self.liar.replica.engine.round_of(self.header)
         numbers = (0, self.round_name(parent_round), self.round_name(self.round - 1), self.header.number + 1)
-        plain: dict[type, tuple[Any, ...]] = {int: numbers, bool: (False, True), bytes: ("",), Header: (self.block,)}
-        return self.random.choice(plain[kind])
+        choices_by_type: dict[type, tuple[Any, ...]] = {
+            int: numbers,
+            bool: (False, True),
+            bytes: ("",),
+            Header: (self.block,),
+        }
+        return self.random.choice(choices_by_type[kind])
 
     def round_name(self, round: int) -> str | int:
         """Return a round of the protocol as a schedule writes it."""
         return f"round {round - self.knowledge.rounds_before}" if round else 0
 
     def _draw_quorum(self, kind: type) -> str:
-        """Draw a quorum for the block. A few are for any block, in case the protocol does not compare the two."""
+        """Draw the name of a quorum for the block, or rarely for any block, in case the protocol misses that."""
         known = self.knowledge.quorums_of(kind)
+        # Words without a hash field name no block, so any of their quorums fits.
         if hash_field_names(kind) and self.random.chance(5, 6):
             known = {name: quorum for name, quorum in known.items() if block_hash_of(quorum.word) == self.header.hash}
         if not known:
@@ -174,6 +187,7 @@ class _FieldDraw:
         names = sorted(
             (name for name in heard if heard[name].round == round), key=lambda name: _report_rank(heard[name])
         )
+        # The liar's own word is given by its fields, and the heard ones by their names.
         own: list[Any] = []
         with suppress(CannotForge):
             own = [{"round": self.round_name(round), **_draw_about_rival(self.liar, random, round, self.block, kind)}]
@@ -197,7 +211,7 @@ class _ReportDraw(_FieldDraw):
             quorum.word.round for name, quorum in self.knowledge.quorums.items() if name in fields.values()
         ]
         claimed_round = max(proven_rounds, default=0)
-        # Claiming the previous round outranks honest reports. Half of the words with a proof claim it too.
+        # Claiming the previous round outranks honest reports. All words without a proof do so, and half of the others.
         if self.block != GENESIS and (not proven_rounds or self.random.chance(1, 2)):
             claimed_round = self.round - 1
         for name in fields:

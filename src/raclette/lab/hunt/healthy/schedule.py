@@ -98,7 +98,7 @@ class HealthySchedule(Schedule):
     observer_links: int = 0
     latency_ms: int = 1
 
-    parts_field = "episodes"
+    parts_field = "episodes"  # the field from which shrinking removes items
 
     @property
     def places(self) -> int:

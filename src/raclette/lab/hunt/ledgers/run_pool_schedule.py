@@ -1,8 +1,11 @@
 """Comparison of a small mempool with its reference model.
 
-The randomised tests of ledgers (`run_schedule`, `pool_trial`) drive both through `PoolComparison`. A transaction is
-*pending* if no nonce is missing before it, *loose* if it has no nonce, and *held* while it waits for another pooled
-one. The model's list `in_lanes` excludes the held ones. In messages, "the rules" are the model.
+The randomised tests of ledgers (`run_schedule`, `pool_trial`) drive both through `PoolComparison`. In messages, "the
+rules" are the model, and `sent.order` is the unencoded transaction. A pooled transaction is
+
+- *pending* if no nonce is missing before it, and *loose* if it has no nonce;
+- *executable* if it is pending, and both it and the first in its sender's queue (*lane*) pay the base fee;
+- *held* while it waits for another pooled transaction. The model's list `in_lanes` has all that are not held.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -19,7 +22,7 @@ from raclette.primitives.errors import Refused
 Require: TypeAlias = Callable[[bool, str, str], None]
 # Transactions, each in the model's form and as the ledger has decoded it.
 TransactionPairs: TypeAlias = Sequence[tuple[Sent, Transaction]]
-# Below this fill, in percent, a pool has room for transactions that it has refused.
+# Below this fill, in percent, `Mempool.has_room` must be true.
 _ROOM_PERCENT = 90
 
 
@@ -37,7 +40,7 @@ class PoolComparison:
         self._require = require
         # The hash of each transaction, by its raw bytes.
         self._hashes: dict[bytes, bytes] = {}
-        self._pool.expect(first)
+        self._pool.expect(first)  # ranks transactions by the fees of the block after `first`
 
     def expire(self, state: StateReader, now: int) -> None:
         """Drop the transactions that are too old."""
@@ -65,15 +68,17 @@ class PoolComparison:
         self._compare(state, "after one was discarded")
 
     def follow(self, head: Header, included: Sequence[Transaction], state: StateReader) -> None:
-        """Apply a block with these transactions. `pool_model.record_nonces` must precede its execution."""
-        self._pool.follow(head, state, (), included)
+        """Apply a block with these transactions. Call `pool_model.record_nonces` before executing that block."""
+        self._pool.follow(head, state, returned=(), included=included)
+        # Loose transactions exclude each other if they share a key in `conflicts`, such as a spent output.
         self.pool_model.follow((tx.raw for tx in included), (key for tx in included for key in tx.conflicts))
         self._compare(state, "after the block")
 
     def revert(self, head: Header, block: TransactionPairs, state: StateReader, now: int) -> None:
         """Return to `head` from its child, which has these transactions."""
         self._hashes |= {sent.raw: transaction.hash for sent, transaction in block}
-        self._pool.follow(head, state, [transaction for _, transaction in block], (), now)
+        returned = [transaction for _, transaction in block]
+        self._pool.follow(head, state, returned, included=(), now=now)
         self.pool_model.revert([sent for sent, _ in block], now)
         self._compare(state, "after a block was undone")
 
@@ -88,19 +93,22 @@ class PoolComparison:
         # Each pooled transaction, as (raw bytes, whether it is pending).
         contents = [(entry.sent.raw, model.is_pending(entry)) for entry in model.in_lanes]
         contents += [(entry.sent.raw, False) for entry in model.held]
-        pending, size = sum(is_pending for _, is_pending in contents), size_of((*model.in_lanes, *model.held))
+        pending_count = sum(is_pending for _, is_pending in contents)
+        total_bytes = size_of((*model.in_lanes, *model.held))
+        # `order` has the raw transactions that a proposer would take, in the sequence in which it would take them.
         stats, order = pool.stats(), model.inclusion_order()
         expect_equal("the count", len(pool), len(model))
         expect_equal("the contents", [(entry.raw, is_pending) for entry, is_pending in pool.waiting()], contents)
-        expect_equal("pending ones and bytes", (stats["pending"], stats["bytes"]), (pending, size))
+        expect_equal("pending ones and bytes", (stats["pending"], stats["bytes"]), (pending_count, total_bytes))
         expect_equal("the evicted ones", set(pool.take_evicted()), {hashes[entry.sent.raw] for entry in model.evicted})
         model.evicted.clear()
-        has_room = (
+        is_below_limits = (
             100 * len(model) < _ROOM_PERCENT * limits.count_max
             and 100 * size_of(model.in_lanes) < _ROOM_PERCENT * limits.bytes_max
         )
         # A full pool also has room if enough of its transactions wait behind nonce gaps.
-        expect_equal("room", pool.has_room(), has_room or 100 * pending < _ROOM_PERCENT * len(model.in_lanes))
+        has_many_gaps = 100 * pending_count < _ROOM_PERCENT * len(model.in_lanes)
+        expect_equal("room", pool.has_room(), is_below_limits or has_many_gaps)
         expect_equal("the inclusion order", [entry.raw for entry in pool.candidates()], order)
         executable = [raw for raw, _ in contents if pool.is_executable(hashes[raw])]
         expect_equal("executable ones", set(order) - set(executable), set())

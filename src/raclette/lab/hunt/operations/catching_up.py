@@ -37,7 +37,7 @@ SMALL_LIMITS = {
     "fetches_per_peer": (1, 2),
     "fetches_max": (2, 4),
     "turn_headers": (4, 8),
-    "barren_max": (3, 6),
+    "barren_max": (3, 6),  # answers in a row that prove no block
     "waiting_max": (1, 2),
 }
 
@@ -86,6 +86,7 @@ def _draw_absence(config: SimConfig, random: Random, node: int) -> list[Fault]:
     returns_at = random.between(config.duration // 2, config.duration + SECOND // 2)
     faults: list[Fault] = [Crash(at, node, "lose", lasting=returns_at - at)]
     if random.chance(1, 3):
+        # `CONNECT_NS` is the time to establish a link, after which sync begins.
         second_crash_at = returns_at + CONNECT_NS + random.below(random.choice((3, 20, 400)) * MILLISECOND)
         faults.append(Crash(second_crash_at, node, random.choice(("clean", "tear")), lasting=CONNECT_NS))
     return faults
@@ -93,8 +94,9 @@ def _draw_absence(config: SimConfig, random: Random, node: int) -> list[Fault]:
 
 def _with_withheld_votes(config: SimConfig, random: Random, absent_node: int) -> SimConfig:
     """Let a validator withhold a late phase of its votes, so that blocks pile up until `absent_node` returns."""
-    seats = genesis_seats(config)
+    seats = genesis_seats(config)  # each validator's voting weight, by node
     others = [node for node in seats if node != absent_node]
+    # `changes` are planned changes of the validator set.
     if config.liars or config.changes or absent_node not in seats or not others:
         return config
     liar = random.choice(others)
@@ -126,7 +128,7 @@ def _with_long_gap(config: SimConfig, random: Random) -> SimConfig:
         config,
         liars={**config.liars, liar: LiarSpec.of(false_history.NAME, every=100, percent=0)},
         faults=(*config.faults, Crash(at=1, node=late, mode="lose", lasting=returns_at - 1), *cuts),
-        settings=(*config.settings, *(Setting(f"sync.{name}", value, late) for name, value in limits.items())),
+        settings=(*config.settings, *(Setting(f"sync.{name}", value, node=late) for name, value in limits.items())),
     )
 
 

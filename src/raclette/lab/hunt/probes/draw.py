@@ -63,7 +63,7 @@ def draw_probes(protocol: str, seed: int) -> ProbeSchedule:
             # Violations of invariants that the user has switched off do not end the search.
             if drop_omitted(outcome).failed:
                 break
-            unconfirmed += not outcome.failed
+            unconfirmed += not outcome.failed  # counts the suspicions that the replay did not reproduce
         except CannotCopy:
             can_copy, skipped = False, "probes: a replica holds an object that cannot be copied, so only walks ran"
         except Exception as error:  # raised by the search and not by a replica, so it is no bug of the protocol

@@ -54,10 +54,10 @@ def draw_undo(protocol: str, seed: int) -> UndoSchedule:
     has_low_gas_limit, has_moving_fee = random.chance(1, 3), random.chance(3, 4)
     limits, mempool_limits = draw_limits(random)
     transaction_count = len(fixture_of(ledger, has_low_gas_limit, has_moving_fee).clients)
-    finality = random.chance(1 if find_protocol(protocol).seals else 3, 4)
+    finality = random.chance(1 if find_protocol(protocol).seals else 3, 4)  # `seals`: blocks are mined
     steps: list[Step] = []
     for sequence in range(SEQUENCES):
-        steps += [Compare()] * bool(sequence)
+        steps += [Compare()] * bool(sequence)  # `Compare` also starts the new node
         steps += draw_steps(random, random.between(STEPS_MIN, STEPS_MAX), transaction_count, finality=finality)
     relay_random = Random(seed, _STREAM_RELAY)
     if relay_random.chance(1, 2):
@@ -102,6 +102,8 @@ def play(schedule: UndoSchedule, tactic: str, sink: Sink | None = None) -> Outco
         if sink is not None:
             sink(Entry(step * MILLISECOND, node=0, what=what, detail=detail))
 
+    # The fixture is the genesis and the client transactions. `narrow` is the low gas limit, `moving` the moving base
+    # fee, and `pool` the mempool's limits.
     fixture = fixture_of(schedule.ledger, schedule.narrow, schedule.moving)
     make_node = partial(NodeSubject, fixture, schedule.limits, schedule.pool)
     runner = ScenarioRunner(make_node, builder_of(fixture, schedule.limits), fixture.clients, log_step)

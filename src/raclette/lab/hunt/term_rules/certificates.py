@@ -5,8 +5,13 @@ These are test cases for the rules in spec/terms.md. A *term* is the period of o
 border without a certificate, which the user must trust. A *handover* is a message with a border.
 
 A `Stage` is one prepared term: its `ordinary` blocks, the block `marked` as border, and the blocks `above` it. Only the
-first of those is a true *filler*, whose certificate may stand in for the border's. A block's `inner` certificate is the
+first block above is a true *filler*, whose certificate may replace the border's. A block's `inner` certificate is the
 protocol's own. After term 0 it needs a *label* in front: the term's number, base height and signing `domain`.
+`term.certificate` adds that label. A header's `nonce` marks it as BORDER or FILLER. The stage's `end` is the `Border`
+that really ends the term: the marked block, or a reset.
+
+A `Bench` holds the engine under test, and its `expect` reports a difference. `verdict` runs a check and verifies the
+signatures (*claims*) that it returns. The result is ACCEPTED, REFUSED, or POSTPONED if the check raises `NotYet`.
 """
 
 from collections.abc import Iterator, Sequence
@@ -39,14 +44,14 @@ class Case(NamedTuple):
 def cases_of(stage: Stage, random: Random) -> Iterator[Case]:
     """Yield the cases for a term whose rules the node knows. The default verdict is REFUSED."""
     term, number, base = stage.term, stage.term.number, stage.term.base.number
-    for certified in stage.ordinary[-1:]:
+    for certified in stage.ordinary[-1:]:  # the last one, if the term has any
         header = certified.header
         yield Case("a block's certificate", header, term.certificate(certified.inner), ACCEPTED)
         yield Case("a certificate of another block", header, term.certificate(stage.marked.inner))
         yield Case(
             "a certificate with a label that it must lack or have",
             header,
-            (b"" if number else term.label) + certified.inner,
+            (b"" if number else term.label) + certified.inner,  # wrong either way: only term 0 has no label
         )
         yield Case("a label with another base", header, label(number, base + 1, term.domain) + certified.inner)
         yield Case("a label with another domain", header, label(number, base, term.domain ^ 1) + certified.inner)
@@ -60,12 +65,13 @@ def cases_of(stage: Stage, random: Random) -> Iterator[Case]:
 
 
 def _cases_of_border(stage: Stage, random: Random) -> Iterator[Case]:
+    """Yield certificates of the marked block: with right and wrong approvals, labels and certified blocks."""
     term, record, marked = stage.term, stage.end.record, stage.marked
 
     def with_approvals(what: str, approvals: Approvals, expected: str = REFUSED) -> Case:
         return Case(f"a border with {what}", marked.header, term.border_certificate(approvals, marked.inner), expected)
 
-    # These have expired long ago, which a verifier does not check.
+    # These approvals have expired long ago, which a verifier does not check.
     minimal = approvals_of(record, term.draw_minimal_signers(record, random), now_s=1)
     yield (valid := with_approvals("just enough approvals", minimal, ACCEPTED))
     for missing in minimal.signed:
@@ -76,11 +82,11 @@ def _cases_of_border(stage: Stage, random: Random) -> Iterator[Case]:
     *others, last = random.sample(minimal.signed, len(minimal.signed))
     for forged in (last._replace(issued=last.issued + 1), last._replace(expires=last.expires + 1)):
         yield with_approvals("an approval whose date is changed", Approvals(record, (*others, forged)))
+    # The rival differs only in its version of the rules. All old and new validators (`members`) approve it.
     rival = replace(record, rules=record.rules + 1)
-    yield with_approvals("approvals of another record", approvals_of(rival, term.members(record), now_s=1))
-    yield with_approvals(
-        "signatures for another record", replace(approvals_of(rival, term.members(record), now_s=1), record=record)
-    )
+    rival_approvals = approvals_of(rival, term.members(record), now_s=1)
+    yield with_approvals("approvals of another record", rival_approvals)
+    yield with_approvals("signatures for another record", replace(rival_approvals, record=record))
     yield Case("a border with an ordinary certificate", marked.header, term.certificate(marked.inner))
     yield Case("a border's certificate that is cut", marked.header, valid.certificate[:-1])
     wrong_label = label(term.number, term.base.number, term.domain ^ 1)
@@ -103,7 +109,7 @@ def _cases_of_border(stage: Stage, random: Random) -> Iterator[Case]:
 def check_case(bench: Bench, stage: Stage, case: Case) -> None:
     """Check the verdicts of sync, of a wallet, and of the receiver of a handover."""
     engine, (what, header, certificate, expected) = bench.engine, case
-    bench.expect(verdict(partial(engine.check_certificate, header, certificate)), expected, what)
+    bench.expect(verdict(partial(engine.check_certificate, header, certificate)), expected, what)  # as sync does
     # A wallet cannot postpone its verdict, so it refuses whatever it does not accept.
     actual = verdict(partial(engine.terms.verify, header, certificate, SIGNATURES))
     bench.expect(actual, ACCEPTED if expected == ACCEPTED else REFUSED, f"{what}, at a verifier")
@@ -125,14 +131,14 @@ def check_borders(bench: Bench, stages: Sequence[Stage], random: Random) -> None
 
     def check(what: str, presented: Sequence[Border], trusted: Sequence[Border], expected: str = REFUSED) -> None:
         def verify() -> None:
-            verifier.verified(presented, SIGNATURES, trusted)
+            verifier.verified(presented, SIGNATURES, trusted)  # raises unless the whole list is valid
 
         bench.expect(verdict(verify), expected, what)
 
     check("the true borders", borders, resets, ACCEPTED)
     for index, stage in enumerate(stages):
-        before, end, term = borders[:index], stage.end, stage.term
-        check("a border that is listed twice", [*before, end, end], resets)
+        earlier, end, term = borders[:index], stage.end, stage.term
+        check("a border that is listed twice", [*earlier, end, end], resets)
         wrong_resets = {
             "of another chain": Border(end.header, for_other_chain(end.record)),
             "that skips a term": Border(end.header, replace(end.record, number=end.record.number + 1)),
@@ -140,14 +146,14 @@ def check_borders(bench: Bench, stages: Sequence[Stage], random: Random) -> None
         if term.base.number:
             wrong_resets["below its term"] = Border(replace(term.base, number=term.base.number - 1), end.record)
         for what, wrong_reset in wrong_resets.items():
-            check(f"a trusted reset {what}", [*before, wrong_reset], [*resets, wrong_reset])
-        others = [reset for reset in resets if reset != end]
-        check("a reset that is not trusted", [*before, end._replace(certificate=b"")], others)
+            check(f"a trusted reset {what}", [*earlier, wrong_reset], [*resets, wrong_reset])
+        other_resets = [reset for reset in resets if reset != end]
+        check("a reset that is not trusted", [*earlier, end._replace(certificate=b"")], other_resets)
         if not end.is_reset:
             rival = replace(end.record, rules=end.record.rules + 1)
-            check("a border with another record", [*before, end._replace(record=rival)], resets)
+            check("a border with another record", [*earlier, end._replace(record=rival)], resets)
             for case in _cases_of_border(stage, random):
-                check(case.what, [*before, Border(case.header, end.record, case.certificate)], resets, case.expected)
+                check(case.what, [*earlier, Border(case.header, end.record, case.certificate)], resets, case.expected)
             for certified in stage.above:
                 unmarked = Border(certified.header, end.record, term.certificate(certified.inner))
-                check("a certified block that is no border", [*before, unmarked], resets)
+                check("a certified block that is no border", [*earlier, unmarked], resets)

@@ -76,9 +76,9 @@ def listing_address(owners: tuple[int, ...]) -> bytes:
 class Payment:
     """An unencoded transaction. Hashes, addresses and data are hex text.
 
-    An input is (hash, index, amount, owners, signers), and an output (amount, owners). `asks` are requests to a
-    register, as (its address, data); they become the first outputs, with amount zero. `twist` is one of `_TWISTS`, or
-    empty.
+    An input is (parent transaction's hash, output index, amount, owners, signers), and an output (amount, owners).
+    `asks` are requests to a register, as (its address, data); they become the first outputs, with amount zero. `twist`
+    is a malformation from `_TWISTS`, or empty. `chain` is the chain id.
     """
 
     chain: int = 1
@@ -100,11 +100,12 @@ class Payment:
             [bytes.fromhex(parent), output_index, amount, lock_script(owners)]
             for parent, output_index, amount, owners, _ in self.inputs
         ]
-        body = keccak256(b"raclette/coins" + rlp([self.chain, input_fields, output_fields]))
+        body_hash = keccak256(b"raclette/coins" + rlp([self.chain, input_fields, output_fields]))
         inputs: list[Plain] = []
         for index, (fields, (*_, signers)) in enumerate(zip(input_fields, self.inputs, strict=True)):
-            digest = keccak256(b"raclette/coins" + body + index.to_bytes(4))
+            digest = keccak256(b"raclette/coins" + body_hash + index.to_bytes(4))
             signatures = [self._sign(signer, digest) if signed else bytes(65) for signer in signers]
+            # The lock pops signatures off a stack, so the first owner's is pushed last.
             inputs.append([*fields, b"".join(map(push, reversed(signatures)))])
         # 0x55 is the type byte of this ledger's transactions.
         return b"\x55" + rlp([self.chain, inputs, output_fields]) + b"\x00" * (self.twist == "trailing")
@@ -179,26 +180,25 @@ class CoinsModel(Model):
     def read(self, order: Payment, raw: bytes) -> Reading | None:
         inputs, outputs = order.inputs, order.outputs
         outpoints = [bytes.fromhex(parent) + index.to_bytes(4) for parent, index, *_ in inputs]
-        owners = [owners for *_, owners, _ in inputs]
+        input_owners = [owners for *_, owners, _ in inputs]
         valid = order.chain == self.setting.chain and not order.twist and len(raw) <= _SIZE_BYTES_MAX
         valid = valid and 1 <= len(inputs) <= INPUTS_MAX and 1 <= len(order.output_fields) <= OUTPUTS_MAX
-        valid = valid and len(set(outpoints)) == len(outpoints) and sum(map(len, owners)) <= SIGNATURES_MAX
+        valid = valid and len(set(outpoints)) == len(outpoints) and sum(map(len, input_owners)) <= SIGNATURES_MAX
         valid = valid and all(
             required == signers and 1 <= len(required) <= OWNERS_MAX for *_, required, signers in inputs
         )
         valid = valid and all(amount > 0 for _, _, amount, _, _ in inputs) and order.input_sum <= SUPPLY_MAX
+        # Payees that are text stand for one of the `BAD_LOCKS`.
         valid = valid and all(
             amount > 0 and not isinstance(payees, str) and 1 <= len(payees) <= OWNERS_MAX for amount, payees in outputs
         )
-        if not valid or order.fee < 0 or not self._has_valid_requests(order, listing_address(owners[0])):
+        if not valid or order.fee < 0 or not self._has_valid_requests(order, listing_address(input_owners[0])):
             return None
         gas = order.gas(len(raw))
-        # The fields are sender, nonce, fee per gas, gas and conflicts. The first input's owner counts as the sender.
-        return (
-            None
-            if gas > self.gas_limit
-            else Reading(listing_address(owners[0]), None, order.fee // gas, gas, tuple(outpoints))
-        )
+        if gas > self.gas_limit:
+            return None
+        sender = listing_address(input_owners[0])
+        return Reading(sender, nonce=None, fee=order.fee // gas, gas=gas, conflicts=tuple(outpoints))
 
     def _has_valid_requests(self, order: Payment, owner: bytes) -> bool:
         """Return whether the order has at most one request to a register, and any such request is well-formed."""
@@ -207,10 +207,11 @@ class CoinsModel(Model):
         for register, text in order.asks:
             data = bytes.fromhex(text)
             if bytes.fromhex(register) == DIRECTORY:
+                # The data must be the owner's public key (33 bytes), followed by a name.
                 keys = [sample_key(account).public_key for account in range(ACCOUNTS) if address(account) == owner]
                 return bool(self.setting.parameters.get("names")) and data[:33] in keys and is_name(data[33:])
             try:
-                node_entered(data, owner, self.setting.chain)
+                node_entered(data, owner, self.setting.chain)  # raises if the data is invalid
             except ValueError:
                 return False
         return True
@@ -221,10 +222,9 @@ class CoinsModel(Model):
             coin = self.coins.get(bytes.fromhex(parent) + index.to_bytes(4))
             if coin is None or (coin.amount, coin.owners) != (amount, owners):
                 return None
-        # The fields are next nonce, funds and cost.
-        return (
-            None if order.fee < self.base_fee * sent.reading.gas else Standing(None, order.input_sum, order.input_sum)
-        )
+        if order.fee < self.base_fee * sent.reading.gas:  # `sent.reading` is the result of `read`
+            return None
+        return Standing(next_nonce=None, funds=order.input_sum, cost=order.input_sum)
 
     def perform(self, sent: Sent) -> Done | None:
         order: Payment = sent.order
@@ -240,6 +240,7 @@ class CoinsModel(Model):
             if bytes.fromhex(register) == DIRECTORY:
                 succeeded = self.registers.publish(owner, data[33:].decode())
             else:
+                # `node_entered` gives the node id to register, or None to deregister.
                 succeeded = self.registers.enroll(owner, node_entered(data, owner, self.setting.chain))
         return Done(succeeded, sent.reading.gas)
 
@@ -251,6 +252,7 @@ class CoinsModel(Model):
             self.pay(self.block.beneficiary, 0)
 
     def pay(self, account: bytes, amount: int) -> None:
+        """Give the account `amount` and the collected fees as one new coin."""
         amount, self.fees = amount + self.fees, 0
         parent = keccak256(b"raclette/coins/block" + self.block.number.to_bytes(8) + account)
         matching = [index for index in range(ACCOUNTS) if address(index) == account]
@@ -279,7 +281,7 @@ class CoinsModel(Model):
         yield from self.registers.answers()
 
     def records(self) -> Mapping[bytes, bytes | None]:
-        """Return the expected state records; an unspent output is stored under 0x05 and its outpoint."""
+        """Return the expected state by key (None: absent). A coin's key is 0x05 and its outpoint."""
         records = self.registers.roll_record()
         for outpoint, coin in self.coins.items():
             records[b"\x05" + outpoint] = None if coin is None else rlp([coin.amount, lock_script(coin.owners)])
@@ -299,9 +301,11 @@ class CoinsModel(Model):
         draw_entries(random, alloc)  # gives some accounts a name or a validator node
         parameters = {"names": True} if random.chance(1, 2) else {}
         gas_limit = max(21_000, near(random, 21_000, 25_000, 32_000)) if random.chance(1, 3) else 30_000_000
-        return Setting(random.choice((1, 2, 21057)), fee, gas_limit, parameters, alloc)
+        chain_id = random.choice((1, 2, 21057))
+        return Setting(chain_id, fee, gas_limit, parameters, alloc)
 
     def draw_order(self, random: Random) -> Payment:
+        """Draw a payment of one or two unspent coins, or repeat an earlier order. A third of new ones are mutated."""
         coins = [coin for coin in self.coins.values() if coin is not None]
         if not coins or (self.drawn_orders and random.chance(1, 8)):
             return random.choice(self.drawn_orders) if self.drawn_orders else Payment(self.setting.chain)
@@ -312,7 +316,7 @@ class CoinsModel(Model):
             register = DIRECTORY if self.setting.parameters.get("names") and random.chance(1, 2) else ROLL
             asks = ((register.hex(), draw_data(random, selected[0].owners[0], self.setting.chain, register).hex()),)
         owners = [self._draw_owners(random) for _ in range(random.between(0 if asks else 1, 3))]
-        order = self._draw_outputs(random, Payment(self.setting.chain, inputs, (), asks), owners)
+        order = self._draw_outputs(random, Payment(self.setting.chain, inputs, outputs=(), asks=asks), owners)
         self.drawn_orders.append(order)
         return self._mutate(random, order) if random.chance(1, 3) else order
 
@@ -358,10 +362,10 @@ class CoinsModel(Model):
         changes: list[dict[str, Any]] = [
             {"inputs": (random.choice(altered_inputs), *others)},
             {"inputs": (random.choice(altered_inputs), *others)},
-            {"inputs": (*order.inputs, order.inputs[0])},
+            {"inputs": (*order.inputs, order.inputs[0])},  # spends a coin twice
             {"outputs": (*order.outputs, bad_output)},
             {"outputs": tuple((amount, random.choice(BAD_LOCKS)) for amount, _ in order.outputs)},
-            {"outputs": (*order.outputs, (max(1, order.fee + 1), (0,)))},
+            {"outputs": (*order.outputs, (max(1, order.fee + 1), (0,)))},  # spends more than the inputs
             {"chain": order.chain + 1},
             {"asks": order.asks * 2},
             {"asks": ((DIRECTORY.hex(), (sample_key(signers[0]).public_key + b"a").hex()),)},

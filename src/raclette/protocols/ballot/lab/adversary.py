@@ -7,7 +7,9 @@ announces a block's certificate. The base class documents the hooks, which make 
 - A *retort* is an extra message in answer to a received one, and a *forgery* is one made on the simulator's request.
 - A *rival* conflicts with the replica's real message. Only votes have rivals, since mining two candidates is legal.
 
-Honest nodes refuse the adversary's votes unless it is a registered voter.
+Honest nodes refuse the adversary's votes unless it is a registered voter. `core` is the state of the replica's engine,
+and `core.own_vote(height, round, hash)` only signs a vote. `changed` replaces fields of a message and signs it again.
+`other_hashes` returns the other candidates that were seen at a message's height.
 """
 
 from collections.abc import Mapping, Sequence
@@ -39,8 +41,8 @@ LIES: Mapping[str, Sequence[str]] = {
     "heavy-certificate": ("elected", "candidate"),
     "thin-certificate": ("elected",),
 }
-# Weights that a false certificate claims for one vote. In voting version 1 the first exceeds the total weight, and the
-# second is that of an ordinary voter.
+# Weights that a false certificate claims for one vote. With `voting_version` 1, which gives each voter one of three
+# fixed weights, the first exceeds the total weight, and the second is that of an ordinary voter.
 INFLATED_WEIGHT, ORDINARY_WEIGHT = 1_000_000, 10
 
 
@@ -59,13 +61,14 @@ class BallotAdversary(Adversary[Core]):
         "vote-before-its-time",
         "vote-for-a-past-height",
     )
+    # For the base class: the messages that propose a block, the gossiped ones that may be altered, and the votes.
     PROPOSALS = (Candidate,)
     GOSSIPED = (Vote, Elected)
     votes = ("vote", "ballots")
 
     def overhear(self, message: Message) -> None:
         if isinstance(message, Candidate):
-            self.note_block(message)
+            self.note_block(message)  # for `hashes` and `other_hashes`
 
     def intercept(self, message: Message) -> bool:
         """Return whether an outgoing message may be replaced."""
@@ -79,6 +82,7 @@ class BallotAdversary(Adversary[Core]):
         return isinstance(message, Vote) and message.voter == self.replica.node_id
 
     def signed(self, message: Message) -> Message:
+        """Sign a vote as this replica; return any other message unchanged."""
         if isinstance(message, Vote):
             return self.core.own_vote(message.height, message.round, message.block_hash)
         return message
@@ -108,6 +112,7 @@ class BallotAdversary(Adversary[Core]):
             case _, Vote():
                 return self._false_votes(name, message) if self.is_own(message) else [message]
             case "heavy-certificate", Candidate(header=header, block=block):
+                # A candidate carries the certificate of its parent, unless that is genesis.
                 if not message.certificate or block is None:
                     return [message]
                 forged = self._single_vote_certificate(INFLATED_WEIGHT, header.number - 1, header.parent_hash)
@@ -117,11 +122,12 @@ class BallotAdversary(Adversary[Core]):
                 return [self._false_result(weight, message.number, message.block_hash)]
             case _, Ballots():
                 own = tuple(filter(self.is_own, message.votes))
-                return [message] * 2 if name == "repeat" else [Ballots(own)] if own else []
+                if name == "repeat":
+                    return [message] * 2
+                return [Ballots(own)] if own else []  # "own-votes"
         return super().lies(name, message)
 
     def _false_votes(self, name: str, vote: Vote) -> Sequence[Message]:
-        # `other_hashes` are the other candidates seen at this height. `changed` replaces fields and signs again.
         others = self.other_hashes(vote) or [self.random.bytes(32)]
         match name:
             case "other-candidate":
@@ -157,11 +163,15 @@ class BallotAdversary(Adversary[Core]):
         real_hash = message.block_hash
         if real_hash not in rivals:
             others = self.other_hashes(message)
+            # `remember` bounds the size of `rivals`. Given an empty mapping, `rival_hash` invents a hash.
             self.remember(rivals, real_hash, self.random.choice(others) if others else rival_hash({}, real_hash))
         return self.changed(message, block_hash=rivals[real_hash])
 
     def with_other_proof(self, message: Message) -> Message | None:
-        """Vote for the other candidate that was seen last. A single vote for a wrong candidate leaves no evidence."""
+        """Vote for the other candidate that was seen last.
+
+        This hook asks for a valid variant of a message. A single vote for a wrong candidate leaves no evidence.
+        """
         others = self.other_hashes(message) if self.is_own(message) else []
         return self.changed(message, block_hash=others[-1]) if others else None
 
@@ -179,12 +189,14 @@ class BallotAdversary(Adversary[Core]):
         return [self.changed(message, block_hash=self.random.choice(others))] if others else []
 
     def forge(self, name: str) -> Message | None:
+        """Return the forgery with this name from `REFUSED` or `ACCEPTED`."""
         core, random, head = self.core, self.random, self.core.chain.head
         if name in ("certificate-in-others-names", "repeated-signer"):
-            own, others = core.node_id, self.replica.engine.validators()
-            signers = (own, own) if name == "repeated-signer" else others or (own, sha256(own))
+            own, validators = core.node_id, self.replica.engine.validators()
+            signers = (own, own) if name == "repeated-signer" else validators or (own, sha256(own))
             votes = [_with_voter(core.own_vote(head.number, 0, head.hash), signer) for signer in signers]
             certificate = encode_certificate(make_certificate(ORDINARY_WEIGHT * len(votes), 0, votes))
+            # Receivers decode the signatures from the certificate.
             return Elected(head.number, head.hash, certificate, proof=())
         # A vote in round 0 of the next height. Unchanged, it is the forgery "vote-before-its-time".
         vote = core.own_vote(head.number + 1, 0, random.choice((*self.hashes(), random.bytes(32))))

@@ -22,6 +22,7 @@ class Proofs(Quorums):
     """Invariant: a block is final by certificates of two consecutive views, the second built on the first."""
 
     def proves(self, replica: Replica, header: Header, proof: object) -> None:
+        """Raise Violation unless the proof of a final block consists of two such certificates."""
         if not isinstance(proof, Decision):
             raise Violation("certificates", f"block {header.number}: no decision", replica.number)
         first, second = proof.first.word, proof.second.word

@@ -1,14 +1,14 @@
 """Reference model of `hybrid`: days, seats, records, cuts and closings, computed as spec/hybrid.md states them.
 
 The checkers take their expectations from here. Of a node the model reads only which snail block is its head, and the
-blocks below it; it shares the encoding of records with the engine, and no rule.
+blocks below it; it shares only the encoding of records with the engine. A `number` of a block is its height.
 
 - The *snail chain* is a proof-of-work chain. Its recent miners, or finders of *fruits* (easier proofs of work), get the
   *seats* (votes) of a committee. That committee orders the *log* of transactions for one *day*, its term.
 - An *entry* names a log block, and is *proved* by the signatures of a third of the seats. Snail blocks *record* proved
   entries, and members' *complaints* that their committee has stalled.
 - A day is *settled* when its last entry is recorded. If that is late, the day is *cut* (its members stop signing), and
-  `patience` snail blocks later it is *closed by force* at its highest recorded entry.
+  `patience` snail blocks later it is *closed by force* at its highest recorded entry. That settles it too.
 """
 
 from collections import Counter
@@ -67,8 +67,9 @@ def day_number(header: Header) -> int:
 class Branch:
     """A snail block, and the days that follow from it and its ancestors.
 
-    `days` and `ends` begin with day 1. `records` has the highest recorded entry of each day that is not settled, and
-    `complaints` the members that have complained about the newest.
+    `body` has the block's decoded content, None for genesis. `days` and `ends` begin with day 1. `records` has the
+    highest recorded entry of each day that is not settled, and `complaints` the members that have complained about the
+    newest day.
     """
 
     def __init__(
@@ -92,7 +93,7 @@ class Branch:
         self.days, self.ends, self.records = parent.days, parent.ends, parent.records
         self._since, self._log_genesis = parent._since, parent._log_genesis
         self.complaints = parent.complaints | {complaint.author for complaint in body.complaints}
-        if body.proof is not None:
+        if body.proof is not None:  # the block records a proved entry
             self.records = {**self.records, body.proof.entry.day: body.proof.entry}
         self._settle()
         self._elect()
@@ -102,29 +103,29 @@ class Branch:
     def _settle(self) -> None:
         """End the day before the newest by its recorded end, or by force (HYB-14)."""
         day = len(self.days) - 1
-        if len(self.ends) == day:
+        if len(self.ends) == day:  # the day is already settled, or there is none
             return
-        record = self.records.get(day)
-        forced = record is None or not record.ends
+        recorded = self.records.get(day)
+        forced = recorded is None or not recorded.ends  # `ends` marks the entry of a day's last block
         if forced:
             if self.number < self.cut_height(day) + self._parameters["patience"]:
                 return
             # The newest day's length counts from when this closing is stable.
             self._since = self.number + self._parameters["stable_depth"]
         # A day without a recorded entry ends where the day before it ended.
-        last = record or (self.ends[-1] if self.ends else End(0, self._log_genesis, forced=True))
+        last = recorded or (self.ends[-1] if self.ends else End(0, self._log_genesis, forced=True))
         self.ends = (*self.ends, End(last.number, last.block_hash, forced))
         self.records = {number: entry for number, entry in self.records.items() if number > day}
 
     def _elect(self) -> None:
         """Elect the next day if one is due (HYB-10, HYB-12, HYB-16, HYB-19)."""
-        size, interval, newest = (
-            self._parameters["committee_size"],
-            self._parameters["election_interval"],
-            self.days[-1],
-        )
+        size, interval = self._parameters["committee_size"], self._parameters["election_interval"]
+        newest = self.days[-1]
+        # With an interval, elections follow a fixed schedule. Without one, an election is due when the newest day has
+        # lasted `size` blocks, or when a third of its seats have complained.
         if interval:
-            is_due, seats_min = self.number % interval == 0 and self.number >= self._since, size
+            is_due = self.number % interval == 0 and self.number >= self._since
+            seats_min = size
         else:
             is_due = self.number >= self._since + size or newest.has_third(self.complaints)
             seats_min = min(size, len(newest.seats))
@@ -136,8 +137,10 @@ class Branch:
     def _seats(self, size: int) -> tuple[bytes, ...]:
         """Return the miners of the last blocks, or the finders of the fruits with the lowest lots (HYB-10, HYB-44)."""
         parameters = self._parameters
-        length = WINDOWS * parameters["freshness"] if parameters["fruits"] else size
-        recent = [(branch, branch.body) for branch in islice(self.downwards(), length) if branch.body is not None]
+        window_blocks = WINDOWS * parameters["freshness"] if parameters["fruits"] else size
+        recent = [
+            (branch, branch.body) for branch in islice(self.downwards(), window_blocks) if branch.body is not None
+        ]
         if not parameters["fruits"]:
             # `claim` is the record that names the miner.
             return tuple(body.claim.node_id for _, body in reversed(recent))
@@ -161,7 +164,7 @@ class Branch:
             branch = branch.parent
 
     def at(self, number: int) -> "Branch":
-        """Return the ancestor at this height: genesis for a negative one, this block for a greater one."""
+        """Return the ancestor at this height: genesis for a negative one, this block for one above its own."""
         branch = self
         while branch.number > number and branch.parent is not None:
             branch = branch.parent
@@ -181,7 +184,7 @@ class Branch:
         return self.days[number - 1] if 1 <= number <= len(self.days) else None
 
     def elected_by(self, snail_hash: bytes) -> Committee | None:
-        """Return the day that this block of the branch elected."""
+        """Return the day that the branch's block `snail_hash` elected."""
         return next((day for day in reversed(self.days) if day.snail_hash == snail_hash), None)
 
     def end_of(self, day: int) -> End | None:
@@ -199,13 +202,17 @@ class Branch:
         return day < len(self.days) and self.number >= self.cut_height(day) and self.stable.end_of(day) is None
 
     def counts(self, header: Header) -> bool:
-        """Return whether the end or the cut of its day lets a proved log block become final (HYB-15, HYB-25)."""
+        """Return whether a proved log block may become final (HYB-15, HYB-25).
+
+        If its day has a stable end, the block must be that end or lie below it. If its day is cut, the block must not
+        lie above the highest entry that is stably recorded.
+        """
         day, stable = day_number(header), self.stable
         end = stable.end_of(day)
         if end is not None:
             return header.number < end.number or (header.number, header.hash) == (end.number, end.block_hash)
-        record = stable.records.get(day)
-        return not self.is_cut(day) or (record is not None and record.number >= header.number)
+        recorded = stable.records.get(day)
+        return not self.is_cut(day) or (recorded is not None and recorded.number >= header.number)
 
     def in_charge(self, last: Header) -> Committee | None:
         """Return the day that orders the log block after `last` (HYB-17), however deep its election is.
@@ -213,7 +220,8 @@ class Branch:
         None if `last` names no election of this branch, or if its day ended below it or with another block.
         """
         # A log block's `mix_hash` is the hash of the snail block that elected the next block's committee (HYB-31).
-        day, stable = self.elected_by(last.mix_hash) if last.number else self.days[0], self.stable
+        day = self.elected_by(last.mix_hash) if last.number else self.days[0]
+        stable = self.stable
         # Skip the days that ended with `last`; several in a row may have been closed without a block.
         while day is not None and (end := stable.end_of(day.number)) is not None and end.number <= last.number:
             day = self.day(day.number + 1) if end.block_hash == last.hash else None
@@ -236,6 +244,7 @@ class Reference:
         self, tip: bytes, block_of: Callable[[bytes], Block | None], chain_id: int, parameters: Mapping[str, Any]
     ) -> Branch:
         """Return the branch that ends with `tip`. Raises LookupError if `block_of` lacks one of its blocks."""
+        # Walk down to an evaluated block or to genesis, and then evaluate the blocks of that path upwards.
         path: list[Block] = []
         while tip not in self._branches:
             block = block_of(tip)

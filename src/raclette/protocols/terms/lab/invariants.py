@@ -5,7 +5,8 @@ The protocol's own invariants run once for each term, on views of world and repl
 A *term* is the period of one validator set. Its last block, the *border*, names the next set's *record* in `mix_hash`,
 and is the next term's *base*. Validators sign the record in *approvals*. Only empty *fillers*, which name the border,
 may follow it in the old term. A replica's *outer* engine runs one *instance* of the protocol per term: `running` is the
-latest, and `running.handled` has its (event, effects) pairs within the outer engine's current event.
+latest, and `running.handled` has its (event, effects) pairs within the outer engine's current event. An instance sees
+its term's base as `chain.genesis`. A header's `nonce` marks it as BORDER or FILLER.
 
 The simulated network (*world*) calls `before` and `after` around each event, `interrupted` if a crash cuts it short,
 and `said` for each message of an honest replica. A *place* is a replica's index, and a *seat* a unit of voting weight.
@@ -34,7 +35,7 @@ from raclette.sim.harness.seats import quorum_under, weigh
 from raclette.sim.harness.term_world import TermReplica
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
-# The names under which violations are reported.
+# The names under which violations are reported. `Violation.report` raises, unless the run omits that invariant.
 BORDERS, APPROVED = "borders-of-terms", "approvals"
 
 
@@ -62,7 +63,7 @@ class TermScope:
 
 
 class _ReplicaInTerm:
-    """A replica as the invariants of one term see it: with that term's bare engine, chain and records."""
+    """A replica as the invariants of one term see it: with the engine, chain and disk of that term's instance."""
 
     def __init__(self, replica: TermReplica, scope: TermScope) -> None:
         self._replica, self.world, self.number = replica, scope, scope.numbers[replica.node_id]
@@ -74,7 +75,7 @@ class _ReplicaInTerm:
 
     @property
     def disk(self) -> SimpleNamespace:
-        """The stored records, with the term's prefix (its label) removed from their keys."""
+        """The disk's key-value `records` (unrelated to a term's record), with the term's label cut off the keys."""
         label, records = self._replica.engine.instance.term.label, self._replica.disk.records
         return SimpleNamespace(records={key.rpartition(label)[2]: value for key, value in records.items()})
 
@@ -109,7 +110,7 @@ class Changes(Checker):
         self._views: dict[int, _ReplicaInTerm] = {}
 
     def suffice(self, record: TermRecord, signers: Collection[bytes]) -> bool:
-        """Return whether the signers are quorums of both sets, and include every new validator (TERM-11)."""
+        """Return whether the signers are quorums of the old and new set, and include all newcomers (TERM-11)."""
         old, new = self.terms[record.number - 1].seats, dict(zip(record.validators, record.weights, strict=True))
         has_quorums = all(
             weigh(seats, signers) >= quorum_under(self._model, sum(seats.values())) for seats in (old, new)
@@ -122,6 +123,7 @@ class Changes(Checker):
     def _call_term_checkers(self, replica: Replica, hook: str, *arguments: object) -> None:
         """Call this hook of each invariant of the term that the replica's instance runs."""
         running, view = cast(TermReplica, replica).running, self._views.get(replica.place)
+        # On an instance's first call, find its term, and tell that term's invariants that the instance has started.
         if view is None or view.engine is not running.engine:
             base = running.setup.chain.genesis
             its_scope = next((scope for scope in self.terms if scope.base.hash == base.hash), None)
@@ -152,8 +154,9 @@ class Changes(Checker):
                     for approval in message.signed
                 }
             )
-        elif not isinstance(event, Started):  # a restart may set the clock back, which revives expired approvals
+        elif not isinstance(event, Started):
             return
+        # New approvals may have completed a record. So may a restart: if it sets the clock back, expired ones revive.
         for record_hash, (record, _) in self.proposed.items():
             if record_hash in self._approved_records:
                 continue
@@ -162,7 +165,7 @@ class Changes(Checker):
                 self._approved_records.add(record_hash)
 
     def said(self, replica: Replica, message: Message) -> None:
-        inner = message.inner if isinstance(message, Enveloped) else message
+        inner = message.inner if isinstance(message, Enveloped) else message  # an envelope names the message's term
         # Check only what the instance has just sent: the outer engine has own messages, and repeats old ones (TERM-27).
         if any(getattr(effect, "message", None) is inner for effect in _inner_effects(replica)):
             if author_of(inner) == replica.node_id and (header := replica.chain.header(block_of(inner))) is not None:
@@ -177,7 +180,8 @@ class Changes(Checker):
         self._term_at(base.number + 1).signed[header.hash] = header
         # The hash of this term's border if the block lies above it, otherwise None.
         border = {BORDER: parent.hash, FILLER: parent.mix_hash}.get(parent.nonce) if parent != base else None
-        if border != (header.mix_hash if header.nonce == FILLER else None):
+        named_border = header.mix_hash if header.nonce == FILLER else None
+        if border != named_border:
             problem = "lies above a border and is not its filler" if border else "is a filler without a border"
             raise Violation(BORDERS, f"{replica.name} signs block {header.number}, which {problem}", replica.number)
         if border:
@@ -186,6 +190,7 @@ class Changes(Checker):
     def verified(self, replica: Replica, header: Header, signers: Collection[bytes]) -> None:
         """Check a certificate that a replica has accepted: its block can be final, and its term has signed it."""
         seats = self._term_at(header.number).seats
+        # `decided` has the hash of the final block at each height.
         is_rival = self._agreement.decided.get(header.number, header.hash) != header.hash
         is_signed = weigh(seats, signers) >= quorum_under(self._model, sum(seats.values()))
         if replica.honest and (header.nonce == FILLER or is_rival or not is_signed):
@@ -195,12 +200,13 @@ class Changes(Checker):
     def _check_isolation(self, replica: Replica, event: Event) -> None:
         """Check that an instance gets only its own term's messages and its own timers (TERM-7)."""
         running = cast(TermReplica, replica).running
-        message, base = event.message if isinstance(event, Received) else None, running.setup.chain.genesis
+        message = event.message if isinstance(event, Received) else None
+        base = running.setup.chain.genesis
         # A message without an envelope, which names its term, belongs to term 0.
         is_foreign = message.term.base != base if isinstance(message, Enveloped) else base.number > 0
-        for inner, effects in running.handled:
-            is_leaked = isinstance(inner, Received) and is_foreign
-            if is_leaked or (isinstance(inner, TimerFired) and inner.name not in running.timers):
+        for inner_event, effects in running.handled:
+            is_leaked = isinstance(inner_event, Received) and is_foreign
+            if is_leaked or (isinstance(inner_event, TimerFired) and inner_event.name not in running.timers):
                 detail = f"the instance of {replica.name} handles a message or timer of another term"
                 raise Violation(BORDERS, detail, replica.number)
             if effects:
@@ -226,8 +232,8 @@ class Changes(Checker):
 
     def interrupted(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if replica.honest:
-            for inner in cast(TermReplica, replica).running.handled:
-                self._call_term_checkers(replica, "interrupted", *inner)
+            for inner_event, inner_effects in cast(TermReplica, replica).running.handled:
+                self._call_term_checkers(replica, "interrupted", inner_event, inner_effects)
 
     def _check_parent_certified(self, replica: Replica, effect: Finalize) -> None:
         """Check that the certificate of a border has also certified the term's block below it (TERM-28)."""
@@ -249,7 +255,9 @@ class Changes(Checker):
     # --- final blocks -------------------------------------------------------------------------------------------------
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        checked, self._checked_heights[replica.place] = self._checked_heights.get(replica.place, 0), block.number
+        """Check the block, and first the ancestors that have become final with it."""
+        checked = self._checked_heights.get(replica.place, 0)
+        self._checked_heights[replica.place] = block.number
         for ancestor in blocks_between(replica.chain, checked, block.number):
             self._check_final(replica, ancestor, certificate=b"")
         self._check_final(replica, block, certificate)
@@ -269,7 +277,7 @@ class Changes(Checker):
         self._call_term_checkers(replica, "finalized", block, inner)
 
     def _check_border(self, replica: Replica, header: Header, certificate: bytes, scope: TermScope) -> bytes:
-        """Check a border (TERM-21, TERM-30) and begin its term; return the protocol's certificate of it, if any."""
+        """Check a border (TERM-21, TERM-30) and begin the next term; return the border's inner certificate, if any."""
         action = f"{replica.name} finalises border {header.number}"
         record, base = self.proposed.get(header.mix_hash, (None, None))
         if record is None or base != scope.base:
@@ -278,9 +286,11 @@ class Changes(Checker):
             detail = f"{action}; no honest replica has held complete, unexpired approvals of it"
             raise Violation(APPROVED, detail, replica.number)
         try:
+            # `inner` is the protocol's own certificate of `witness`, which must be the border or one of its fillers.
             approvals, witness, inner = read_border(header, certificate)
         except InvalidCertificate as fault:
             raise Violation(BORDERS, f"{action} without a border's certificate: {fault}", replica.number) from fault
+        # `signers_of` raises Violation for an invalid signature.
         if not self.suffice(record, signers_of(replica, [one.claim(record) for one in approvals.signed], action)):
             raise Violation(APPROVED, f"{action} with too few approvals in its certificate", replica.number)
         if witness != header and (witness.nonce, witness.mix_hash) != (FILLER, header.hash):
@@ -289,7 +299,7 @@ class Changes(Checker):
         Certificates(lies=self._model.bears_liars).check(
             cast(Replica, _ReplicaInTerm(cast(TermReplica, replica), scope)), witness, inner
         )
-        if scope is self.terms[-1]:
+        if scope is self.terms[-1]:  # this replica is the first to finalise the border
             self.terms.append(self._scope_of(header, record.parameters))
         return inner if witness == header else b""
 

@@ -34,7 +34,7 @@ def served_headers(chain: StoredBlocks, request: GetHeaders, pruned_below: int) 
         for header in _expected_headers(chain, request, pruned_below)[: min(request.count, HEADERS_MAX)]
     ]
     if answer != (
-        request.request,
+        request.request,  # the request's id
         _prefix_that_fits(items, [len(header.encoded) + len(proof) for header, proof in items]),
     ):
         served, expected = ([header.number for header, _ in rows] for rows in (answer.items, items))
@@ -46,6 +46,7 @@ def served_headers(chain: StoredBlocks, request: GetHeaders, pruned_below: int) 
 
 def _expected_headers(chain: StoredBlocks, request: GetHeaders, pruned_below: int) -> list[Header]:
     """Return the headers on the way to the target that follow the client's block; none if the first is pruned."""
+    # An empty target means the server's head. `chain.branch` lists the canonical headers by height.
     target = chain.header(request.target) if request.target else chain.head
     if target is None:
         return []
@@ -80,7 +81,7 @@ def _prefix_that_fits(items: Sequence[T], sizes: Sequence[int]) -> tuple[T, ...]
 def expected_locator(chain: StoredBlocks, leading_hashes: Sequence[bytes]) -> tuple[bytes, ...]:
     """Return the `leading_hashes`, then canonical hashes from the head down, then the hash of genesis."""
     dense = max(1, _CONSECUTIVE_HASHES - len(leading_hashes))
-    # After the last dense depth, `dense - 1`, the distances are 2, 4, 8, ...
+    # After the last dense depth, `dense - 1`, the gaps are 2, 4, 8, ...; they add up to `(4 << step) - 2`.
     depths = [*range(dense), *(dense - 3 + (4 << step) for step in range(len(chain.branch).bit_length()))]
     height = chain.head.number
     return (*leading_hashes, *(chain.branch[height - depth].hash for depth in depths if depth < height), GENESIS.hash)

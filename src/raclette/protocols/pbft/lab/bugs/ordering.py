@@ -49,6 +49,7 @@ def _take_second_proposal(self: Ordering, message: PrePrepare) -> None:
 def _vote_below_base(self: Ordering, me: int) -> None:
     """Vote again on every block between the last final one and the base."""
     core = self.core
+    # The replica (number `me`) has entered a view by a NEW-VIEW, but has not found that view's base yet.
     awaits_base = core.tip is None and core.active and core.new_view is not None
     _find_base(self, me)
     if awaits_base and core.tip is not None:

@@ -79,7 +79,7 @@ def _rows(settings: Settings, quantity: str, stakes: tuple[int, ...], counts: li
                 {"holder": holder, "stake": stake},
                 hits / trials,
                 wilson_interval(hits, trials),  # the confidence interval
-                published=share,
+                published=share,  # the expected value
                 tolerance=binomial_tolerance(share, trials),
                 grounds=f"4 sigma of the {quantity}",
                 trials=trials,
@@ -94,7 +94,7 @@ def _rows(settings: Settings, quantity: str, stakes: tuple[int, ...], counts: li
             f"chi-square of {quantity}",
             {"degrees": len(stakes) - 1},
             chi_square,
-            (chi_square, chi_square),
+            interval=(chi_square, chi_square),
             at_most=chi_square_point(len(stakes) - 1),
             tolerance=0.0,
             grounds="exceeded by luck once in a thousand runs",
