@@ -5,7 +5,7 @@ address once it has started.
 
 A *transport* carries *frames* (byte strings) between authenticated peers. Each link has three *lanes*, bounded queues
 of which the one with the lower number is sent first. A frame's *service* says whether it is for the node or the
-tracker. `want` dials a peer and keeps the link up. A peer is *up* while it is linked.
+tracker (peer discovery). `want` dials a peer and keeps the link up. A peer is *up* while it is linked.
 """
 
 import asyncio

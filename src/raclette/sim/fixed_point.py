@@ -60,6 +60,7 @@ def log2(value: int) -> int:
     """Return log2 of an integer in units of 2**-48. Raises ValueError if value < 1."""
     if value < 1:
         raise ValueError(f"log2 needs a positive integer, not {value}")
+    # Split value = 2**whole * base * (1 + r), where the table has the logarithm of `base`.
     whole = value.bit_length() - 1
     mantissa = value << FRACTION_BITS >> whole if whole <= FRACTION_BITS else value >> (whole - FRACTION_BITS)
     index = (mantissa - ONE) >> _STEP_BITS
@@ -76,6 +77,7 @@ def exp2(exponent: int, scale: int = 1) -> int:
     if exponent < 0:
         raise ValueError(f"exp2 needs an exponent of at least 0, not {exponent}")
     whole, fraction = exponent >> FRACTION_BITS, exponent & (ONE - 1)
+    # The table covers the fraction's top bits. The other bits, times ln 2, are the t of the series.
     rest = (fraction & ((1 << _STEP_BITS) - 1)) * LN2 >> FRACTION_BITS
     # e^t = 1 + t + t^2/2 + t^3/6 + ..., with t < 2**-11.
     square = rest * rest >> FRACTION_BITS

@@ -26,7 +26,7 @@ class Kind(IntEnum):
 
     START = 0
     FAULT = 1
-    LINK = 2
+    LINK = 2  # a link connects or disconnects
     SYNCED = 3  # an fsync ends
     ARRIVAL = 4
     UPLINK = 5  # a sender can transmit its next queued frame
@@ -34,7 +34,7 @@ class Kind(IntEnum):
     TIMER = 7
     SEALED = 8  # a miner finds a nonce
     CLIENT = 9
-    WATCH = 10
+    WATCH = 10  # nothing schedules this kind
 
 
 # Names one scheduled event, so that it can be cancelled: where, counter.

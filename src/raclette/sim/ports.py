@@ -38,9 +38,9 @@ class Transfer(Generic[T]):
 class FairPort(Generic[T]):
     """A receiving port with preemptive, self-clocked fair queueing between senders.
 
-    A transfer gets a finish tag when it reaches the port: its length, plus its sender's last tag or the port's virtual
-    time, whichever is later. The port serves the lowest tag. Backlogged senders therefore get equal shares, a small
-    frame interrupts another sender's large one, and one sender's frames finish in the order in which they came.
+    A transfer gets a finish tag when it reaches the port: the port time that it needs, plus its sender's last tag or
+    the port's virtual time, whichever is later. The port serves the lowest tag. Backlogged senders therefore get equal
+    shares, a small frame interrupts another sender's large one, and one sender's frames finish in their order.
     """
 
     __slots__ = ("_approaching", "_at_port", "_last_tag_by_sender", "_sequence", "_served_until", "_virtual_time")
@@ -80,6 +80,7 @@ class FairPort(Generic[T]):
                     finished.append(transfer)
                 else:
                     transfer.left, clock = clock - until, until
+                # Virtual time follows the transfer in service, and reaches its tag when it finishes.
                 if tag - transfer.left > virtual_time:
                     virtual_time = tag - transfer.left
             if clock < until:

@@ -45,7 +45,7 @@ class BareEngine(NamedTuple):
     def wrap(self, around: Callable[[Event, tuple[Effect, ...]], tuple[Effect, ...]]) -> None:
         """Pass each event and its effects to `around`; the node carries out what that returns.
 
-        Only the method is replaced: several parts of a node hold the engine, and checkers test its class.
+        Only `handle` is replaced: several parts of a node hold the engine, and checkers test its class.
         """
         handle = self.engine.handle
         self.engine.handle = lambda event: around(event, handle(event))
@@ -56,6 +56,7 @@ class BareEngine(NamedTuple):
             return message
         if isinstance(message, Enveloped):
             return message.inner if message.term.label == self.term.label else None
+        # A message without an envelope belongs to term 0, or to the outer engine.
         return None if self.term.number or isinstance(message, _OUTER_ENGINE_MESSAGES) else message
 
     def enveloped(self, message: Message) -> Message:
@@ -64,13 +65,14 @@ class BareEngine(NamedTuple):
 
 
 def bare_engine(node: Node) -> BareEngine | None:
-    """Return the engine that runs in the node; None if it has stopped at a term whose rules it does not know."""
+    """Return the engine that runs in the node; None if the node has stopped at a term whose rules it does not know."""
     outer = node.engine
     if not isinstance(outer, TermsEngine):
-        return BareEngine(outer, node.chain, None)
-    if outer.instance is None:
+        return BareEngine(outer, node.chain, term=None)
+    if outer.instance is None:  # the instance holds the current term's bare engine
         return None
     term = outer.instance.term
+    # After term 0, an engine sees the previous border (`base`) as genesis, and certificates without their labels.
     chain = (
         TermView(node.chain, term.base, term.domain, outer.instance.frame, unlabelled) if term.number else node.chain
     )
@@ -82,6 +84,7 @@ def follow_engines(node: Node, on_engine: Callable[[BareEngine], None]) -> None:
 
     A node creates a new engine at each border, and after an error in the engine.
     """
+    # A restart keeps the object `node.engine` and replaces its state, so `outer` stays valid.
     original_restart, outer = node.restart_engine, cast(Any, node.engine)
 
     def announce() -> None:
@@ -97,7 +100,7 @@ def follow_engines(node: Node, on_engine: Callable[[BareEngine], None]) -> None:
 
     def restart_and_attach(failed: Event) -> None:
         original_restart(failed)
-        attach()
+        attach()  # the restart has discarded the patches
 
     attach()
     node.restart_engine = restart_and_attach  # type: ignore[method-assign]
@@ -125,7 +128,7 @@ class NodeWorld:
         # Nodes without a vote are numbered after the validators.
         self.numbers = {node_id: number for number, node_id in enumerate(dict.fromkeys((*self.ids, *nodes)))}
         self.liars = {self.numbers[nodes[index]] for index in liars}
-        self.signatures = signatures
+        self.signatures = signatures  # the scheme with which invariants verify signatures
         self.running: dict[int, NodeReplica] = {}
         self.excuses: set[str] = set()
 
@@ -135,8 +138,8 @@ class NodeWorld:
 
     def find_header(self, asking: "NodeReplica", block_hash: bytes) -> Header | None:
         """Return the header from the chain of `asking` or of another wrapped node; None if none has it."""
-        known = (replica.chain.header(block_hash) for replica in (asking, *self.running.values()))
-        return next((header for header in known if header is not None), None)
+        headers = (replica.chain.header(block_hash) for replica in (asking, *self.running.values()))
+        return next((header for header in headers if header is not None), None)
 
 
 class NodeReplica:
@@ -146,6 +149,7 @@ class NodeReplica:
     """
 
     def __init__(self, world: NodeWorld, index: int, node_id: bytes, bare: BareEngine) -> None:
+        # The new replica replaces the node's previous one in `world.running`.
         previous = world.running.get(index)
         self.boots: int = 1 if previous is None else previous.boots + 1
         self.world = world

@@ -25,15 +25,18 @@ OUTAGE_STEPS, OUTAGE_EVENTS = 20, 500
 
 
 def questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
-    """Yield and run the checks; `make` creates a fresh world with one silent engine. Raises InvariantBroken."""
+    """Yield and run the checks. Raises InvariantBroken.
+
+    `make` creates a fresh world in which one engine soon stops sending (`silent`).
+    """
     yield Question(
         "each message has a handler, and each handler a message",
         "`on_new_view(self, new_view)` is called with each NewView; other methods must not begin with `on_`",
     )
     world = make()
-    world.boot()
+    world.boot()  # creates the engines without starting them
     engines = [replica.engine for replica in world.instances if isinstance(replica.engine, Replica)]
-    for engine in engines[:1]:
+    for engine in engines[:1]:  # all have the same class
         _check_handlers(engine)
     yield Question(
         "no message is nested too deeply to decode",
@@ -79,7 +82,7 @@ def _check_long_outage(world: ExamWorld) -> None:
         if isinstance(replica.engine, Replica):
             # No vote is lost, so turn off retransmission, which would use up most of the events.
             replica.engine._helper.period = HOUR
-    world.begin([b"lost"])
+    world.begin([b"lost"])  # start with one transaction
     for _ in range(OUTAGE_STEPS):
         previous_round = engine.round
         world.run_actions(OUTAGE_EVENTS)

@@ -2,7 +2,8 @@
 
 By default, messages arrive in order after 1 ms, and *seals* (proofs of work) are really computed. A *replica* is one
 engine with its chain, and its *place* is its index in the world. Each replica records its events and effects, which the
-checks then inspect or replay. A `LightChain` stores blocks but executes no transactions.
+checks then inspect or replay. A `LightChain` stores blocks but executes no transactions. The inherited
+`at(delay, action)` schedules an action `delay` ns from now.
 """
 
 from collections import Counter
@@ -159,7 +160,7 @@ class ExamWorld(EngineWorld):
         self.boot()
         for replica in self.instances:
             self.at(0, partial(replica.handle, Started(self.now)))
-        self.submitted.update(dict.fromkeys(transactions))
+        self.submitted.update(dict.fromkeys(transactions))  # a dict that serves as an ordered set
         for number, transaction in enumerate(transactions):
             for replica in self.instances:
                 self.at(number * 7 * MILLISECOND, partial(replica.submit, transaction))
@@ -219,6 +220,7 @@ class ExamWorld(EngineWorld):
 
     def sealed_again(self, header: Header) -> Header:
         """Redo a changed header's proof of work, if it has one, so that it is not refused for its seal alone."""
+        # Fall back to the unchanged header if no nonce is found.
         return (header.difficulty > 1 and self.sealer(header, (1 << 256) // header.difficulty - 1)) or header
 
     def give_block(self, replica: Replica, peer: bytes, block: Block, certificate: bytes) -> bool:

@@ -88,7 +88,7 @@ def _style() -> str:
 
     The classes "sN" and "fN" stroke and fill in colour N, "to" is a thin line, and "core" the dashed CPU limit.
     """
-    palette = _SERIES_COLOUR.findall(text_of("report.css"))
+    palette = _SERIES_COLOUR.findall(text_of("report.css"))  # `text_of` reads a static file
     light, dark = (_colours(palette[begin : begin + 8], ink) for begin, ink in zip((0, 8), _THEME_COLOURS, strict=True))
     return (
         ".choice{max-width:100%;height:auto}.choice path{fill:none;stroke-width:2}.choice .grid{stroke-width:1}"
@@ -143,7 +143,7 @@ def _error_bars(curve: Curve, axes: _Axes, colour: int) -> Iterator[str]:
     """Draw the confidence interval of each load, cut at the edges of the panel."""
     for index, load in enumerate(curve.loads):
         low, high = (axes.y(min(max(bound, axes.low), axes.high)) for bound in load.bounds)
-        if low - high >= 1:
+        if low - high >= 1:  # at least a pixel long; y grows downwards
             x = axes.x(load.speed) if index else _LEFT
             bar = f"M{x - 2:.1f} {low:.1f}h4m-2 0V{high:.1f}m-2 0h4"
             yield f'<path class="to s{colour}" d="{bar}"/>'
@@ -214,6 +214,7 @@ def _trouble_panel(troubles: Sequence[Trouble], series: Mapping[str, int]) -> st
     place = troubles[0].place
     title = f"faulty leader among {place.nodes}, {place.delay_ms} ms, {place.mbit_s:,} Mbit/s"
     parts = [_title(title, "Longest wait: crash (dot), equivocation (ring); tick: timeout")]
+    # Keep every second tick, unless there is only one per decade.
     for value in _ticks(low, high)[:: 2 if high < 200 * low else 1]:
         parts.append(f'<path class="grid" d="M{x(value):.1f} {_TOP}V{bottom}"/>')
         parts.append(_text(x(value), bottom + 16, say(value, "ms"), "soft middle"))
@@ -229,6 +230,7 @@ def _trouble_panel(troubles: Sequence[Trouble], series: Mapping[str, int]) -> st
         ):
             if wait:
                 parts.append(f'<circle {attributes} cx="{x(wait):.1f}" cy="{y:.1f}"/>')
+        # A wait is None if the run ended before a transaction was final. `why` is the error of a run that failed.
         waits = " / ".join(say(wait, "ms") if wait else "cut off" for wait in (trouble.died_ms, trouble.lied_ms))
         parts.append(_text(right + 10, y + 4, "not measured" if trouble.why else waits, "soft", ' font-size="11"'))
     return "".join(parts)

@@ -2,7 +2,7 @@
 
 Garay, Kiayias and Leonardos 2015: at least 1 - alpha / (1 - alpha) of a long stretch is honest. The bound is met by an
 attacker that hears every honest block at once, keeps its own until one appears, and has its block heard first
-everywhere: each of its blocks then costs one honest block. The attack is run on compiled draws, and block by block on
+everywhere: each of its blocks then costs one honest block. The attack is run as a compiled loop, and block by block on
 an honest miner's block tree with the engine's fork choice; SM1 with gamma = 1 does it less harm.
 
 Alpha is the attacker's share of the hash power. SM1 is Eyal and Sirer's selfish mining, and gamma = 1 means that it
@@ -57,13 +57,13 @@ def _rows_for_alpha(settings: Settings, alpha: float) -> list[Row]:
     if tree_blocks:
         honest_share, error = attack_on_trees(seed, alpha, tree_blocks)
         rows.append(_row("worst attack on the engine's tree", point, honest_share, error, tree_blocks, seed))
-    share, error, _, _ = selfish_mining(seed, _STREAM_SELFISH, alpha, gamma=1.0, blocks=blocks)
+    selfish_share, error, _, _ = selfish_mining(seed, _STREAM_SELFISH, alpha, gamma=1.0, blocks=blocks)
     rows.append(
         compare_to_bounds(
             "SM1, gamma = 1",
             point,
-            1 - share,
-            share_interval(1 - share, error, blocks),
+            1 - selfish_share,
+            share_interval(1 - selfish_share, error, blocks),
             at_least=quality_bound(alpha),
             tolerance=sampling_tolerance(error),
             grounds=describe_tolerance(error, f"{BATCHES} batches"),
@@ -81,6 +81,7 @@ def worst_attack(seed: int, alpha: float, blocks: int) -> tuple[float, float]:
     from raclette.lab.experiments.jit.races import displaced
 
     seed, batch_size = point_seed(seed, alpha), blocks // BATCHES
+    # `displaced` runs one batch of the attack. It takes a random stream, and alpha as a bound on that stream's draws.
     runs = [displaced(stream_key(seed, _STREAM_WORST + i), threshold(alpha), batch_size) for i in range(BATCHES)]
     return ratio_and_error(
         [length - attacker_blocks for length, attacker_blocks in runs], [length for length, _ in runs]
@@ -96,8 +97,8 @@ def attack_on_trees(seed: int, alpha: float, blocks: int) -> tuple[float, float]
 
 def _attack_on_tree(random: Random, alpha: float, finds: int) -> tuple[int, int]:
     """Return the chain's honest and total blocks after `finds`, once all withheld blocks are published."""
-    blocks = BlockFactory()
-    tree = blocks.tree()
+    factory = BlockFactory()
+    tree = factory.tree()
     alpha_threshold = int(alpha * 2**53) << 11  # alpha as a fraction of 2**64
     withheld, attacker_hashes = 0, set()
     mined = 0
@@ -106,18 +107,18 @@ def _attack_on_tree(random: Random, alpha: float, finds: int) -> tuple[int, int]
         if random.next64() < alpha_threshold:
             withheld += 1
             continue
-        honest = blocks.on(tree.head)
+        honest = factory.on(tree.head)  # a new child of the head, not yet in the tree
         if withheld:
             withheld -= 1
-            rival = blocks.on(tree.head)
+            rival = factory.on(tree.head)
             attacker_hashes.add(rival.hash)
             tree.add(rival)  # first, since the tree keeps the first of two equal branches
         tree.add(honest)
-    length = blocks.known[tree.head].number
-    cursor, attacker_blocks = blocks.known[tree.head], 0
+    length = factory.known[tree.head].number
+    cursor, attacker_blocks = factory.known[tree.head], 0
     while cursor.number:
         attacker_blocks += cursor.hash in attacker_hashes
-        cursor = blocks.known[cursor.parent_hash]
+        cursor = factory.known[cursor.parent_hash]
     return length - attacker_blocks, length
 
 
@@ -161,6 +162,7 @@ EXPERIMENT = Experiment(
     claim="An attacker with the share alpha takes at most alpha / (1 - alpha) of the chain.",
     papers=(BACKBONE,),
     parameters=(
+        # Name, meaning, default, minimum and maximum. `quick` is the default of quick runs; `whole` means an integer.
         Parameter("alpha", "attacker's share", (0.1, 0.2, 0.25, 0.3, 1 / 3, 0.4, 0.45), 0.01, 0.49, quick=(0.25, 0.4)),
         Parameter("blocks", "blocks found in a run", 4_000_000, 10_000, 10**9, quick=200_000, whole=True),
         Parameter(

@@ -1,9 +1,12 @@
 """Driver of an exploration: deepens the search within its limits, replays findings, and saves them like the hunt.
 
-An *exploration* model-checks a protocol: it tries all schedules with up to n *deviations* (delays and faults) from the
-fault-free one, which is *level* n. A large level is split into *parts*, one for each *place* (replica's index) at which
+An *exploration* model-checks a protocol. Its *level* n tries all schedules with up to n *deviations* (delays, faults)
+from the fault-free one. A large level is split into *parts*, one for each *place* (replica's index) at which
 the last deviation happens. The *hunt* is Raclette's randomised fault testing, and a *mutant* is a known bug that is
 planted to test the search.
+
+A *finding* is a violation that the search reports. It counts only if it recurs when its schedule (`Plan`) is replayed
+by the hunt's runner for such plans, `TACTICS[TACTIC]`.
 """
 
 import time
@@ -39,7 +42,7 @@ NODES = 4
 # Share of the physical memory that an exploration may use.
 MEMORY_SHARE = 0.5
 DEVIATIONS_MAX = 20
-# From this many states on, the next level is split into parts.
+# If a level has this many states (`Search.width`), the next level is split into parts.
 WIDE = 200
 
 
@@ -64,7 +67,7 @@ class ExploreConfig:
         find_protocol(self.protocol)
         if self.mutant:
             find_mutant(self.protocol, self.mutant)
-        check_invariants(self.without, OF_ENGINES)
+        check_invariants(self.without, OF_ENGINES)  # the names must be known
         if not 0 <= self.deviations <= DEVIATIONS_MAX:
             raise ConfigError(f"deviations: {self.deviations}; accepted are 0 to {DEVIATIONS_MAX}")
         if self.jobs < 0:
@@ -76,7 +79,7 @@ class ExploreReport:
     """Result of an exploration. `states[n]` counts the states within n deviations, for each completed level.
 
     `ended` is why the next level stopped ("time", "memory", "worker-died", "interrupted" or ""); `seen` includes
-    its states.
+    the states of that unfinished level.
     """
 
     config: ExploreConfig
@@ -147,7 +150,7 @@ class Limits:
         """Return limits with one part's share of the remaining time, when `jobs` parts run at once."""
         limits = copy(self)
         if self.deadline:
-            batches_left = -(-(NODES - place) // jobs)  # rounded up
+            batches_left = -(-(NODES - place) // jobs)  # parts start in the order of places; rounded up
             limits.deadline = time.monotonic() + max(0.0, self.deadline - time.monotonic()) / batches_left
         return limits
 
@@ -174,6 +177,7 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
             progress(search)
         return limits.reached()
 
+    # Within this block the mutant, if any, is patched in, and the invariants in `without` are not checked.
     with planted(config.protocol, config.mutant), omitting(config.without):
         search = _make_search(config.protocol, should_stop)
         try:
@@ -196,15 +200,18 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
 
 
 def _make_search(protocol: str, should_stop: Callable[[], bool]) -> Search:
+    # The host runs the engines, with the parameters that the protocol declares for explorations. `Machine` computes
+    # state transitions. The limit bounds the fault-free rounds until all is final; time `slots` may raise it.
     host = ReplicaHost(find_adapter(protocol), NODES, declaration_of(protocol).explore)
     return Search(Machine(host), should_stop, calm_rounds_limit(host.slots))
 
 
 def _deepen(search: Search, report: ExploreReport, jobs: int, limits: Limits) -> None:
     """Add one deviation at a time until a violation is found or a limit is reached."""
-    target_level, found = report.config.deviations, search.begin()
+    # `begin` and `deepen` are generators: a level is explored while its findings are consumed.
+    target_level, findings = report.config.deviations, search.begin()
     while True:
-        if _replay_until_decided(found, report) or not search.is_level_complete:
+        if _replay_until_decided(findings, report) or not search.is_level_complete:
             return
         if len(report.states) == search.level:  # unless `_try_parts` has counted this level
             report.states.append(len(search.seen))
@@ -212,9 +219,11 @@ def _deepen(search: Search, report: ExploreReport, jobs: int, limits: Limits) ->
             return
         next_is_last = search.level + 1 == target_level
         # Parts discard their states. To go deeper still, this process must explore the same level again.
-        if search.width >= WIDE and (not _try_parts(search, report, jobs, limits) or next_is_last):
-            return
-        found = search.deepen()
+        if search.width >= WIDE:
+            level_passed = _try_parts(search, report, jobs, limits)
+            if not level_passed or next_is_last:
+                return
+        findings = search.deepen()
 
 
 def _try_parts(search: Search, report: ExploreReport, jobs: int, limits: Limits) -> bool:
@@ -225,15 +234,15 @@ def _try_parts(search: Search, report: ExploreReport, jobs: int, limits: Limits)
     seen, is_complete = set(search.seen), True
     # `each` runs the parts in worker processes, and yields (input, result).
     with closing(each(try_part, [(task, place) for place in range(NODES)], min(jobs, NODES))) as parts:
-        for number, (_, part) in enumerate(parts, 1):
+        for parts_done, (_, part) in enumerate(parts, 1):
             if isinstance(part, Died):
                 limits.ended = DIED
                 return False
             if _replay_until_decided(part.found, report):
                 return False
             seen.update(part.states)
-            report.seen, is_complete = len(seen), is_complete and part.whole
-            search.share = number / NODES
+            report.seen, is_complete = len(seen), is_complete and part.whole  # `whole`: the part ran to its end
+            search.share = parts_done / NODES  # the fraction of the level that is done
             search.should_stop()  # reports progress
     if is_complete:
         report.states.append(len(seen))

@@ -1,7 +1,7 @@
 """Random variation of genesis parameters, with unusual values at which a small network is still safe and live.
 
-The tactic `borders` tests the ends of their ranges; here they are combined with crashes, lies and message loss. The
-draws use a separate random stream, so the rest of a schedule is unaffected.
+The tactic `borders` tests the ends of the parameters' ranges; here unusual values are combined with crashes, lies and
+message loss. The draws use a separate random stream, so the rest of a schedule is unaffected.
 
 A *schedule* is the input of one run of the hunt, and a *tactic* generates such schedules. The unusual values are the
 `odd_values` of the protocol's *adapter*, its description for the hunt. *Liars* are the indices of Byzantine nodes, and
@@ -85,6 +85,7 @@ def varied(
     for _ in range(TRIES):
         drawn = dict(given)
         for name in random.sample(names, random.between(1, min(CHANGES_MAX, len(names)))):
+            # An empty list of choices stands for voting weights.
             drawn[name] = (
                 random.choice(choices_by_name[name]) if choices_by_name[name] else _draw_weights(random, voters, liars)
             )

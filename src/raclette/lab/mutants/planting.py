@@ -64,7 +64,7 @@ class Swap(NamedTuple):
 def swapped(*swaps: Swap, memos: tuple[Callable[[], None], ...] = MEMOS) -> Iterator[None]:
     """Apply the swaps inside the context, calling `memos` on entry and exit.
 
-    Raises AttributeError, with nothing changed, if a replaced name does not exist.
+    Raises AttributeError, with nothing changed, if an owner does not itself define the replaced name.
     """
     originals = [
         vars(swap.owner)[swap.name] if swap.name in vars(swap.owner) else _raise_missing(swap) for swap in swaps
@@ -110,7 +110,7 @@ def mutant(
     test: str = "",
     no_effect: str = "",
 ) -> Mutant:
-    """Build a mutant from swaps. `memos` clear the bug's own caches."""
+    """Build a mutant from swaps. `memos` clear the bug's own caches; `Mutant` explains the other arguments."""
     where = tuple(swap.where for swap in swaps)
     plant = partial(swapped, *swaps, memos=(*MEMOS, *memos))
     return Mutant(id, protocol, title, source, invariants, plant, where, test, no_effect=no_effect)

@@ -69,6 +69,7 @@ def analyse_run(record: RunRecord) -> RunAnalysis:
     """Summarise the record."""
     standstills = measures.standstills(record.orders, record.end)
     # An unfinished transaction counts with the time that it had waited, so that medians are lower bounds.
+    # NEVER is the time of something that did not happen.
     waits = [(sent, (record.end if done == NEVER else done) - sent) for sent, done in record.orders if sent != NEVER]
     faults = [
         fault._replace(end=record.end if fault.end == NEVER else min(fault.end, record.end))
@@ -95,7 +96,7 @@ def analyse_run(record: RunRecord) -> RunAnalysis:
         if record.fidelity == "engine" and declaration_of(record.protocol).final_by_work
         else (0, 0),
         waits=(latencies.percentile_ms(50), latencies.percentile_ms(99)),
-        messages=traffic[0] if (traffic := measures.traffic_per_block(record)) else None,
+        messages=traffic[0] if (traffic := measures.traffic_per_block(record)) else None,  # of (messages, bytes)
         interval=measures.block_interval(record),
         unfinished=sum(sent != NEVER and done == NEVER for sent, done in record.orders),
         warm_up=record.warm_up,
@@ -156,7 +157,7 @@ def _propagation_times(record: RunRecord) -> tuple[int, int]:
 def _largest_miner_shares(record: RunRecord) -> tuple[float, float]:
     """Return the largest miner's shares of hash power and chain; zeros without mining."""
     chain = [block.miner for block in record.blocks if block.canonical and block.miner != UNKNOWN]
-    if not chain or not sum(record.hash_power):
+    if not chain or not sum(record.hash_power):  # `hash_power` is `power` with mining, otherwise zeros
         return 0.0, 0.0
     miner = record.power.index(max(record.power))
     return record.power[miner] / sum(record.power), chain.count(miner) / len(chain)

@@ -51,10 +51,11 @@ def collect_errors(raw: Mapping[str, Any], validate: Callable[[Mapping[str, Any]
             path for path in new_errors if any(known.startswith((f"{path}[", f"{path}.")) for known in errors)
         ]
         errors |= {path: located for path, located in new_errors.items() if path not in follow_ups}
-        removed = [
+        were_removed = [
             _remove_value(remaining, each.path, file_indices) for each in sorted(raised, key=_list_index, reverse=True)
         ]
-        if not new_errors or not all(removed) or any(_PREREQUISITE_KEYS.match(path) for path in new_errors):
+        # Stop if another pass would repeat an error, or report mere consequences of a removed key.
+        if not new_errors or not all(were_removed) or any(_PREREQUISITE_KEYS.match(path) for path in new_errors):
             break
     return list(errors.values())
 

@@ -79,7 +79,8 @@ def run_seed(
 ) -> Outcome:
     """Run one seed. A run without any block fails, whichever checkers are active. Raises ConfigError.
 
-    With whole nodes, `log` receives every entry, `before` the new simulation and `after` the finished one.
+    Relative paths in the scenario start at `folder`. With whole nodes, `log` receives every entry, `before` the new
+    simulation and `after` the finished one.
     """
     # Called only for its check that any loaded custom code still matches its files.
     measured_code([scenario.protocol.name], [scenario.ledger])
@@ -111,7 +112,7 @@ def run_seed(
         }
         result = replace(result, agreed=False, violations=[no_progress])
     report = result.to_json()
-    if run_record is not None and resolved.beyond:
+    if run_record is not None and resolved.beyond:  # the reason as text; empty within the tolerance
         run_record.conditions.caveats.append(resolved.beyond)
     is_race = scenario.fidelity == "instant"
     metrics = measure(scenario.metrics, report, run_record, race=is_race) if run_record is not None else {}
@@ -206,12 +207,11 @@ def verdict(name: str, scenario: Scenario, outcomes: Sequence[Outcome]) -> dict[
     return single_run | {
         "scenario": name,
         "title": scenario.title,
-        "answer": summarise_runs(
-            [o.report for o in outcomes], [o.course for o in outcomes], scenario
-        ),  # summary sentences
+        # Sentences that sum up the runs.
+        "answer": summarise_runs([o.report for o in outcomes], [o.course for o in outcomes], scenario),
         "notes": [*setting_notes, *notes(scenario, metrics, len(outcomes))],
         "protocol": scenario.protocol.name,
-        "ledger": first_report["ledger"] if is_race else scenario.ledger,
+        "ledger": first_report["ledger"] if is_race else scenario.ledger,  # a race has no ledger
         "nodes": first_report["nodes"] if is_race else scenario.nodes,
         "network": first_report["network"],
         "fidelity": scenario.fidelity,

@@ -55,15 +55,14 @@ class Emulator:
         self._ports: defaultdict[int, FairPort[bytes]] = defaultdict(FairPort)
         self._wake_at: dict[int, int] = {}
         self._queued_packets = 0  # packets in the heap and in the ports
-        self._delay_period_ns = delay_period(
-            model
-        )  # ns for which a link keeps one random delay; 0: one for each packet
-        # By link (sender, receiver): when its latest packet begins to arrive. `_last_arrival` has when that one is due.
-        # Neither counts packets that a fault reorders, or the copies that it makes.
+        # How long a link keeps one random delay; with 0, each packet has its own.
+        self._delay_period_ns = delay_period(model)
+        # By link (sender, receiver): when its latest packet begins to arrive, and when that packet is due.
+        # Neither counts packets that a fault reorders or adds.
         self._last_begin: dict[tuple[int, int], int] = {}
+        self._last_arrival: dict[tuple[int, int], int] = {}
         self._sequence = 0
         self._sender_free_at: dict[int, int] = {}  # by sender: when it has finished sending its earlier packets
-        self._last_arrival: dict[tuple[int, int], int] = {}
         # By link: the number of active faults that block it, and the delay (ns) that faults add.
         self._blocked: Counter[tuple[int, int]] = Counter()
         self._extra_delay_ns: Counter[tuple[int, int]] = Counter()
@@ -138,12 +137,12 @@ class Emulator:
             return
         delay = model.delay(sender, receiver, self._delay_draw(sender, receiver, send_start))
         arrival = send_start + path_ns + delay + self._extra_delay_ns[sender, receiver]
-        reordered, copy_delay = False, 0
+        reordered, copy_delay = False, 0  # a duplicate follows after `copy_delay` ns; 0: none
         for number, impairment in enumerate(self._impairments):
             if not impairment.covers(sender, receiver):
                 continue
             faults = impairment.faults
-            # `draw(...) * n >> 64` is uniform below n. Each decision of each impairment has its own stream.
+            # `draw(...) * n >> 64` is uniform below n. Each impairment has 8 streams, and uses one per decision.
             if draw(8 * number + 1) * MILLION >> 64 < faults.loss_ppm:
                 self.counts["lost"] += 1
                 return
@@ -171,7 +170,7 @@ class Emulator:
         if not self._delay_period_ns:
             return self._draw(purpose=0)
         stream = _STREAM_LINK | sender << 24 | receiver
-        link_key = draw64(self._seed, stream, 0)
+        link_key = draw64(self._seed, stream, 0)  # shifts this link's periods against those of other links
         period_index = delay_number(link_key, self._delay_period_ns, start, number=0)
         return draw64(self._seed, stream, period_index)
 
@@ -231,7 +230,10 @@ class Emulator:
 
 
 async def serve(setup: Mapping[str, Any]) -> None:
-    """Open the devices, report readiness, and execute commands until standard input ends."""
+    """Open the devices, report readiness, and execute commands until standard input ends.
+
+    `setup` is the first input line. Its "devices" maps nodes to device names, and "addresses" IP addresses to nodes.
+    """
     from raclette.lab.testbed.namespaces import network_from_json
 
     devices = {int(node): open_tun(name) for node, name in setup["devices"].items()}

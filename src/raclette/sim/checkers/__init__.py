@@ -4,7 +4,8 @@
 the *world*. They check *whole nodes*, with ledger, gossip and sync; `sim.harness` tests consensus engines alone.
 
 A *liar* is a Byzantine node. A *judge* finds the culprits of a fork (`forensics`). In a run with a *core*, only the
-faults of those nodes must end. `config.changes` are planned changes of the validator set.
+faults of those nodes must end. `config.changes` are planned changes of the validator set, and `config.restores` faults
+in which a node loses its database. The `subject` is the run under check, and its `view_of` reads an honest node.
 """
 
 from collections.abc import Sequence
@@ -60,10 +61,11 @@ from raclette.sim.world import Listener, World
 
 def make_checkers(subject: Subject) -> list[RunChecker]:
     """Return the checkers for a run of whole nodes: the general ones and the protocol's own."""
-    audit, view_of = Audit(subject), subject.view_of
+    audit, view_of = Audit(subject), subject.view_of  # `audit` executes each chain once for three checkers
     liar_names = {spec.name for spec in subject.config.liars.values()}
+    # Lemmas are invariants that a protocol states about itself.
     judge, lemmas = judge_of(subject.genesis), lemmas_of(subject.config.protocol)
-    parameters = [subject.genesis.protocol_parameters, *(change.parameters for change in subject.config.changes)]
+    parameter_sets = [subject.genesis.protocol_parameters, *(change.parameters for change in subject.config.changes)]
     return [
         NoEngineError(view_of),
         *([LemmasOnNodes(subject, lemmas)] if lemmas else []),
@@ -84,9 +86,9 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         # A banned node can neither follow nor vote, so bans are reported before their consequences.
         NoHonestBan(subject),
         TrueSignaturesOfLiars(view_of) if liar_names else TrueSignatures(view_of),
-        Liveness(view_of, subject.missing),
-        *([IdleBlocks(subject)] if any(each.get("idle_interval_ms") for each in parameters) else []),
-        *([Pause(subject)] if must_alternate(subject.config) else []),
+        Liveness(view_of, subject.missing),  # `missing` says why the run has not finished
+        *([IdleBlocks(subject)] if any(each.get("idle_interval_ms") for each in parameter_sets) else []),
+        *([Pause(subject)] if must_alternate(subject.config) else []),  # weighted leaders must take turns evenly
         *([RunningQuorum(subject)] if subject.config.changes else []),
         *([LinkReports(view_of)] if subject.config.core else []),
         *([ThinRelays(view_of)] if any(setting.name == "flood_max" for setting in subject.config.settings) else []),
@@ -95,6 +97,7 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         MemoryBounds(subject),
         SyncRequests(view_of),
         PeriodicTimers(subject),
+        # An `Attending` judge inspects honest engines as well as messages.
         NoFalseAccusationAttended(subject) if isinstance(judge, Attending) else NoFalseAccusation(subject),
         # With a core, progress is not required: the clients may have reached only nodes outside the core.
         *([] if subject.config.core else [Progress(view_of)]),
@@ -120,7 +123,7 @@ def _storage_checkers(subject: Subject) -> list[RunChecker]:
     A single node has no peer to join from. In such a run, joining is tested only on nodes that the checkers create.
     """
     config = subject.config
-    is_single_node = config.nodes == 1 and config.rejoins
+    is_single_node = config.nodes == 1 and config.rejoins  # `rejoins`: nodes far behind get a snapshot
     prunes = any(setting.name == "keep_blocks" for setting in config.settings)
     return [
         *([Storage(subject)] if prunes or config.joins else []),
@@ -132,7 +135,10 @@ def _storage_checkers(subject: Subject) -> list[RunChecker]:
 def _protocol_checkers(subject: Subject, judge: Forensics | None) -> list[RunChecker]:
     """Return the checkers that depend on what the protocol's `lab` package declares."""
     protocol = subject.config.protocol
+    # `on_nodes` returns the protocol's declarations for runs of whole nodes.
     checks, view_limit, rule = on_nodes(protocol), views_max(subject.genesis), certificate_rule(protocol)
+    # Proof-of-work chains have a module `backbone`, with checkers such as the common prefix. A custom protocol may
+    # declare a function that edits the list of checkers.
     backbone, customise = find_protocol(protocol).lab("backbone"), declared(protocol, "checkers")
     checkers: list[RunChecker] = [
         *(Invariant(subject, name, make()) for name, make in checks.watched.items()),
@@ -146,7 +152,7 @@ def _protocol_checkers(subject: Subject, judge: Forensics | None) -> list[RunChe
 
 
 def watch(world: World, checkers: Sequence[RunChecker]) -> None:
-    """Register the checkers with `world` as observers and listeners, where they have these hooks."""
+    """Register the checkers for the hooks that they have: nodes' notices (observers), frames (listeners) and boots."""
     # Checkers that inherit the empty `observe` are left out.
     world.observers += [each for each in checkers if getattr(each.observe, "__func__", None) is not Base.observe]
     world.listeners += [checker for checker in checkers if isinstance(checker, Listener)]

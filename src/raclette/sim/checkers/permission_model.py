@@ -25,7 +25,7 @@ _CHANGE_ADDRESS = bytes(9) + b"permissions"
 # The two forms of a line after its verb. The groups are the permissions and the subjects.
 _ACCOUNTS_PATTERN = r"((?:admin|send|deploy)(?:,admin|,send|,deploy)*)((?: 0x[0-9a-f]{40}){1,200})"
 _NODES_PATTERN = r"(connect(?:,connect)*)((?: 0x[0-9a-f]{64}){1,200})"
-# In an entry, a change follows the address and a salt.
+# In an entry, a change follows the address (20 bytes) and a salt (8 bytes).
 _ENTRY_PREFIX_BYTES = 28
 
 
@@ -37,8 +37,8 @@ class _Change(NamedTuple):
 
 def change_text(transaction: Transaction) -> bytes | None:
     """Return the text of a change; None for any other transaction."""
-    data: bytes = transaction.detail.data
-    if transaction.nonce is None:
+    data: bytes = transaction.detail.data  # `detail` has the ledger's own fields
+    if transaction.nonce is None:  # an entry
         return data[_ENTRY_PREFIX_BYTES:] if data.startswith(_CHANGE_ADDRESS) else None
     return data if transaction.detail.to == _CHANGE_ADDRESS else None
 
@@ -86,6 +86,7 @@ class PermissionModel:
         role = "voter" if isinstance(action, Cast) else "trustee" * isinstance(action, Contribute | Decrypt | Publish)
         if not self.allows(lists, "send", sender) and (role, sender) not in lists:
             return NOT_PERMITTED
+        # Delegating an account's code (`authorizations`, EIP-7702) counts as deploying.
         deploys = transaction.nonce is not None and (detail.to is None or detail.authorizations)
         return NOT_PERMITTED if deploys and not self.allows(lists, "deploy", sender) else ""
 
@@ -116,6 +117,7 @@ class PermissionModel:
             elif isinstance(action, Invite):
                 lists |= {("voter", address) for address, _ in action.voters}
             elif transaction.nonce is not None and transaction.detail.to == FACTORY:
+                # Changes within this block do not yet affect `deploy`.
                 succeeds[transaction.hash] = self.allows(before, "deploy", transaction.sender)
         return frozenset(lists), succeeds
 

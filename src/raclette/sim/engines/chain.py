@@ -113,7 +113,10 @@ class BlockRegistry:
         self._first_pending_item = 0  # all items below this one are in blocks
 
     def add(self, block: Block) -> None:
-        """Validate and add a block with a known parent, once. Raises InvalidBlock."""
+        """Validate and add a block with a known parent, once.
+
+        Raises InvalidBlock, or its subclass FalseBody if the body is wrong but the header may be valid.
+        """
         known = self.blocks.get(block.header.hash)
         if known is not None:
             if known.transactions != block.transactions:
@@ -122,7 +125,7 @@ class BlockRegistry:
         parent = self.blocks[block.parent_hash].header
         if block.number != parent.number + 1:
             raise InvalidBlock("block-number", f"{block.number} after {parent.number}")
-        if block.header.transactions_root != light_root(block.transactions):
+        if block.header.transactions_root != light_root(block.transactions):  # a plain hash in place of a trie
             raise FalseBody("block-root", "the header does not match the body")
         items_before = self.items_included[parent.hash]
         self.items_included[block.hash] = items_before + self._check_body(block, items_before)
@@ -135,7 +138,8 @@ class BlockRegistry:
         An ordinary body must continue where its ancestors ended. A body of grains must not repeat an included grain.
         """
         ranges = [decode_range(item_range) for item_range in block.transactions]
-        if len(ranges) == 1 and block.transactions[0] not in self.drafted:
+        is_ordinary = len(ranges) == 1 and block.transactions[0] not in self.drafted
+        if is_ordinary:
             ((first, count),) = ranges
             if (
                 first != items_before
@@ -160,11 +164,14 @@ class BlockRegistry:
             if item_range not in self.grain_heights:
                 yield item_range
             elif first == self._first_pending_item:
-                self._first_pending_item += grain_size
+                self._first_pending_item += grain_size  # later calls need not scan this grain
 
 
 class WorkChain(NoAccounts):
-    """One node's view (`engine.contract.ChainView`). Its *host*, the event loop, moves the head and finalises."""
+    """One node's view (`engine.contract.ChainView`). Its *host*, the event loop, moves the head and finalises.
+
+    The base class gives empty answers to the queries about accounts.
+    """
 
     def __init__(self, registry: BlockRegistry, chain_id: int) -> None:
         self.registry = registry
@@ -211,6 +218,7 @@ class WorkChain(NoAccounts):
         return self.registry.items_included[parent.hash] < self.registry.work.arrived(self.registry.now)
 
     def build(self, parent: Header, draft: Draft) -> Block:
+        """Build and store a block with the grains that the draft names, or else with the branch's next items."""
         registry = self.registry
         if parent.hash not in self._headers:
             raise Misuse(f"building on unknown block {parent.number}")
@@ -242,6 +250,7 @@ class WorkChain(NoAccounts):
         return block
 
     def check(self, block: Block) -> None:
+        """Validate and store a block. Raises UnknownParent or InvalidBlock."""
         if block is self._assembled:
             # Mark the grains as included only now: an engine also builds trial blocks, whose grains stay pending.
             self.registry.grain_heights.update(dict.fromkeys(block.transactions, block.number))
@@ -265,6 +274,7 @@ class WorkChain(NoAccounts):
         if header.number == len(canonical) and header.parent_hash == canonical[-1].hash:
             canonical.append(header)
             return
+        # Walk back to the common ancestor, and replace the old branch above it.
         branch: list[Header] = []
         while header.number >= len(canonical) or canonical[header.number].hash != header.hash:
             branch.append(header)

@@ -7,6 +7,10 @@ message) after its real time, and `step` subtracts that again.
 
 A block's *slot* is its serial number. Until all nodes have the block, it also has a *row* of per-node state, which is
 then reused. An event is (time, code); the *code* packs kind, slot, receiver and sender. Times are in ns.
+
+`sim.fast.relay` runs events in *batches*, and reads the delivered blocks after each. The functions that take `net` are
+compiled with their callers, so they must keep to the subset of Python in `compiler.arrays.translate`. Random draws are
+hashes (`draw`, `mix`) of a message's code, so they do not depend on the order of events.
 """
 
 from fractions import Fraction
@@ -99,6 +103,8 @@ CUT_LINK, CUT_START, CUT_END = range(3)
 OUT_TIME, OUT_NODE, OUT_PEER, OUT_SLOT = range(4)
 TRACE_TIME, TRACE_CODE = range(2)
 
+# `_GOLDEN` is the increment of splitmix64. The salts derive two more draws from the draw for loss: whether a message is
+# duplicated, and how late the copy is. `_LATE_SHIFT` scales the latter to at most 67 ms.
 _GOLDEN, _SALT_DUPLICATE, _SALT_LATE = U64(GOLDEN), U64(SALT_DUPLICATE), U64(SALT_LATE)
 _LATE_SHIFT = U64(LATE_SHIFT)
 _INV_BITS = INV << KIND_SHIFT
@@ -118,8 +124,8 @@ class RelayArrays(NamedTuple):
     places: Ints  # by node: its region
     transmit: Ints  # by the regions of sender and receiver
     kinds: Ints  # by the regions of sender and receiver: the index into `laws` and `quantiles`
-    laws: Ints  # the distinct distributions of delays (`arithmetic.LAW`)
-    quantiles: Ints
+    laws: Ints  # the distinct distributions of delays as rows of `_pareto_parameters`
+    quantiles: Ints  # by law: the delay for each value of a draw's top bits
     tables: Ints  # logarithms and powers, for `exact_delay`
     clocks: Ints
     state: Ints  # by row and node: UNKNOWN < REQUESTED < RECEIVED < HELD < KEPT (mined here, not announced yet)
@@ -133,14 +139,14 @@ class RelayArrays(NamedTuple):
 
 
 def make_arrays(wiring: RelayNetwork, lookahead: int, rows: int = 4) -> RelayArrays:
-    """Allocate the arrays for `wiring`."""
+    """Allocate the arrays for `wiring`, for `rows` blocks in flight. `lookahead` becomes `const[LOOKAHEAD]`."""
     nodes = wiring.nodes
     degrees = np.fromiter(map(len, wiring.graph), dtype=np.int64, count=nodes)
     offsets = np.concatenate((np.zeros(1, dtype=np.int64), np.cumsum(degrees)))
     regions = np.array(wiring.places, dtype=np.uint8)
     peers = np.fromiter(chain.from_iterable(wiring.graph), dtype=np.int32, count=int(offsets[-1]))
     laws = sorted({delay for row in wiring.delays for delay in row})
-    reserve = 2 * int(degrees.max(initial=0)) + 8 + len(wiring.cuts)
+    heap_reserve = 2 * int(degrees.max(initial=0)) + 8 + len(wiring.cuts)
     clean = not (wiring.is_impaired or wiring.duplicate_ppm)
     const = np.zeros(CONST_LENGTH, dtype=np.int64)
     const[:] = (  # in the order of the indices OVERHEAD to INLINE_VALIDATION
@@ -152,7 +158,7 @@ def make_arrays(wiring: RelayNetwork, lookahead: int, rows: int = 4) -> RelayArr
         clean,
         wiring.retry,
         lookahead,
-        reserve,
+        heap_reserve,
         wiring.stop_and_wait,
         wiring.is_pushed,
         wiring.lookahead,
@@ -171,7 +177,7 @@ def make_arrays(wiring: RelayNetwork, lookahead: int, rows: int = 4) -> RelayArr
             ],
             dtype=np.uint64,
         ),
-        heap=make_heap(2 * reserve + 4 * nodes),
+        heap=make_heap(2 * heap_reserve + 4 * nodes),
         offsets=offsets,
         edges=peers | (regions[peers].astype(np.int32) << NODE_BITS),
         places=regions,
@@ -218,7 +224,7 @@ def delay_of(net: RelayArrays, code: Number, from_region: Number, to_region: Num
     quantile = uniform >> TAIL_SHIFT
     if quantile:
         return net.quantiles[law, quantile]
-    return exact_delay(net.laws[law], uniform, net.tables)  # the tail is not tabulated
+    return exact_delay(net.laws[law], uniform, net.tables)  # quantile 0 is the long tail, which is not tabulated
 
 
 def _loss_draw(net: RelayArrays, time: Number, code: Number) -> Number:
@@ -229,6 +235,7 @@ def _loss_draw(net: RelayArrays, time: Number, code: Number) -> Number:
 def _is_cut(net: RelayArrays, a: Number, b: Number, start: Number, end: Number) -> Number:
     """Return whether the link is down at any moment from `start` to `end`."""
     link = min(a, b) << NODE_BITS | max(a, b)
+    # Find the link's first cut by binary search, then test each of its cuts.
     low, high = 0, len(net.cuts)
     while low < high:
         middle = (low + high) >> 1
@@ -269,6 +276,7 @@ def announce(net: RelayArrays, time: Number, slot: Number, node: Number) -> None
         return
     net.state[row, node] = HELD
     if net.const[PUSHED]:
+        # This event starts `_push_round` at the first neighbour.
         _queue(net, time + net.const[PUSH_OFFSET], _INV_BITS | slot << SLOT_SHIFT | node)
         return
     if net.const[PRUNE]:
@@ -280,7 +288,7 @@ def announce(net: RelayArrays, time: Number, slot: Number, node: Number) -> None
 
 def _announce_pruned(net: RelayArrays, time: Number, slot: Number, row: Number, node: Number) -> None:
     """Announce a block, except to neighbours that know of it or will get an earlier announcement."""
-    base = _INV_BITS | slot << SLOT_SHIFT | node
+    partial_code = _INV_BITS | slot << SLOT_SHIFT | node
     region = net.places[node]
     state, earliest = net.state[row], net.times[row]
     skipped = 0
@@ -290,7 +298,7 @@ def _announce_pruned(net: RelayArrays, time: Number, slot: Number, row: Number, 
         if state[peer] != UNKNOWN:
             skipped += 1
             continue
-        code = base | peer << NODE_BITS
+        code = partial_code | peer << NODE_BITS
         arrival = time + delay_of(net, code, region, edge >> NODE_BITS)
         if arrival > earliest[peer]:
             skipped += 1
@@ -301,7 +309,7 @@ def _announce_pruned(net: RelayArrays, time: Number, slot: Number, row: Number, 
 
 
 def _send_inv(net: RelayArrays, time: Number, slot: Number, peer: Number, node: Number) -> None:
-    """Send one announcement without pruning; the caller counts it."""
+    """Send one announcement from `node` to `peer`, without pruning; the caller counts it."""
     code = _INV_BITS | slot << SLOT_SHIFT | peer << NODE_BITS | node
     arrival = time + net.const[OVERHEAD] + delay_of(net, code, net.places[node], net.places[peer])
     if net.const[IMPAIRED]:
@@ -368,6 +376,7 @@ def _on_inv(net: RelayArrays, time: Number, slot: Number, node: Number, peer: Nu
 
 
 def _on_getdata(net: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> None:
+    """Send the requested block as soon as the uplink is free."""
     start = max(time, net.clocks[UPLINK_FREE, node])
     arrival = _arrival_time(net, start, slot, node, peer)
     _postpone_retry(net, slot, peer, arrival)
@@ -418,7 +427,7 @@ def _postpone_retry(net: RelayArrays, slot: Number, node: Number, arrival: Numbe
 
 
 def _push(net: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> Number:
-    """Send the block unless `peer` has it or gets it sooner; return whether it was sent."""
+    """Send the block unless `peer` has it or gets it sooner; return whether it was sent, even if it is then lost."""
     row = net.slots[slot, ROW]
     if row == NO_ROW or net.state[row, peer] != UNKNOWN:
         return False
@@ -427,7 +436,7 @@ def _push(net: RelayArrays, time: Number, slot: Number, node: Number, peer: Numb
     if arrival >= net.times[row, peer]:
         return False
     if _is_cut(net, node, peer, start, start):
-        net.meta[LOST] += 1
+        net.meta[LOST] += 1  # no retry: the LINK event pushes again
     elif _transfer(net, start, arrival, slot, node, peer):
         net.times[row, peer] = arrival
     else:
@@ -440,9 +449,9 @@ def _push(net: RelayArrays, time: Number, slot: Number, node: Number, peer: Numb
 
 def _push_round(net: RelayArrays, time: Number, slot: Number, node: Number, first: Number) -> None:
     """Push to the neighbours from position `first` on; continue later when the uplink is busy."""
-    row, base = net.slots[slot, ROW], net.offsets[node]
-    for position in range(first, net.offsets[node + 1] - base):
-        peer = np.int64(net.edges[base + position]) & NODE_MASK
+    row, first_edge = net.slots[slot, ROW], net.offsets[node]
+    for position in range(first, net.offsets[node + 1] - first_edge):
+        peer = np.int64(net.edges[first_edge + position]) & NODE_MASK
         free_at = net.clocks[UPLINK_FREE, node]
         if row != NO_ROW and net.state[row, peer] == UNKNOWN and free_at > time:
             _queue(net, free_at + net.const[PUSH_OFFSET], _INV_BITS | slot << SLOT_SHIFT | position << NODE_BITS | node)
@@ -493,6 +502,7 @@ def _on_ready(net: RelayArrays, time: Number, slot: Number, node: Number, peer: 
     net.out[index, OUT_PEER] = peer
     net.out[index, OUT_SLOT] = slot
     net.meta[OUT_COUNT] = index + 1
+    # End the batch before anything that the engine sends in response could arrive.
     net.meta[LIMIT] = min(net.meta[LIMIT], time + net.const[LOOKAHEAD])
     return True
 

@@ -58,7 +58,7 @@ def attacker_setup(node: Node) -> EngineSetup:
         chain=node.chain,
         signer=node.config.signer,
         beneficiary=node.config.beneficiary,
-        records={},
+        records={},  # no stored consensus state
         active=node.config.active,
     )
 
@@ -91,7 +91,7 @@ def join_pool(
         setup,
         pool,
         member=context.index,
-        polls=len(context.accomplices) > 1,  # a timer picks up the work that other members cause
+        polls=len(context.accomplices) > 1,  # each of several members polls the pool for blocks to store or publish
         clock=clock(parameters_of(node.config.genesis.protocol, setup.parameters)),
     )
     return Pooled(node, pool)

@@ -47,10 +47,14 @@ def draw_borders(protocol: str, seed: int) -> BorderSchedule:
 
 
 def _draw_case(protocol: str, random: Random) -> Case:
-    """Draw one case, with stakes if the protocol weights votes by stake (`enrolls`)."""
+    """Draw one case, with stakes if the protocol weights votes by stake (`enrolls`).
+
+    Start from the protocol's own draw, if it has one and the values are valid. Then the general `draw_parameters` sets
+    a few parameters to boundary values.
+    """
     nodes = random.choice(COMMITTEE_SIZES)
     case = Case(protocol, random.below(1 << 40), nodes)
-    base = dict(case.complete)
+    base = dict(case.complete)  # so far only the validators, if the protocol's genesis names them
     draw_special = getattr(_rules_of(protocol), "draw_parameters", None)
     if draw_special is not None:
         base |= draw_special(random, nodes)
@@ -58,14 +62,12 @@ def _draw_case(protocol: str, random: Random) -> Case:
     if not accepts(model, base):
         base = case.complete
     drawn = draw_parameters(model, base, random, CHANGES_MAX)
-    drawn.pop("validators", None)
+    drawn.pop("validators", None)  # `Case.complete` adds them again
     if not find_protocol(protocol).enrolls:
         return Case(protocol, case.seed, nodes, drawn)
+    stakes = _draw_stakes(random, nodes)
     # Stakes change after some blocks.
-    stakes, later_stakes = (
-        _draw_stakes(random, nodes),
-        [_draw_stakes(random, nodes) for _ in range(random.choice((0, 1, 3)))],
-    )
+    later_stakes = [_draw_stakes(random, nodes) for _ in range(random.choice((0, 1, 3)))]
     return Case(protocol, case.seed, nodes, drawn, stakes, tuple(later_stakes))
 
 
@@ -81,7 +83,7 @@ def _draw_stakes(random: Random, nodes: int) -> tuple[int, ...]:
 
 
 def play_borders(schedule: BorderSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Test the cases in order until the first Violation. Other exceptions propagate."""
+    """Test the cases in order until the first Violation. Other exceptions propagate. Nothing is logged to `sink`."""
     ask: Ask = _rules_of(schedule.protocol).ask
     breaches: tuple[Breach, ...] = ()
     for case in schedule.cases:
@@ -89,7 +91,7 @@ def play_borders(schedule: BorderSchedule, tactic: str, sink: Sink | None = None
             ask(case)
         except Violation as violation:
             breaches = (Breach(violation.checker, f"{violation.detail}; {case.describe()}"),)
-            if not is_omitted(violation.checker):
+            if not is_omitted(violation.checker):  # go on if this run is told to ignore the invariant
                 break
     digest = sha256(repr((schedule.describe(), breaches)).encode()).hex()[:16]
     return Outcome(schedule.seed, tactic, breaches, {"rules-asked": len(schedule.cases)}, digest)

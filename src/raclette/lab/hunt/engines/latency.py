@@ -3,7 +3,8 @@
 Times are virtual, by default in ms. `parameters` are those of `config.protocol`; an omitted one has the value that
 a new genesis file writes. Tables of latency for people are made by `lab.compare.progress`, without the hunt's checkers.
 
-The tactic `steady` plays a `PaymentRun` with a schedule that the hunt can shrink, and judges the result.
+The *hunt* is randomised fault testing. Its runs of the kind `steady` play a `PaymentRun` and judge the result. Their
+input is a *schedule*, whose *steps* are faults and payments.
 
 A *world* is a simulated network, a *hop* is the delay of one message, and a *place* is a replica's index. The *adapter*
 describes the protocol to the hunt.
@@ -54,9 +55,10 @@ class Conditions:
         parameters = of_new_genesis(adapter.protocol, self.parameters)
         interval = self.interval_ms or adapter.unit_ms(parameters) + HOPS_BETWEEN_PAYMENTS * self.hop_ms
         places = tuple(range(self.nodes))
+        # `lasting=0` makes a fault permanent. `low` and `high` bound the delay of a message.
         steps: list[Step] = [LinkFaults(at=0, lasting=0, loss=0, duplicates=0, low=self.hop_ms, high=self.hop_ms)]
         steps += [Crash(at=0, lasting=0, place=place) for place in self.offline]
-        steps += [Submit(1 + interval * n, n, places, payer=n % self.nodes) for n in range(self.payments)]
+        steps += [Submit(at=1 + interval * n, number=n, to=places, payer=n % self.nodes) for n in range(self.payments)]
         return EngineSchedule(
             protocol=adapter.protocol,
             seed=seed,
@@ -114,7 +116,7 @@ class LatencyRecorder(Checker):
         self.latency: dict[bytes, int] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        if any(isinstance(effect, Adopt) for effect in effects):
+        if any(isinstance(effect, Adopt) for effect in effects):  # the replica has a new head
             self._record_executed(replica)
 
     def _record_executed(self, replica: Replica) -> None:
@@ -140,11 +142,12 @@ def latency_of_turns(unit_ms: int, conditions: Conditions) -> int:
     It allows `HOPS_OF_TURN` hops for successful turns and one timeout for each offline leader in a row. The limit is a
     choice with slack for unsynchronised timers, not a theorem.
     """
+    # With k offline members, the timeouts add up to 1 + 2 + ... + 2**k units.
     return HOPS_OF_TURN * conditions.hop_ms + unit_ms * ((2 << len(conditions.offline)) - 1)
 
 
 class PaymentRun:
-    """Run of a schedule whose faults last as their steps say; the world is never healed."""
+    """Run of a schedule whose faults end only when their steps say so. `sink` receives the log entries."""
 
     def __init__(
         self, schedule: EngineSchedule, adapter: Adapter, sink: Sink | None = None, checkers: Iterable[Checker] = ()
@@ -154,7 +157,7 @@ class PaymentRun:
         submits = [step for step in schedule.steps if isinstance(step, Submit)]
         self.waits = LatencyRecorder({payment_of(step, self.world.ids): step.at * MILLISECOND for step in submits})
         self.world.checkers += [self.waits, *checkers]
-        self.runner = StepRunner(self.world, adapter, schedule.steps)
+        self.runner = StepRunner(self.world, adapter, schedule.steps)  # schedules the steps in the world
         self.offline = offline_of(schedule.steps)
 
     def run(self, limit_ms: int) -> None:
@@ -162,13 +165,13 @@ class PaymentRun:
         world = self.world
         # Apply the steps of time 0 before any engine starts, so that the first messages already have the chosen delay.
         world.run_for(0)
-        original_filter = world.drops
+        original_filter = world.drops  # the predicate that decides which messages are lost
         for instance in world.instances:
             # An offline member starts too, so that checkers find an engine. Its messages are dropped, and it crashes.
             world.drops = _drop_all if instance.place in self.offline else original_filter
             instance.start()
             if instance.place in self.offline:
-                instance.crash(kept=0, wipe=True)
+                instance.crash(kept=0, wipe=True)  # nothing stays on its disk
         world.drops = original_filter
         # Engines that mine do not retransmit their blocks, so sync is emulated for them.
         if self.adapter.seals:

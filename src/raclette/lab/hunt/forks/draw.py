@@ -35,7 +35,7 @@ from raclette.protocols.kit.replica import REPEAT
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.fallback_adapter import profile_of
 
-_STREAM, _VARIANT_STREAM = 141, 142
+_STREAM, _VARIANT_STREAM = 141, 142  # select independent sequences of random numbers
 # How many replicas a run has beyond the minimum that tolerates a liar. The minimum is cheapest to simulate, but all
 # usual formulas for a quorum agree at that size, which hides a wrong one. They differ most at 3f + 3 replicas.
 _EXTRA_NODES = (0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 2, 3)
@@ -46,7 +46,8 @@ _FIRST_ROUNDS = (1, 1, 2, 3, 4)
 _TROUBLED_ROUNDS = (0, 1, 1, 2, 2, 2, 3, 4, 5)
 # Two delays in one round are rare, since one of them mostly stops the round before the other has an effect.
 _DELAYS_PER_ROUND = (0, 1, 1, 1, 1, 1, 1, 2)
-# How long a delay lasts, in rounds. What arrives one to three rounds late tests the rules for old quorums.
+# How long a delay lasts: for ever, until the decision, or a number of rounds. What arrives one to three rounds late
+# tests the rules for old quorums.
 _DURATIONS = (FOREVER, FOREVER, DECISION, 1, 1, 2, 3)
 # A message that arrives this late in a round comes after its votes.
 _LATE_MS = 60
@@ -59,12 +60,12 @@ _LATER_TURNS = 3
 
 
 def has_forks(protocol: str) -> bool:
-    """Return whether this tactic applies: to custom protocols that are built on `protocols.kit`.
+    """Return whether these runs apply: only to custom protocols that are built on `protocols.kit`.
 
     Built-in protocols have invariants that fire before a fork.
     """
     entry = find_protocol(protocol)
-    return entry.own is not None and entry.is_of_kit
+    return entry.own is not None and entry.is_of_kit  # `own` is a custom protocol's module
 
 
 def draw_forks(protocol: str, seed: int) -> ForkSchedule:
@@ -79,22 +80,24 @@ class _Draw:
     def __init__(self, protocol: str, seed: int) -> None:
         self.protocol, self.seed, self.random = protocol, seed, Random(seed, _STREAM)
         self.adapter, self.profile = find_adapter(protocol), profile_of(find_protocol(protocol))
-        # The second phase, the votes on a proposal, yields the first quorum.
+        # The second phase, the votes on a proposal, yields the first quorum. A protocol with one phase uses that one.
         self.first_vote = self.adapter.phases[:2][-1]
         self.committee = committee = self._draw_committee()
-        tolerated = [place for place, seats in enumerate(committee.weights) if seats <= committee.faults]
+        # `committee.faults` is the number of seats that may be Byzantine.
+        possible_liars = [place for place, seats in enumerate(committee.weights) if seats <= committee.faults]
         # A fork without a liar is the plainer finding, so a fifth of the runs have none.
-        has_liar = tolerated and self.adapter.liars_max(committee.size) and self.random.chance(4, 5)
-        self.liar = self.random.choice(tolerated) if has_liar else NO_LIAR
+        has_liar = possible_liars and self.adapter.liars_max(committee.size) and self.random.chance(4, 5)
+        self.liar = self.random.choice(possible_liars) if has_liar else NO_LIAR
         self.honest = tuple(place for place in range(committee.size) if place != self.liar)
 
     def schedule(self) -> ForkSchedule:
         """Draw the basic schedule, and perhaps vary it with delays that end at a timer, or with a false value."""
+        # A `brief` run that turns out long skips the final check of progress.
         random, schedule = Random(self.seed, _VARIANT_STREAM), replace(self._draw_basic_schedule(), brief=True)
         # Delays in several rounds seek rival locks. Few runs reach those, and a further fault would mostly spoil them.
         if len({step.round for step in schedule.steps if isinstance(step, Delay)}) > 1:
             return schedule
-        steps, timers = schedule.steps, [name for name in self.profile.timers if name != REPEAT]
+        steps, timers = schedule.steps, [name for name in self.profile.timers if name != REPEAT]  # REPEAT retransmits
         # A message that arrives just after a timer tests what a replica may still sign then.
         if timers and random.chance(1, 8):
             timer = random.choice(timers)
@@ -111,6 +114,7 @@ class _Draw:
         A quarter of these runs drop all delays and restarts.
         """
         false_kind, seed = random.choice(list(self.profile.messages)), random.below(1 << 16)
+        # A leading liar sends proposals (`BlockWord`) anyway. Any other kind must be added to its steps.
         extra_phases = () if issubclass(self.profile.messages[false_kind], BlockWord) else (false_kind,)
         drops_faults = random.chance(1, 4)
         for step in steps:
@@ -127,10 +131,11 @@ class _Draw:
         random, committee = self.random, self.committee
         first = random.choice(_FIRST_ROUNDS)
         troubled = range(first, first + random.choice(_TROUBLED_ROUNDS))
-        # A run that heals before the decision tests whether conflicting locks are released; most runs seek a fork.
+        # Most runs seek a fork. A run whose faults end (it *heals*) before the decision tests instead whether
+        # conflicting locks are released. Each delayed phase then reaches exactly one honest replica.
         heals_early = len(troubled) > 1 and random.chance(1, 4)
         rounds = troubled[-1] if heals_early else troubled.stop + _LATER_TURNS * committee.size
-        steps: list[Step] = [*self._draw_delays(troubled, (1,) if heals_early else _RECEIVER_COUNTS)]
+        steps: list[Step] = [*self._draw_delays(troubled, receiver_counts=(1,) if heals_early else _RECEIVER_COUNTS)]
         # Sometimes let only a bare quorum receive the first votes of the next round. Do so more often if the seats are
         # unequal or the quorum is not 2f + 1, where a wrong formula would give another quorum.
         has_usual_size = committee.equal and committee.quorum == 2 * committee.faults + 1
@@ -163,7 +168,7 @@ class _Draw:
         try:
             return committee_of(self.protocol, nodes, weights)
         except ConfigError:  # the protocol refuses this size, or weights
-            return committee_of(self.protocol, minimum_nodes, ())
+            return committee_of(self.protocol, minimum_nodes, weights=())
 
     def _draw_delays(self, rounds: range, receiver_counts: tuple[int, ...]) -> Iterator[Delay]:
         """Yield delays. Two in three are alike, since a conflict needs the same situation on two branches."""
@@ -189,7 +194,8 @@ class _Draw:
         """Yield restarts. They cost time and find only forgotten state, so most runs have none."""
         random = self.random
         if random.chance(1, 3):
-            yield Restart(DECISION, "", self.honest)
+            # All honest replicas restart at the decision and in each later round.
+            yield Restart(DECISION, phase="", places=self.honest)
         if random.chance(1, 6):
             round = random.between(troubled.start, troubled.stop)
             yield Restart(round, random.choice(self.adapter.phases), self._draw_honest_subset())
@@ -204,6 +210,7 @@ class _Draw:
             # Two proposals in a round seldom give a quorum for either, so the liar equivocates only amid delays.
             receivers = self._draw_honest_subset() if round in troubled and random.chance(1, 4) else self.honest
             groups = receivers, tuple(place for place in self.honest if place not in receivers)
+            # Each group gets its own messages, whose fields are drawn from the seed `choice` during the run.
             yield from (
                 Propose(round, choice=random.below(1 << 16), places=group, also=also) for group in groups if group
             )
@@ -212,6 +219,7 @@ class _Draw:
         """Draw the honest replicas that miss a phase: all but `receiver_count`, which is a number or `_BARE_QUORUM`."""
         shuffled, committee = self.random.sample(self.honest, len(self.honest)), self.committee
         if receiver_count == _BARE_QUORUM:
+            # Find the fewest receivers that form a quorum together with the liar, if there is one.
             spare_seats = committee.seats - committee.quorum
             receiver_count = next(
                 count for count in range(len(shuffled) + 1) if committee.weigh(shuffled[count:]) <= spare_seats

@@ -1,8 +1,8 @@
 """Simulates a fault-free (*healthy*) network, and checks that its payments do not depend on repair timers.
 
 A *repair timer* repeats a message, asks another peer or replaces a leader. The run makes these timers much longer, so
-that a payment that needs one is clearly late. `bursts` calls `play_healthy` with a *schedule*, which lists the nodes
-and the *episodes* (batches of payments). The invariant `efficiency` requires that:
+that a payment that needs one is clearly late. The input of `play_healthy` is a *schedule*, which lists the nodes'
+*sites* (position and bandwidth) and the *episodes* (batches of payments). The invariant `efficiency` requires that:
 
 - Each accepted payment is final at every node within `wait_bound_ns`, plus the time that the protocol's own messages
   take on the busiest link.
@@ -49,7 +49,7 @@ EPISODE_MAX = 300 * SECOND
 
 
 def stretched_delay(name: str, delay: int) -> int:
-    """Return a timer's delay in a healthy run. The shortest timers only gather work, and keep their delay."""
+    """Return a timer's delay in a healthy run. Timers up to `GOSSIP_GRACE` only gather work, and are kept."""
     return delay if delay <= GOSSIP_GRACE or name.endswith(PACING_TIMERS) else REPAIR_TIMER_FACTOR * delay
 
 
@@ -94,6 +94,7 @@ def wait_bound_ns(schedule: HealthySchedule, episode: Episode, payments: Collect
     positions = [site.position_ms for site in schedule.sites]
     hop_ns = (max(positions) - min(positions) + schedule.latency_ms) * MILLISECOND
     blocks = 1 + len(payments) // PAYMENTS_PER_BLOCK
+    # On a UTXO ledger the senders pay from their change, unless each receiver makes the next payment (`passes_on`).
     if has_outputs(schedule.ledger) and not episode.passes_on:
         blocks += (len(payments) - 1) // episode.senders  # change can be spent only in a later block
     bits = 8 * sum(payment.size for payment in payments) * (schedule.places - 1)
@@ -127,7 +128,7 @@ def _waits(clients: Clients, nodes: int, now: int, *, is_mined: bool) -> Iterato
 
 
 def play_healthy(schedule: HealthySchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the episodes one after the other, until one of them breaks the bound."""
+    """Run the episodes one after the other, until one of them breaks the bound. `sink` receives the log entries."""
     simulation, is_mined = Simulation(config_of(schedule), sink), find_adapter(schedule.protocol).seals
     world, clients = simulation.world, Clients(simulation, is_mined=is_mined)
     world.timer_delay = stretched_delay

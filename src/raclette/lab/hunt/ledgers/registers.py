@@ -3,7 +3,8 @@
 The *directory* maps names to accounts and their public keys. The registry, or *roll*, maps node ids to accounts. An
 account changes either by a transaction to a reserved address. The ledgers' models use this module to draw such
 transactions and predict their results. *Sample* accounts and nodes have well-known test keys and are identified by
-number; `alloc` is the genesis' table of accounts, and `chain` the chain id.
+number, from which `address` and `text_of` give an account's address as bytes and as text. `alloc` is the genesis' table
+of accounts, and `chain` the chain id.
 
 Source: `ledgers/bank/directory.py` and `chain/validator_registry.py`.
 """
@@ -95,11 +96,11 @@ class Registers:
         return True
 
     def roll_record(self) -> dict[bytes, bytes | None]:
-        """Return the registry's expected state entry."""
+        """Return the registry's key in the state with its expected value; None if the key must be absent."""
         return {b"\x04roll": rlp([list(pair) for pair in sorted(self.nodes.items())]) if self.nodes else None}
 
     def answers(self) -> Iterator[Answer]:
-        """Yield the expected results of directory queries."""
+        """Yield directory queries as (name, arguments, expected result)."""
         for account in self._accounts:
             name = self.names.get(address(account))
             key = None if name is None else "0x" + sample_key(account).public_key.hex()
@@ -127,6 +128,7 @@ def draw_entries(random: Random, alloc: dict[str, Any]) -> None:
 
 def draw_data(random: Random, signer: int, chain: int, to: bytes) -> bytes:
     """Draw mostly valid data for a transaction to the directory or the registry."""
+    # `signer + 1` and `chain + 1` give invalid data, made for another account or chain.
     if to == DIRECTORY:
         key = sample_key(signer if random.chance(7, 8) else signer + 1).public_key
         return key + random.choice((*NAMES, "a", "a", "a") if random.chance(3, 4) else INVALID_NAMES).encode()
@@ -134,6 +136,5 @@ def draw_data(random: Random, signer: int, chain: int, to: bytes) -> bytes:
     if random.chance(1, 4):
         return b""
     # An entry has 96 bytes: node id and signature. One in twelve is cut short by a byte.
-    return entry_data(random.below(NODES), owner, chain if random.chance(7, 8) else chain + 1)[
-        : 96 - random.chance(1, 12)
-    ]
+    entry = entry_data(random.below(NODES), owner, chain if random.chance(7, 8) else chain + 1)
+    return entry[: 96 - random.chance(1, 12)]

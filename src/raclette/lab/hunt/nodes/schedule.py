@@ -1,8 +1,11 @@
 """Schedule of the tactic `nodes`, with its shrinking and its JSON form.
 
-A *schedule* determines one run of the hunt, here of whole nodes in the simulator. Shrinking minimises a failing one by
-removing its `parts` and trying `simpler` forms. *Liars* are Byzantine nodes. A *restore* is a fault in which a node
-loses its database; it signs again only after a *renewal*, which is a validator change that names it.
+The *hunt* is randomised fault testing, and a *tactic* is one kind of its runs, here of whole nodes in the simulator. A
+*schedule* determines one run. Shrinking minimises a failing one by removing its `parts` and trying `simpler` forms.
+
+*Liars* are Byzantine nodes, and `config.changes` are changes of the validator set. A *restore* is a fault in which a
+node loses its database; it signs again only after a *renewal*, which is a change that names it. If a run has a *core*,
+only those nodes must finish. A `path` is a position in the JSON, for error messages.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -43,10 +46,12 @@ class NodeSchedule(Schedule):
 
     @property
     def places(self) -> int:
+        """The number of nodes."""
         return self.config.nodes
 
     @property
     def lies(self) -> Mapping[int, str]:
+        """The kind of each liar, by node number."""
         return {node: spec.name for node, spec in self.config.liars.items()}
 
     @property
@@ -68,11 +73,12 @@ class NodeSchedule(Schedule):
         faults = tuple(part for part in kept if not isinstance(part, int | EngineError))
         liars = {part: self.config.liars[part] for part in kept if isinstance(part, int)}
         errors = (part for part in kept if isinstance(part, EngineError))
-        # A lasting error makes the other nodes ignore `error.node`, so it stays only while that node is a liar.
+        # An error that is not transient makes the others ignore `error.node`, so keep it only if that node is a liar.
         kept_errors = tuple(error for error in errors if error.how in TRANSIENT or error.node in liars)
         config = replace(self.config, faults=faults, liars=liars)
         # A renewal, or the return of a node's old machine, is valid only after its restore, and is removed with it.
         if config.restores != self.config.restores:
+            # `returns_without_loss` lists the returns whose restore is gone.
             faults = tuple(fault for fault in faults if fault not in config.returns_without_loss)
             config = replace(config, faults=faults, changes=tuple(without_needless_renewals(config)))
         return NodeSchedule(config, kept_errors)
@@ -89,7 +95,8 @@ class NodeSchedule(Schedule):
     def _simpler_candidates(self) -> Iterator["NodeSchedule"]:
         """Yield schedules that are simpler in one way each; some may be invalid."""
         config, load = self.config, self.config.workload
-        # Drop the last change, unless it may belong to a pair: a switch to unknown `rules` needs the reset after it.
+        # Drop the last change, unless it may be half of a pair: a switch to unknown `rules` halts the nodes, and the
+        # change after it lets them continue.
         if config.changes and not any(change.rules for change in config.changes[-2:]):
             yield self._with_config(changes=config.changes[:-1])
         # The retention windows of pruning and snapshots depend on each other, so none of them is removed.
@@ -97,10 +104,10 @@ class NodeSchedule(Schedule):
         yield from (
             self._with_config(settings=rest) for rest in with_one_removed(config.settings) if windows <= {*rest}
         )
-        yield from (self._with_config(usage=usage) for usage in config.usage.simpler())
-        if load.mischief:
+        yield from (self._with_config(usage=usage) for usage in config.usage.simpler())  # extra clients
+        if load.mischief:  # attacks by clients
             yield self._with_config(workload=replace(load, mischief=0))
-        if load.hasty:
+        if load.hasty:  # clients that send several transactions at once, out of order
             yield self._with_config(workload=replace(load, hasty=False))
         if load.count > 1:
             yield self._with_config(workload=replace(load, count=load.count // 2))
@@ -128,21 +135,19 @@ class NodeSchedule(Schedule):
             self._with_config(faults=faults) for faults in with_one_replaced(config.faults, _with_half_duration)
         )
 
-    def _with_config(self, **changes: Any) -> "NodeSchedule":
-        return NodeSchedule(replace(self.config, **changes), self.errors)
+    def _with_config(self, **overrides: Any) -> "NodeSchedule":
+        return NodeSchedule(replace(self.config, **overrides), self.errors)
 
     def _fewer_nodes(self) -> Iterator["NodeSchedule"]:
-        """Yield copies without an observer or the last node, if no fault names it and tolerance permits."""
+        """Yield a copy with one observer fewer, and one without the last node if that node can be spared."""
         config = self.config
         if config.changes or config.core:
             return
         last = config.nodes - 1
-        referenced_nodes = {node for fault in config.faults for node in fault.involved} | {
-            error.node for error in self.errors
-        }
-        referenced_nodes |= {setting.node for setting in config.settings} | {
-            restore.source for restore in config.restores
-        }
+        referenced_nodes = {node for fault in config.faults for node in fault.involved}
+        referenced_nodes |= {error.node for error in self.errors}
+        referenced_nodes |= {setting.node for setting in config.settings}
+        referenced_nodes |= {restore.source for restore in config.restores}
         if config.observers:
             yield self._with_config(observers=config.observers - 1)
         # `last` is also the number of nodes that remain. They must be at least 4, and at least 3f + 1 for f liars.
@@ -232,7 +237,7 @@ class NodeSchedule(Schedule):
 def is_valid(config: SimConfig) -> bool:
     """Return whether the run can start; its protocol may refuse the parameters together with the validators."""
     try:
-        cautions(config)
+        cautions(config)  # called only because it validates the configuration
     except ConfigError:
         return False
     return True

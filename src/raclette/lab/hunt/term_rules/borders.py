@@ -1,6 +1,8 @@
 """The trial `borders`: a node follows a history of borders and resets, by every way in which blocks reach it.
 
 The node runs alone on a `Bench`, whose `require` and `expect` report violations of the rules in spec/terms.md.
+`bench.step` only names the current input for those reports. `bench.engine` is the *outer* engine, which changes terms,
+and `bench.records` is its database. `verdict` runs a check and returns ACCEPTED, REFUSED or POSTPONED.
 
 A *term* is the period of one validator set, in which one *instance* of the consensus protocol runs. It starts above its
 `base` block. It ends at a *border*, a block that names the approved *record* of the next set, or at a *reset* that the
@@ -8,7 +10,8 @@ operator orders. *Fillers* above a border only help to certify it. A *handover* 
 certificate. A *label* is the prefix that assigns a message or certificate to its term.
 
 A `Stage` is one prepared term: its `ordinary` blocks, the block `marked` as border, the blocks `above` that (a true
-filler, then invalid ones), and its actual `end`. A block's `inner` certificate is the protocol's own, without a label.
+filler, then invalid ones), and its actual `end`: that border, or a reset below it. A block's `inner` certificate is the
+protocol's own, without a label. A *proven ancestor* is a block that sync has verified by a descendant's certificate.
 """
 
 from collections.abc import Sequence
@@ -45,11 +48,12 @@ class BorderTrial:
 
     def __init__(self, adapter: Adapter, random: Random) -> None:
         self._adapter, self._random, self._parameters = adapter, random, adapter.draw_parameters(random)
-        founders = draw_seats(random, 1, 3)
-        self.bench = bench = Bench(BORDERS, adapter, self._parameters, founders, random.choice((*founders, *NODES)))
+        founders = draw_seats(random, least=1, most=3)  # the weights of term 0's validators, by node id
+        own_id = random.choice((*founders, *NODES))  # NODES has all ids, so this node may be no validator
+        self.bench = bench = Bench(BORDERS, adapter, self._parameters, founders, own_id)
         # A proven ancestor without a certificate becomes final once it is `descendants_max` blocks deep (TERM-36).
         bench.setup = bench.setup._replace(descendants_max=random.choice((0, 0, 1, 2, bench.setup.descendants_max)))
-        bench.linked.update(NODES)
+        bench.linked.update(NODES)  # all nodes count as connected
         self._stages: Sequence[Stage] = ()
         self._headers = {bench.first_term.base.hash: bench.first_term.base}
         self._ordered_resets: list[Border] = []  # the resets that the node has been given
@@ -95,7 +99,7 @@ class BorderTrial:
         """
         bench, random, term, end = self.bench, self._random, stage.term, stage.end
         is_approved = False
-        if stage.is_stopped:
+        if stage.is_stopped:  # the node does not know this term's rules or parameters
             self._check_stopped(stage)
         else:
             self._check_running(stage)
@@ -106,13 +110,15 @@ class BorderTrial:
             self._approve(stage, bench.now // SECOND)
         if random.chance(1, 2):
             self._order_if_reset(end)
-        for certified in stage.ordinary[: end.header.number - term.base.number]:
+        term_length = end.header.number - term.base.number  # a reset may cut off some ordinary blocks
+        for certified in stage.ordinary[:term_length]:
             is_reset_block = certified.header == end.header
             if is_reset_block and end in self._ordered_resets:
                 above = next(
                     other for other in (*stage.ordinary, stage.marked) if other.header.number > end.header.number
                 )
                 self._check_header("a header above a reset's block", above.header, POSTPONED)
+            # The block of a reset must become final now. Until the reset is ordered, only a certificate ensures that.
             if random.chance(1, 2) or (is_reset_block and end not in self._ordered_resets):
                 self._deliver_block(
                     "a certified block", certified.block, term.certificate(certified.inner), certified.header.number
@@ -128,11 +134,11 @@ class BorderTrial:
         else:
             self._end_by_peer(stage)
 
-    def _approve(self, stage: Stage, issued: int) -> tuple[Effect, ...]:
-        """Give the node approvals of the next record from all validators of both sets, dated `issued` (s)."""
+    def _approve(self, stage: Stage, issued_s: int) -> tuple[Effect, ...]:
+        """Give the node approvals of the next record from all validators of both sets, dated `issued_s`."""
         bench, record = self.bench, stage.end.record
         return bench.handle(
-            Received(bench.now, NON_VALIDATOR, approvals_of(record, stage.term.members(record), issued))
+            Received(bench.now, NON_VALIDATOR, approvals_of(record, stage.term.members(record), issued_s))
         )
 
     def _end_by_own_decision(self, stage: Stage, *, is_approved: bool) -> None:
@@ -147,11 +153,13 @@ class BorderTrial:
         if not is_approved:
             bench.require(bench.chain.head.number < border.number, "the term ends without approvals")
             bench.handle(Pending(bench.now))
+            # `inner_events` has the (event, effects) of the instance during the last `handle`.
             bench.require(not bench.inner_events, "the instance goes on")
             # The approvals may have expired or be dated ahead. That does not matter once a quorum has voted (TERM-30).
             effects = self._approve(stage, bench.now // SECOND + random.choice((0, -2 * WEEK_S, WEEK_S)))
         self._final_height, certificate = border.number, bench.chain.certificate(border.hash)
         bench.expect(bench.chain.head.number, border.number, "the head")
+        # `check_case` has the node judge a certificate, and compares the verdict with the expected one.
         check_case(bench, stage, Case("the node's own certificate of the border", border, certificate, ACCEPTED))
         self._own_certificates[border.hash] = certificate
         self._start_due_terms(effects)
@@ -168,12 +176,12 @@ class BorderTrial:
     def _deliver_block(self, what: str, block: Block, certificate: bytes | None, final_height: int = 0) -> None:
         """Deliver a block, after which the height `final_height` must be final.
 
-        If `certificate` is None, the block comes as one that sync has proven by a descendant's certificate.
+        If `certificate` is None, the block comes as a proven ancestor.
         """
         bench = self.bench
         bench.step, self._final_height = f"{what} at height {block.number}", max(self._final_height, final_height)
-        kind = AncestorReceived if certificate is None else BlockReceived
-        self._start_due_terms(bench.handle(kind(bench.now, NON_VALIDATOR, block, certificate or b"")))
+        event_type = AncestorReceived if certificate is None else BlockReceived
+        self._start_due_terms(bench.handle(event_type(bench.now, NON_VALIDATOR, block, certificate or b"")))
 
     def _end_by_peer(self, stage: Stage) -> None:
         """Deliver the border with its certificate from a peer: as a synced block, or in a handover."""
@@ -182,6 +190,7 @@ class BorderTrial:
         if bench.chain.block(block.hash) is None:
             bench.step = "a handover without its block"
             bench.require(Fetch(NON_VALIDATOR, block.hash) in bench.handle(handover), "the block is not fetched")
+        # The next term may be reset at its base, which is this border.
         is_reset_block = any(reset.header == block.header for reset in self._ordered_resets)
         # Neither a border nor a block above it may become final as a mere ancestor.
         for certified in (stage.marked, *stage.above[:3]) if random.chance(1, 2) and not is_reset_block else ():
@@ -189,12 +198,15 @@ class BorderTrial:
         if random.chance(1, 2):
             self._deliver_block("a border", block, end.certificate, block.number)
         else:
-            bench.chain.check(block)
+            bench.chain.check(block)  # stores the block
             bench.step, self._final_height = "a handover", block.number
             self._start_due_terms(bench.handle(handover))
 
     def _start_due_terms(self, effects: tuple[Effect, ...]) -> None:
-        """Start any term that is due, by the timer BEGIN or by a restart, and check the node's terms and database."""
+        """Start any term that is due, by the timer BEGIN or by a restart, and check the node's terms and database.
+
+        `effects` are those of the event that the node has just handled.
+        """
         bench, terms = self.bench, self._expected_terms()
         bench.expect(bench.chain.finalized.number, self._final_height, "the last final block")
         # The instance's genesis is its term's base, so this holds while the next instance has not started.
@@ -203,7 +215,7 @@ class BorderTrial:
         )
         if is_at_border and BEGIN in bench.timers:
             self._check_nothing_deleted(effects)
-        start_effects = bench.start() if self._random.chance(1, 5) else None
+        start_effects = bench.start() if self._random.chance(1, 5) else None  # a restart
         while BEGIN in bench.timers:
             start_effects = (*(start_effects or ()), *bench.fire(BEGIN))
         actual = [(term.record, term.base.hash, term.domain) for term in bench.engine.terms.all]
@@ -248,8 +260,10 @@ class BorderTrial:
             bench.require(TERMS_BEGUN in records, "earlier releases would still open the database")
         for key, value in records.items() if len(terms) > 1 else ():
             # The keys of term 0's instance have no prefix; those of later ones begin with RECORDS and the label.
+            # TERMS prefixes the outer engine's keys.
             is_of_instance = key.startswith(RECORDS) or not key.startswith(TERMS)
             bench.require(not is_of_instance or key.startswith(RECORDS + terms[-1].label), "an old record remains")
+            # Stored approvals must be for a record that names the current term as its predecessor.
             bench.require(not key.startswith(APPROVED) or terms[-1].id in value, "old approvals remain")
 
     def _check_header(self, what: str, header: Header, expected: str) -> None:
@@ -262,10 +276,10 @@ class BorderTrial:
         bench, term, record = self.bench, stage.term, stage.end.record
         current = bench.engine.terms.current
         bench.expect(bench.engine.status().get("stopped"), None, "why the node has stopped")
-        # A weight above 1 switches the parameter `alternate` on, unless it is set already (TERM-9).
-        successor = current.successor(record.seats).parameters.get("alternate")
-        alternate = term.record.parameters.get("alternate", max(record.weights) > 1 or None)
-        bench.expect(successor, alternate, "the parameter alternate of the next record")
+        # A weight above 1 switches on `alternate` (leaders take turns evenly), unless it is set already (TERM-9).
+        actual = current.successor(record.seats).parameters.get("alternate")
+        expected = term.record.parameters.get("alternate", max(record.weights) > 1 or None)
+        bench.expect(actual, expected, "the parameter alternate of the next record")
         for case in cases_of(stage, self._random):
             check_case(bench, stage, case)
         if not stage.end.is_reset:
@@ -273,7 +287,7 @@ class BorderTrial:
                 self._check_header("a true header", certified.header, ACCEPTED)
             for certified in stage.above[1:2]:
                 self._check_header("a filler of another border", certified.header, REFUSED)
-            for later in self._stages[term.number + 1 :][:1]:
+            for later in self._stages[term.number + 1 :][:1]:  # the next stage, if there is one
                 first = (*later.ordinary, later.marked)[0]
                 self._check_header("a header above a border that is not final", first.header, POSTPONED)
                 certificate = later.term.certificate(first.inner)
@@ -316,7 +330,7 @@ class BorderTrial:
         bench, term, end = self.bench, stage.term, stage.end
         self._check_answers(stage)
         blocks = (*stage.ordinary, stage.marked, *stage.above)
-        is_next_stopped = bool(bench.engine.terms.current.problem)
+        is_next_stopped = bool(bench.engine.terms.current.problem)  # `problem` says why a term cannot run
         # The term's last block, and the one above it.
         for certified in blocks[: end.header.number - term.base.number + 1][-2:]:
             certificate = term.certificate(certified.inner)
@@ -338,10 +352,8 @@ class BorderTrial:
 
         def send_labelled(peer: bytes, term_label: bytes, after_ns: int) -> set[bytes]:
             """Send a message with this label, `after_ns` ns into the term; return who gets a handover in reply."""
-            bench.now, bench.step = (
-                began + after_ns,
-                f"a message of another term, {after_ns} ns into term {current.number}",
-            )
+            bench.now = began + after_ns
+            bench.step = f"a message of another term, {after_ns} ns into term {current.number}"
             message = bench.engine.decode(ENVELOPE + term_label + b"unread")
             bench.require(is_closed(message), "it is read")
             effects = bench.handle(Received(bench.now, peer, message))

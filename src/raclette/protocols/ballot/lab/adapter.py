@@ -3,7 +3,7 @@
 The base class documents the hooks. A *world* is a simulated network of engines. It is *healed* when its faults have
 ended, and must then *settle*: agree and execute all transactions. A *liar* is a Byzantine replica, and `faults` is the
 share of the weight that liars may have. The *roll* is the validator registry. Voting version 1 weighs voters by their
-rank in stake, and version 2 by their stake. BAL-n are rules of spec/ballot.md.
+rank in stake, and version 2 by their stake. `quorum` is a share of the weight too. BAL-n are rules of spec/ballot.md.
 """
 
 from collections.abc import Mapping, Sequence
@@ -86,7 +86,7 @@ class Ballot(Adapter):
     kinds = ("candidate", "vote", "ballots", "elected", "question", "sync")
     phases = ("candidate", "vote")
     adversary = BallotAdversary
-    plans = PLANS
+    plans = PLANS  # the liars' strategies, by name; unrelated to the method `plan`
     seals = True  # blocks are mined
     # Settings of the test on a long chain. The reward gives each block a different state; otherwise a node would find
     # the roll of an old block in its cache.
@@ -103,7 +103,7 @@ class Ballot(Adapter):
         version, faults = random.choice((1, 2)), random.choice(FAULTS_BY_QUORUM[quorum])
         return {
             "quorum": quorum,
-            "faults": faults if version == 1 else FAULTS_BY_QUORUM[quorum][0],
+            "faults": faults if version == 1 else FAULTS_BY_QUORUM[quorum][0],  # the first value promises progress
             "voting_version": version,
             "initial_difficulty": INITIAL_DIFFICULTY,
             "block_interval_s": 1,
@@ -133,7 +133,7 @@ class Ballot(Adapter):
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
-        """Build the roll for these node ids, and return `drawn` without the keys that only describe the roll."""
+        """Set `_roll` for these node ids, and return `drawn` without the keys that only describe the roll."""
         node_stakes = list(zip(ids, stakes_of(len(ids)), strict=True))
         by_stake = drawn.get("voting_version") == 2
         if by_stake:  # Make the stakes about equal, so that no replica has an outsized share.
@@ -141,14 +141,15 @@ class Ballot(Adapter):
         # Idle accounts get made-up ids of 32 bytes, and a stake of 1.
         idle_count = int(drawn.get("names", IDLE_ACCOUNTS_DEFAULT if by_stake else 0))
         extra_stakes = [(bytes((0xC0, number)) * 16, 1) for number in range(idle_count)]
-        # Split the last member's stake evenly between its node and `pseudonym_count` pseudonyms, for which it can sign
-        # too.
+        # The last member splits its stake evenly between its node and pseudonyms, for which it can sign too.
         if pseudonym_count := int(drawn.get("pseudonyms", 0)):
             node, stake = node_stakes.pop()
             extra_stakes += [
                 (name, stake // (pseudonym_count + 1)) for name in (node, *map(pseudonym, range(pseudonym_count)))
             ]
-        self._roll = tuple(sorted(Member(node, node[:20], stake) for node, stake in (*node_stakes, *extra_stakes)))
+        self._roll = tuple(
+            sorted(Member(node, account=node[:20], stake=stake) for node, stake in (*node_stakes, *extra_stakes))
+        )
         return {name: value for name, value in drawn.items() if name not in ("names", "pseudonyms")}
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
@@ -167,13 +168,13 @@ class Ballot(Adapter):
 
         The other invariants hold whatever the liar weighs.
         """
-        limit = max(Fraction(0), 2 * Fraction(parameters["quorum"]) - 1)
+        limit = max(Fraction(0), 2 * Fraction(parameters["quorum"]) - 1)  # the least overlap of two quorums
         if parameters["faults"] or parameters["voting_version"] != 1:
             return parameters
         return {**parameters, "faults": f"{limit.numerator}/{limit.denominator}"}
 
     def checkers(self) -> list[Checker]:
-        received = ReceivedVotes()
+        received = ReceivedVotes()  # shared by the last three checkers
         general = [Agreement(), FinalityKept(), Validity(), Certificates(), Honesty(), Evidence()]
         return [received, *general, ForkChoice(received), Rounds(received), StoredCandidates(received)]
 
@@ -194,15 +195,18 @@ class Ballot(Adapter):
 
     def promises_progress(self, world: EngineWorld) -> bool:
         """Return whether liveness is guaranteed (spec/ballot.md, "Liveness in version 1")."""
+        # All three are shares of the weight: `faults` is what liars may have, and `byzantine` what they do have.
         quorum, faults, byzantine = quorum_of(world), faults_of(world), byzantine_share(world)
+        # Below one half, split votes still elect a block, so it suffices that the honest voters exceed the quorum.
         if 2 * quorum < 1:
             return byzantine < 1 - quorum
         if weighs_by_stake(world):  # see "No round stalls" in the specification
             weights = stake_weights(self._roll)
-            honest = sum(weights[node] for number, node in enumerate(world.ids) if number not in world.liars)
-            return byzantine <= faults and honest > quorum * sum(weights.values())
+            honest_weight = sum(weights[node] for number, node in enumerate(world.ids) if number not in world.liars)
+            return byzantine <= faults and honest_weight > quorum * sum(weights.values())
         if len(world.ids) - len(world.liars) <= quorum * len(world.ids):  # BAL-22 counts voters; liars may be silent
             return False
+        # With a larger `faults`, split votes could leave two candidates possible for ever, and no new round opens.
         return 3 * faults <= 2 * quorum - 1 and byzantine <= faults and byzantine < 1 - quorum
 
     def unsettled(self, world: EngineWorld) -> str:
@@ -225,6 +229,7 @@ class Ballot(Adapter):
         quorum, offline = Fraction(drawn["quorum"]), list[int]()
         self.parameters(drawn, ids)  # sets `_roll`, with stand-ins for the node ids
         weights = stake_weights(self._roll)
+        # Keep each member offline only if the rest still exceeds the quorum.
         for place in conditions.offline:
             online = [weights[node] for number, node in enumerate(ids) if number not in (*offline, place)]
             if sum(online) > quorum * sum(weights.values()):
@@ -233,7 +238,7 @@ class Ballot(Adapter):
         return replace(conditions, offline=tuple(offline), parameters=drawn)
 
     def tolerates(self, schedule: EngineSchedule) -> bool:
-        """Return whether progress is promised although the schedule's faulty members and slow links stay so."""
+        """Return whether progress is promised even if the schedule's faulty members and slow links never recover."""
         drawn = schedule.parameters
         # The longest message delay in ms, among the link faults that have no end.
         delay_ms = max(
@@ -253,16 +258,17 @@ class Ballot(Adapter):
     def patience_ms(self, world: EngineWorld) -> int:
         """Return the time within which a healed world must settle."""
         parameters = world.parameters
-        height_ms: int = parameters["window_ms"] + parameters["claim_bound_ms"] + 1_000
+        height_ms: int = parameters["window_ms"] + parameters["claim_bound_ms"] + 1_000  # 1 s for mining
         rounds_ms: int = ROUNDS_TO_SETTLE * parameters["round_cap_ms"]
         return WINDOWS_TO_SETTLE * height_ms + rounds_ms
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
+        """Return the run's counters for the hunt's statistics."""
         statuses = [replica.engine.status() for replica in world.replicas]
         return {
             "blocks": max((replica.chain.head.number for replica in world.replicas), default=0),
-            "final": max((replica.height for replica in world.replicas), default=0),
-            "reorganisations": sum(int(report["reorganisations"]) for report in statuses),
+            "final": max((replica.height for replica in world.replicas), default=0),  # `height` is the final height
+            "reorganisations": sum(int(status["reorganisations"]) for status in statuses),
             "repeated-votes": world.messages["ballots"],
             "questions": world.messages["question"],
             "evidence": sum(bool(effect.evidence) for _, effect in world.accusations),

@@ -6,7 +6,8 @@ published. HS-n are rules of spec/hotstuff.md.
 
 A certificate's `word` is the vote that its quorum signed. `below` is the certificate that a proposal extends, or in a
 vote that certificate's view. A `Standpoint` reports a replica's highest certificate (`high`), and `Again` proposes a
-certified block once more. *Delta*, the assumed bound on message delays, scales the timeouts.
+certified block once more. *Delta*, the assumed bound on message delays, scales the timeouts. A certificate's `rank` is
+its view, and an engine's `failures` counts the consecutive views that have ended without a certificate.
 """
 
 from dataclasses import replace
@@ -39,6 +40,7 @@ def _decide_with_gaps(self: HotStuffEngine) -> None:
         first = self.certificates.get(second.word.below)
         if first is None:
             continue
+        # `header_of` requests a missing block from a signer of the votes.
         block, top = (self.header_of(votes.word.block_hash, votes) for votes in (first, second))
         if block is None or top is None or block.number <= self.final.number:
             continue
@@ -86,6 +88,7 @@ def _on_second_proposal(self: HotStuffEngine, proposal: Proposal) -> None:
 
 def _vote_for_each_block(self: HotStuffEngine, view: int, block_hash: bytes, below: int) -> None:
     """Vote once for each proposed block, instead of once per view."""
+    # The real engine has no attribute `voted`, so it is added at first use.
     blocks = vars(self).setdefault("voted", {}).setdefault(view, set())
     if block_hash not in blocks:
         blocks.add(block_hash)

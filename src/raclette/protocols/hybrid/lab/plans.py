@@ -8,11 +8,14 @@ were ahead, or part the committee from most miners.
 A *schedule* determines one simulated run. Its *steps* (faults and payments) take their start and their duration in ms
 first; a duration of 0 sets no end. A *place* is a replica's index, and a *liar* a Byzantine replica. The step `Cut` is
 a partition, `KindLoss` drops some kinds of messages to some places, and `Skew` shifts a clock. The parameter "shares"
-lists the relative hash powers.
+lists the relative hash powers. A `Lie` makes a liar forge its messages to the places in `fooled`, and a `Plan` makes it
+follow a strategy. The arguments of `_build_schedule` after `steps` are the liars' places.
 
 In spec/hybrid.md, the miners of *snail blocks* or easier *fruits* get the *seats* of a committee, which orders the
 *log* for one *day*. Signed *entries* of a third of the seats are a log block's *proof*. A day that fails to end is
 *cut* (its members stop signing), and `patience` snail blocks later *closed* at the highest proof in the snail chain.
+That cut is unrelated to the step `Cut`. The parameter "inner" names the committee's BFT protocol, and a snail block is
+*stable* at the depth "stable_depth".
 """
 
 from collections.abc import Callable
@@ -84,6 +87,7 @@ def _build_schedule(
     `steps` gets the parameters, and may change them in place. It returns the run's length in snail blocks, and its
     faults. `liars` are places. Payments begin after `paying_from` snail intervals.
     """
+    # "complain_ms" applies only without an "election_interval".
     values = {name: value for name, value in schedule.parameters.items() if name != "complain_ms"}
     values |= {"inner": DEFAULT_INNER, "shares": [100] * nodes, "fruits": 0, "difficulty_rule": "fixed"}
     values |= {"idle_interval_ms": 0, "committee_size": nodes, "election_interval": nodes, "patience": PATIENCE}
@@ -98,13 +102,15 @@ def _build_schedule(
         if not first_skew_ms - 2 * _BLOCK_MS < at < first_skew_ms + _BLOCK_MS
     ]
     all_steps += [Submit(at, number, tuple(range(nodes))) for number, at in enumerate(times)]
-    resized = replace(schedule, nodes=nodes, liars=liars, twins=(), observers=0)
+    resized = replace(schedule, nodes=nodes, liars=liars, twins=(), observers=0)  # twins are replicas that share a key
     return replace(resized, parameters=values, duration=duration, steps=tuple(all_steps))
 
 
 def _blocks_until_closed(values: dict[str, Any]) -> int:
     """Return the snail blocks until the forced closing of the first day is stable."""
     size, stable = values["committee_size"], values["stable_depth"]
+    # Day 2 is elected after `size` blocks. Day 1 is closed `stable` + 2 * patience blocks later (HYB-14), and that
+    # closing takes another `stable` blocks to become stable.
     return int(size + 2 * stable + 2 * values["patience"])
 
 
@@ -112,7 +118,7 @@ def _changing_work(schedule: EngineSchedule) -> EngineSchedule:
     """Append a calm minute of fast-changing difficulty, so that an election mixes easy and hard fruits (HYB-44)."""
     values = {**schedule.parameters, "half_life_s": QUICK_HALF_LIFE_S}
     begin, places = schedule.duration, tuple(range(schedule.places))
-    numbers = range(CALM_S // 2)
+    numbers = range(CALM_S // 2)  # one payment every two seconds
     steps = [Submit(begin + 2_000 * number, FIRST_CALM_PAYMENT + number, places) for number in numbers]
     return replace(schedule, parameters=values, duration=begin + 1_000 * CALM_S, steps=(*schedule.steps, *steps))
 
@@ -136,15 +142,14 @@ def _late_proof(schedule: EngineSchedule) -> EngineSchedule:
     """
 
     def steps(values: dict[str, Any]) -> tuple[int, list[Step]]:
-        values["timeout_ms"] = (
-            _BLOCK_MS * LOSS_LEAD_BLOCKS // 2
-        )  # the leader is replaced, and the day ends, shortly before the cut
+        # The leader is replaced, and the day ends, shortly before the cut.
+        values["timeout_ms"] = _BLOCK_MS * LOSS_LEAD_BLOCKS // 2
         values["patience"] = LATE_PATIENCE
         values["shares"] = [100, 1, *[100] * (KEPT_NODES - 2)]
-        cut = KEPT_NODES + values["stable_depth"] + LATE_PATIENCE
+        cut_height = KEPT_NODES + values["stable_depth"] + LATE_PATIENCE
         others = tuple(place for place in range(KEPT_NODES) if place != 1)
         lost_proofs = KindLoss(
-            _BLOCK_MS * (cut - LOSS_LEAD_BLOCKS), _BLOCK_MS * (LOSS_LEAD_BLOCKS + 2), _PROOF_KINDS, others
+            _BLOCK_MS * (cut_height - LOSS_LEAD_BLOCKS), _BLOCK_MS * (LOSS_LEAD_BLOCKS + 2), _PROOF_KINDS, others
         )
         lie = Lie(at=0, lasting=0, place=0, lie="keeps-its-day", fooled=tuple(range(KEPT_NODES)))
         return KEPT_NODES + _blocks_until_closed(values), [lost_proofs, lie]
@@ -180,12 +185,10 @@ def _stopped_clocks(schedule: EngineSchedule) -> EngineSchedule:
 
     def steps(values: dict[str, Any]) -> tuple[int, list[Step]]:
         values["shares"] = [1] * STOPPED + [STAYING_SHARE] * (STOPPED_NODES - STOPPED)
-        # In snail intervals: they stop at 3, and return at `return_at` with clocks that are `downtime` behind.
-        downtime, return_at = (
-            _blocks_until_closed(values) + SPARE_BLOCKS,
-            3 + _blocks_until_closed(values) + SPARE_BLOCKS,
-        )
-        groups = tuple(int(place < STOPPED) for place in range(STOPPED_NODES))
+        # In snail intervals: the members stop at 3, and return at `return_at` with clocks that are `downtime` behind.
+        downtime = _blocks_until_closed(values) + SPARE_BLOCKS
+        return_at = 3 + downtime
+        groups = tuple(int(place < STOPPED) for place in range(STOPPED_NODES))  # each place's side of the partition
         faults: list[Step] = [Cut(_BLOCK_MS * return_at - 1, 2 * _BLOCK_MS, groups)]
         for place in range(STOPPED):
             faults.append(Skew(3 * _BLOCK_MS + 1, lasting=0, place=place, ms=-_BLOCK_MS * downtime))
@@ -204,11 +207,12 @@ def _vanishing_members(schedule: EngineSchedule, random: Random) -> EngineSchedu
     liar, *honest = random.sample(range(nodes), nodes)
     # Those that stay have too few seats for a proof.
     gone = honest[random.between(1, (nodes - 1) // 3) :]
-    # Usually all of them stay down to the end; sometimes one returns, or all do.
+    # Usually all of `gone` stay down to the end; sometimes one returns, or all do.
     absent = tuple(sorted(gone[random.choice((0, 0, 0, 1, len(gone))) :]))
 
     def steps(values: dict[str, Any]) -> tuple[int, list[Step]]:
         staying = nodes - 1 - len(gone)
+        # The liar has a tenth as much hash power as the honest members that stay have together.
         values["shares"] = [1 if place in gone else 10 * staying if place == liar else 100 for place in range(nodes)]
         values |= {"inner": schedule.parameters["inner"], "patience": random.between(6, 10), "committee_size": 10}
         at, lasting = random.between(500, 3_000), random.between(300, 1_500)
@@ -236,6 +240,7 @@ def _lasting_strategy(schedule: EngineSchedule, random: Random) -> EngineSchedul
         }
         return random.between(10, 30), [Plan(random.below(5 * _BLOCK_MS), lasting=0, place=liar, plan=strategy)]
 
+    # Without `silent_end`, the liar keeps running in the final phase, in which progress is judged.
     return replace(_build_schedule(schedule, nodes, steps, liar, every_ms=1_000), silent_end=False)
 
 
@@ -246,8 +251,8 @@ def _corrected_clocks(schedule: EngineSchedule, random: Random) -> EngineSchedul
     def steps(values: dict[str, Any]) -> tuple[int, list[Step]]:
         values |= {name: schedule.parameters[name] for name in ("inner", "patience", "difficulty_rule")}
         at, lasting = random.between(1_000, 5_000), random.between(3_000, 20_000)
-        ahead = 1_000 * random.choice((30, 480, 480, 3_600))
-        faults: list[Step] = [Skew(at, lasting, place, ahead) for place in range(nodes)]
+        ahead_ms = 1_000 * random.choice((30, 480, 480, 3_600))
+        faults: list[Step] = [Skew(at, lasting, place, ahead_ms) for place in range(nodes)]
         faults += [Crash(at + lasting - 1, random.between(2, 2_000), place, kept=ALL_WRITES) for place in range(nodes)]
         return (at + lasting) // _BLOCK_MS + 5, faults
 
@@ -281,6 +286,7 @@ def _parted_committee(schedule: EngineSchedule, random: Random) -> EngineSchedul
         values |= {"inner": schedule.parameters["inner"], "patience": patience}
         values["stable_depth"] = patience + random.between(0, 2)
         values["shares"] = [*[random.choice((1, 3, 10))] * (nodes - 1), 100]
+        # The start is at the earliest just before the next election is stable, and at the latest the day's cut.
         at = _BLOCK_MS * (nodes + values["stable_depth"] + random.between(-4, patience))
         groups = tuple(int(place == nodes - 1) for place in range(nodes))
         return _blocks_until_closed(values), [Cut(at, _BLOCK_MS * random.between(patience // 2, patience - 1), groups)]

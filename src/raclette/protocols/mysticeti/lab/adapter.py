@@ -24,11 +24,11 @@ ROUNDS_OF_PAYMENT, ROUNDS_OF_FAULT, HOPS_OF_ROUND = 4, 4, 4
 # Unusual values of each parameter, with which a small world still makes progress quickly.
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     **COMMITTEE_VALUES,
-    "leaders": (1, 3, 5),
-    "pace_ms": (0, 13, 100),
+    "leaders": (1, 3, 5),  # per round
+    "pace_ms": (0, 13, 100),  # the least time for four rounds
     "patience_ms": (70, 333),
-    "depth": (8, 9, 33),
-    "repeat_ms": (20, 111, 333),
+    "depth": (8, 9, 33),  # rounds that are kept below the last decided one
+    "repeat_ms": (20, 111, 333),  # the retransmission timer
 }
 
 
@@ -44,7 +44,7 @@ class Mysticeti(Kit):
     recovery_outages = 0  # a longer outage earns no extra time for recovery
 
     def checkers(self) -> list[Checker]:
-        return [*super().checkers(), Slots()]
+        return [*super().checkers(), Slots()]  # `Slots` checks that no committed leader is skipped
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
         return {

@@ -118,7 +118,7 @@ class Meeting:
                 yield replace(self, peers=(*self.peers[:index], plain, *self.peers[index + 1 :]))
 
     def check(self, path: str) -> None:
-        """Raise ConfigError for a value that no meeting can have."""
+        """Raise ConfigError for a value that no meeting can have; `path` is the meeting's position in the JSON."""
         _check_among(self.rule, RULES, f"{path}.rule")
         _check_among(self.final, range(self.own.height + 1), f"{path}.final")
         _check_among(len(self.peers), range(1, 100), f"{path}.peers: their number")

@@ -28,6 +28,7 @@ def _skip_flush(self: Outbound) -> None:
 
 
 def _handle_without_records(self: PbftEngine, event: Event) -> tuple[Effect, ...]:
+    """Drop all of the engine's writes to its database (*records*)."""
     return tuple(effect for effect in _handle(self, event) if not isinstance(effect, Persist))
 
 

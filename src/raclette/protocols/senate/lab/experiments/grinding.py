@@ -4,7 +4,7 @@ The attacker splits its stake over several names, tries `tries` versions of each
 - *contents*: it varies the block, on which neither seeds nor tickets depend;
 - *abstain*: it picks its name with the best seed, or stays silent (spec/senate.md, "Remaining influence on the seed");
 - *lead*: it also skips rounds while it owns the leading seats, then proposes the block with the best seed;
-- *block hash*: the seed is the last block's hash (mutant S3);
+- *block hash*: the seed is the last block's hash (the planted bug S3);
 - *parent ticket*: tickets come from the parent's hash, as in the lottery's original design.
 The random functions are ideal; all else is the protocol's code.
 
@@ -45,10 +45,11 @@ class Race:
     """
 
     def __init__(self, settings: Settings, salt: bytes) -> None:
+        # `settings.seed` and `salt` make the run repeatable; `self.seed` is the protocol's seed at `self.height`.
         share, self.attacker_nodes = settings.number("share"), settings.whole("names")
         self.seats, self.tries = settings.whole("seats"), settings.whole("tries")
         self.keys = IdealSignatures(b"grinding %d" % settings.seed + salt)  # simulated keys of all members
-        self.statements = Statements(chain_id=1, genesis_hash=bytes(32))
+        self.statements = Statements(chain_id=1, genesis_hash=bytes(32))  # derives lots' inputs and seeds
         attacker_stake = int(TOTAL_STAKE * share) // self.attacker_nodes
         honest_stake = (TOTAL_STAKE - attacker_stake * self.attacker_nodes) // HONEST_NODES
         stakes = [attacker_stake] * self.attacker_nodes + [honest_stake] * HONEST_NODES
@@ -74,6 +75,7 @@ class Race:
     def next_seed(self, director: bytes, version: bytes | None = None) -> bytes:
         """Return the protocol's next seed if `director` writes the block, with these contents."""
         lot = self.keys.lot(director, self.statements.seed_alpha(self.height, self.seed))
+        # The header only has to yield the next seed, so its ticket and senate root are placeholders.
         extra = Extra(director, self.seed, ticket=lot, next_lot=lot, senate_root=bytes(32)).encode()
         contents = version or bytes(32)
         header = Header(
@@ -101,8 +103,8 @@ class Race:
         first_honest = 0
         while ranking[first_honest].director[0] < self.attacker_nodes:
             first_honest += 1
-        seeds = [self.next_seed(ticket.director) for ticket in ranking[:first_honest]]
-        chosen = max(seeds, key=self.attacker_seats, default=b"")
+        own_seeds = [self.next_seed(ticket.director) for ticket in ranking[:first_honest]]
+        chosen = max(own_seeds, key=self.attacker_seats, default=b"")
         # The honest director's seed is unknown to the attacker, so it keeps any own seed that is at least average.
         if chosen and self.attacker_seats(chosen) >= self.share * self.seats:
             self.seed = chosen
@@ -114,10 +116,11 @@ class Race:
         """Advance one height like `abstain`; the leader of rounds 0 to r chooses among the r + 1 best blocks."""
         ranking = self.ranked_tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)
         first_honest = next(index for index, ticket in enumerate(ranking) if ticket.director[0] >= self.attacker_nodes)
-        seats = Senate(self.members, self.seed, self.seats).seats
+        seats = Senate(self.members, self.seed, self.seats).seats  # seat r's owner leads round r
         rounds_led = next((index for index, owner in enumerate(seats) if owner[0] >= self.attacker_nodes), len(seats))
         if not rounds_led:
             return self.abstain()
+        # By withholding its own tickets, the attacker can reach as many honest ones as it leads rounds.
         choices = [
             (ticket.director, self.next_seed(ticket.director)) for ticket in ranking[: first_honest + rounds_led]
         ]
@@ -181,13 +184,15 @@ def _rows(settings: Settings, strategy: str, share: float, seats: list[float], b
     """Judge the attacker's shares of seats and blocks, given by height: no gain, a bounded one, or a clear one."""
     heights, senate_size = len(seats), settings.whole("seats")
     rows = {}
-    for quantity, values, trials in (("seats", seats, senate_size), ("blocks", blocks, 1)):
+    for quantity, values, draws_per_height in (("seats", seats, senate_size), ("blocks", blocks, 1)):
         # The choice of a seed at one height affects the next height, so the interval comes from batch means.
-        estimate = batched_share([[round(value * trials) for value in values]], trials)
-        mean, interval, sigma = estimate.value, interval_ends(estimate), sqrt(share * (1 - share) / (heights * trials))
+        estimate = batched_share([[round(value * draws_per_height) for value in values]], draws_per_height)
+        mean, interval = estimate.value, interval_ends(estimate)
+        sigma = sqrt(share * (1 - share) / (heights * draws_per_height))  # the standard error without grinding
         name, point = f"share of {quantity}, {strategy}", {"share": share, "names": settings.whole("names")}
         noise = SIGMAS * sigma
         if strategy == "contents" or (strategy, quantity) in (("block hash", "blocks"), ("parent ticket", "seats")):
+            # The attacker's choice does not affect this quantity, so it must equal the share of the stake.
             rows[quantity] = compare(
                 name,
                 point,
@@ -201,7 +206,9 @@ def _rows(settings: Settings, strategy: str, share: float, seats: list[float], b
                 seed=settings.seed,
             )
         elif strategy in ("abstain", "lead"):
-            gain, grounds = (abstaining if strategy == "abstain" else leading)(share, senate_size)[quantity]
+            # The protocol allows a gain, up to a proven bound.
+            gain_bounds = abstaining if strategy == "abstain" else leading
+            gain, grounds = gain_bounds(share, senate_size)[quantity]
             rows[quantity] = compare_to_bounds(
                 name,
                 point,
@@ -214,6 +221,7 @@ def _rows(settings: Settings, strategy: str, share: float, seats: list[float], b
                 seed=settings.seed,
             )
         else:
+            # Under a rule that the protocol rejects, the gain must stand out from the noise.
             grounds = "what the rule is for: without it the gain is beyond 4 sigma"
             rows[quantity] = compare_to_bounds(
                 name,
@@ -261,10 +269,10 @@ def leading(share: float, seats: int) -> dict[str, tuple[float, str]]:
 
 def _figure(rows: list[Row]) -> Figure:
     names = [row.quantity.removeprefix("share of ") for row in rows]
-    share = [float(row.parameters["share"]) for row in rows]
-    gains = [row.simulated - stake_share for row, stake_share in zip(rows, share, strict=True)]
-    low = [row.low - stake_share for row, stake_share in zip(rows, share, strict=True)]
-    high = [row.high - stake_share for row, stake_share in zip(rows, share, strict=True)]
+    shares = [float(row.parameters["share"]) for row in rows]
+    gains = [row.simulated - stake_share for row, stake_share in zip(rows, shares, strict=True)]
+    low = [row.low - stake_share for row, stake_share in zip(rows, shares, strict=True)]
+    high = [row.high - stake_share for row, stake_share in zip(rows, shares, strict=True)]
     return Figure(
         "grinding",
         "What grinding adds to a share of the stake",
