@@ -1,15 +1,15 @@
 """Optional CPU model of a node: the cost of each event and the order in which waiting events are handled.
 
+A simulated `Host` with this model queues all its events here. A *frame* is an encoded message from a peer, and its
+*lane* is its priority class. The node's *gate* decodes and verifies (*opens*) it. A frame takes two steps, each with
+its cost: opening, and delivery to the node.
+
 Costs are constants measured on one core of a real node (bytes and signatures checked, blocks and transactions executed,
 bytes sent), times the node's slowness; measuring real time would make runs differ between machines. A full gate does
 not slow the sender. Without this model, every event takes the same time, by default none.
 
 As on the live host (`live.frame_checks`), local events (due timers, links, clients) alternate with one frame, nearly
 always of the lowest non-empty lane. A deadline can therefore pass while the answer waits at the gate.
-
-A simulated `Host` with this model queues all its events here. A *frame* is an encoded message from a peer, and its
-*lane* is its priority class. The node's *gate* decodes and verifies (*opens*) it. A frame takes two steps, each with
-its cost: opening, and delivery to the node.
 """
 
 from collections import defaultdict, deque
@@ -50,7 +50,7 @@ KNOWN_MAX = 32_768
 
 
 class Processor:
-    """CPU of `host`. Costs are multiplied by the largest of `times` and the factors that faults have `imposed`.
+    """CPU of `host`. Costs are multiplied by the largest of its slowness `times` and the factors `imposed` by faults.
 
     With a factor of 0, work takes no time.
     """
@@ -89,7 +89,7 @@ class Processor:
         self._opened: tuple[Frame, Parcel | PeerFault] | None = None
         # How many local events still go before the next frame.
         self._local_events_ahead = 0
-        self._free_at = 0
+        self._free_at = 0  # the virtual time until which the CPU is busy
         self._stopped = False
         self._verified: set[Hashable] = set()
         self._wake: Ticket | None = None
@@ -174,7 +174,7 @@ class Processor:
         frame = next(self._frames[lane].popleft() for lane in next(self._lane_orders) if self._frames[lane])
         self._frames_per_sender[frame.sender] -= 1
         opened = self._host.open(frame)
-        if opened is None:
+        if opened is None:  # the link is gone, or the node defers the frame
             return 0
         self._opened = frame, opened
         return EVENT_NS + len(frame.payload) * OPEN_BYTE_NS + self._verification_ns(opened)

@@ -5,7 +5,8 @@ trace afterwards. Tracing schedules no event, and decodes *frames* (encoded mess
 and caches, so the run and its digest stay the same.
 
 A *view* is one leader's period, and a *term* (in the protocol `hybrid`, a *day*) that of one validator set. *Liars* are
-Byzantine nodes. *Fidelity* names how much of a node is simulated.
+Byzantine nodes. *Fidelity* names how much of a node is simulated. A *notice* is a node's report to its host, such as a
+new head. `node.view` is unrelated to leaders: it is the node's read-only interface.
 """
 
 import json
@@ -131,20 +132,21 @@ class Tracer:
         if not isinstance(host.node, Node):
             return
         self._final_heights[host.index] = host.node.view.finalized.number
-        last: tuple[Any, Any] | None = None
+        last_view_and_term: tuple[Any, Any] | None = None
 
         def follow(bare: BareEngine) -> None:
             def note_view_change(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
-                nonlocal last
+                nonlocal last_view_and_term
                 status = bare.engine.status()
+                # `bare` holds the protocol's own engine of one term, and `number` is that term.
                 view, term = status.get("view", status.get("round")), status.get("day", bare.number)
-                if isinstance(view, int) and (view, term) != last:
-                    last = view, term
+                if isinstance(view, int) and (view, term) != last_view_and_term:
+                    last_view_and_term = view, term
                     # `flush` writes it later: here the node would mistake a write error for a failure of its engine.
                     self._pending_views.append(Line(world.kernel.now, host.index, "view", view=view, term=term))
                 return effects
 
-            bare.wrap(note_view_change)
+            bare.wrap(note_view_change)  # called after each event, with the engine's effects
 
         follow_engines(host.node, follow)
 
@@ -172,8 +174,8 @@ class Tracer:
                 self._emit(host.index, what, detail=detail)
 
     def record(self, time: int, node: int, what: str, detail: dict[str, Any]) -> None:
-        """Trace an event of the world."""
-        subject = self._world.subject
+        """Trace an entry of the world's event log; the world calls this on its `watcher`."""
+        subject = self._world.subject  # what the entry is about: an arriving frame, a mined header, or None
         if self._previous_watcher is not None:
             self._previous_watcher.record(time, node, what, detail)
         if isinstance(subject, Frame):
@@ -226,7 +228,7 @@ class Tracer:
         except PeerFault:
             return None
         name = parsed.WhichOneof("content")
-        if name not in ("engine", "public_message"):
+        if name not in ("engine", "public_message"):  # the two Protobuf fields that carry consensus messages
             return None
         for host in (self._world.hosts[frame.sender], *self._world.hosts):  # only nodes of its term can decode it
             try:
@@ -235,13 +237,13 @@ class Tracer:
                 )
             except PeerFault:
                 continue
-            if message is not None and not is_closed(message):
+            if message is not None and not is_closed(message):  # closed: the inner message was left undecoded
                 return message
         return None
 
     def _describe(self, message: Message) -> dict[str, Any]:
         """Return the fields of a `Line` that a consensus message determines."""
-        inner, term = unwrapped(message)
+        inner, term = unwrapped(message)  # removes the envelope that names the term
         view, height, block = place_of(inner)
         role = "proposal" if proposes(inner) else "vote" if block and counts_as_vote(inner) else None
         if carries_block(inner):
@@ -274,6 +276,7 @@ def trace_record(record: RunRecord) -> Iterator[Line]:
         branches = [[0] for _ in range(record.nodes)]
         for time, node, index, _ in record.heads:
             branch, added = branches[node], []
+            # Walk down from the new head to the node's old branch; `height` ends at their last common block.
             while (height := blocks[index].height) >= len(branch) or branch[height] != index:
                 added.append(index)
                 index = blocks[index].parent
@@ -284,6 +287,7 @@ def trace_record(record: RunRecord) -> Iterator[Line]:
                 yield line(time, node, "head", index)
 
     def arrivals(index: int) -> Iterator[Line]:
+        # `reached` has the time at which each node first had the block on its branch.
         for time, node in sorted((time, node) for node, time in enumerate(record.reached[index])):
             if time != NEVER and node != blocks[index].miner:
                 yield line(time, node, "arrived", index)

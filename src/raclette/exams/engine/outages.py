@@ -45,7 +45,7 @@ def run_outages(world: ExamWorld) -> str:
     for name, drops in outages.items():
         world.drops = drops
         world.submit(b"during " + name.encode())
-        world.run_actions(OUTAGE_EVENTS)
+        world.run_actions(OUTAGE_EVENTS)  # an action is one event of the simulation
         world.heal()
         if not _submit_and_wait(world, b"after " + name.encode()):
             return name

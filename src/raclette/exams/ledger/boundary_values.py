@@ -46,6 +46,7 @@ def _compare_admission_with_execution(
         standing is not None and standing.next_nonce == transaction.nonce and standing.cost <= standing.funds
     )
     if execution.included != [transaction]:
+        # An executable transaction may be left out only if admission has called it futile.
         claim(not is_executable or standing is None or standing.futile is not None, "what is admitted can be executed")
         _, after_empty_block = run(ledger, context, [], entries)
         claim(after == after_empty_block, "what cannot be executed leaves no trace")
@@ -141,6 +142,7 @@ def _with_changed_fields(raw: bytes, others: tuple[bytes, ...]) -> Iterator[byte
     except DecodeError:
         return
     for path, part in _leaves(fields):
+        # Empty, one byte longer, and with the last byte incremented.
         changed: list[Item] = [b"", part + b"\x01", part[:-1] + bytes(((part[-1] + 1) % 256,)) if part else b"\x01"]
         for other in donors:
             changed += [theirs for donor_path, theirs in _leaves(other) if donor_path == path]

@@ -10,7 +10,7 @@ depth limit a race is *cut off*: it must end.
 
 The next block has three *outcomes*: the attacker's, honest on the honest branch, and honest on the attacker's. If
 hashes decide ties, each outcome splits into *draws*, which differ in the attacker's prospects in a tie (its *luck*).
-`Paid` has the columns (attacker's rewards, all rewards, blocks, uncles).
+`Paid` is what a step adds to the settled chain: (attacker's rewards, all rewards, blocks, uncles).
 """
 
 from collections.abc import Callable, Hashable, Iterable
@@ -72,9 +72,10 @@ class Process:
 
 
 class Enumeration:
-    """Breadth-first discovery of a rule's states, which starts in the constructor. Raises TooLarge, NeedsDetail.
+    """Breadth-first discovery of a rule's states, which starts in the constructor.
 
-    With a `strategy`, which must be stateless, each state has only that strategy's move instead of all moves.
+    With a `strategy`, which must be stateless, each state has only that strategy's move instead of all moves. Raises
+    TooLarge, or NeedsDetail if the rule reads a property of blocks that `races` does not model yet.
     """
 
     def __init__(
@@ -92,7 +93,7 @@ class Enumeration:
         self._states: list[tuple[int, int, bool, bool, bool]] = []  # the rows of `Process.states`
         self._moves: list[list[tuple[float, ...]]] = []  # by state: (state, shown, adopt, stand, *Paid)
         self._outcomes: list[tuple[float, ...]] = []  # by stand: (*next states, *weights, *Paid)
-        self._state_index(races.start())
+        self._state_index(races.start())  # registers state 0
         self._expand_pending(states_max)
 
     def __len__(self) -> int:
@@ -104,21 +105,21 @@ class Enumeration:
             if len(self) >= states_max:
                 break
             self._states[index], self._moves[index] = self._expand(index, is_cut=False)
-            self._expand_pending(2 * states_max)
+            self._expand_pending(2 * states_max)  # the last expansion may overshoot, up to this hard limit
 
     def process(self) -> Process:
         """Convert the states discovered so far into arrays."""
         moves, outcomes = np.array(list(chain.from_iterable(self._moves))), np.array(self._outcomes)
-        rows = _OUTCOMES * self._races.draws_max
+        successor_count = _OUTCOMES * self._races.draws_max
         return Process(
             depth=self._depth,
             states=np.array(self._states),
             first_move=np.cumsum([0, *map(len, self._moves[:-1])]),
             moves=moves[:, :4].astype(np.int64),
             move_paid=moves[:, 4:],
-            following=outcomes[:, :rows].T.astype(np.int64, order="C"),
-            weights=outcomes[:, rows : 2 * rows].T.copy(),
-            stand_paid=outcomes[:, 2 * rows :],
+            following=outcomes[:, :successor_count].T.astype(np.int64, order="C"),
+            weights=outcomes[:, successor_count : 2 * successor_count].T.copy(),
+            stand_paid=outcomes[:, 2 * successor_count :],
             luck=tuple(position.luck for position in self._positions),
         )
 
@@ -130,8 +131,8 @@ class Enumeration:
             if index % _STATES_PER_REPORT == 0:
                 self._report_progress(index)
             position = self._positions[index]
-            state, moves = self._expand(index, is_cut=max(len(position.ours), len(position.theirs)) >= self._depth)
-            self._states.append(state)
+            state_row, moves = self._expand(index, is_cut=max(len(position.ours), len(position.theirs)) >= self._depth)
+            self._states.append(state_row)
             self._moves.append(moves)
 
     def _expand(self, index: int, *, is_cut: bool) -> tuple[tuple[int, int, bool, bool, bool], list[tuple[float, ...]]]:
@@ -142,21 +143,22 @@ class Enumeration:
             # At the depth limit, a strategy is given the first of the moves that end the race.
             options = races.options(position, is_cut=is_cut)[: 1 if strategy else None]
         else:
-            # A strategy reacts to an honest block in `heard`, and to its own block in `found`.
+            # A strategy reacts to an honest block (`is_fresh`) in `heard`, and to its own block in `found`.
             move = strategy.heard(fork) if position.is_fresh else strategy.found(fork)
             options = [races.play(position, move.show, move.adopt)]
         moves = [(index, show, adopt, self._stand_index(after), *paid) for show, adopt, paid, after in options]
+        # `follow` is the fraction of the honest miners that mines on the attacker's published blocks.
         return (fork.ours, fork.theirs, position.is_fresh, position.follow > 0, is_cut), list(moves)
 
     def _stand_index(self, position: Position) -> int:
         """Return the index of the stand; for a new one, record its outcomes and discover their states."""
         stand = self._stand_indexes.setdefault(self._races.key(position), len(self._outcomes))
-        if stand == len(self._outcomes):
+        if stand == len(self._outcomes):  # the key is new
             outcomes = self._races.outcomes(position)
-            rows = _OUTCOMES * self._races.draws_max
-            next_states, weights = [0] * rows, [0.0] * rows
+            successor_count = _OUTCOMES * self._races.draws_max
+            next_states, weights = [0] * successor_count, [0.0] * successor_count
             for outcome_index, outcome in enumerate(outcomes):
-                if outcome is None:
+                if outcome is None:  # impossible in this position
                     continue
                 for draw, (weight, after) in enumerate(self._races.draws(position, outcome.position)):
                     next_states[_OUTCOMES * draw + outcome_index] = self._state_index(after)

@@ -81,10 +81,11 @@ def table(rows: Sequence[Row]) -> str:
 
 def choice(best: Sequence[Sequence[str]], advice: Sequence[str]) -> str:
     """Return the table of the best protocols by network, and the advice that the table does not repeat."""
-    networks = tuple(f"{capital(place.name)}:" for place in MORE_PLACES)
+    # Advice that begins with a network's name repeats a row of the table.
+    name_prefixes = tuple(f"{capital(place.name)}:" for place in MORE_PLACES)
     rows = [f"| {' | '.join(row)} |" for row in (BEST_HEAD, ["---"] * len(BEST_HEAD), *best)]
     return "\n".join(
-        [*rows, "", *(f"- {line}" for line in advice if not line.startswith(networks)), "", _version_note()]
+        [*rows, "", *(f"- {line}" for line in advice if not line.startswith(name_prefixes)), "", _version_note()]
     )
 
 

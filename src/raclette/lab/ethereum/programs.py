@@ -100,7 +100,7 @@ class RandomCase(NamedTuple):
 
     fork: Fork
     environment: Environment
-    owners: tuple[InitialAccount, ...]
+    owners: tuple[InitialAccount, ...]  # all initial accounts
     blocks: tuple[tuple[RandomTransaction, ...], ...]
 
     def start(self) -> MemoryState:
@@ -158,7 +158,7 @@ class _Generator:
 
     def __init__(self, random: Random, fork: Fork) -> None:
         self._random, self._fork = random, fork
-        # PUSH0 to 0x9F are the PUSH, DUP and SWAP opcodes.
+        # PUSH0 to 0x9F are the PUSH, DUP and SWAP opcodes. `opcodes_of` has None for undefined ones.
         ordinary = [
             opcode
             for opcode in opcodes_of(fork)
@@ -197,7 +197,7 @@ class _Generator:
 
     def _piece(self, depth: int) -> bytes:
         """Generate one piece. A draw that no `case` matches, and any call at depth 0, gives a single statement."""
-        match self._random.below(24) if depth else 23:
+        match self._random.below(24) if depth else 23:  # 23 matches no case
             case 0 | 1:
                 return self._branch(self._piece(depth - 1))
             case 2 | 3:
@@ -210,7 +210,7 @@ class _Generator:
                 return self._shuffle_stack()
             case 18:
                 return self._jump_over(self._random.bytes(self._random.below(9)))
-            case 12 if self._random.chance(1, 3):
+            case 12 if self._random.chance(1, 3):  # raw bytes, which may break the rules for pieces
                 return self._random.bytes(self._random.between(1, 5))
             case 13 if self._random.chance(1, 2):
                 return self._with_arguments(self._random.choice(self._halting), depth=1)
@@ -236,7 +236,7 @@ class _Generator:
             return self._with_arguments(random.choice(self._expressions), depth)
         match random.below(8):
             case 0:
-                return push(random.choice(_EDGE_VALUES) + random.below(2) & 2**256 - 1)
+                return push((random.choice(_EDGE_VALUES) + random.below(2)) & (2**256 - 1))
             case 1:
                 return push(int.from_bytes(random.bytes(32)) >> random.below(256))
             case 2:
@@ -264,7 +264,7 @@ class _Generator:
         """Generate DUP and SWAP operations on deep stack positions."""
         height = self._random.between(2, 17)
         moves = [self._random.choice((Op.DUP1, Op.SWAP1)) + self._random.below(height - 1) for _ in range(4)]
-        final_height = height + sum(move < Op.SWAP1 for move in moves)
+        final_height = height + sum(move < Op.SWAP1 for move in moves)  # each DUP adds a word
         return b"".join(map(push, range(height))) + bytes(moves) + bytes([Op.ADD] * (final_height - 1) + [Op.POP])
 
     def _create(self) -> bytes:
@@ -277,7 +277,8 @@ class _Generator:
         store = b"\x7f" + init.ljust(32, b"\0") + push(0) + b"\x52"
         arguments = push(len(init)) + push(0) + push(self._random.below(2))
         if self._fork >= Fork.CONSTANTINOPLE and self._random.chance(1, 2):
-            return store + push(self._random.below(2)) + arguments + bytes([Op.CREATE2])
+            salt = push(self._random.below(2))
+            return store + salt + arguments + bytes([Op.CREATE2])
         return store + arguments + bytes([Op.CREATE])
 
     def _offset(self, _: int) -> bytes:
@@ -312,7 +313,7 @@ class _Generator:
         match random.below(12):
             case 0 | 1:  # the precompiles and their neighbours
                 return push(random.choice((*range(20), 0x100)))
-            case 2 | 3 | 4:
+            case 2 | 3 | 4:  # here and in case 8: a word of `_save_top`, perhaps a created contract's address
                 return push(random.below(4)) + bytes([Op.SLOAD])
             case 8:
                 return push(32 * random.below(4)) + bytes([Op.MLOAD])

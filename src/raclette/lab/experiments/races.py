@@ -2,7 +2,8 @@
 
 Alpha is the attacker's share of the hash power, gamma the share of honest miners that receive its blocks first, and
 *revenue* its share of all rewards. A *row* compares one value with its reference, at the parameters `at`. *Engines* are
-the real consensus state machines, and the *search* (`lab.attack`) computes the best attack.
+the real consensus state machines, and the *search* (`lab.attack`) computes the best attack (*policy*) against a *rule*,
+a variant of Bitcoin's fork choice and rewards. `contract.Row` explains `quantity` and `origin`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -58,7 +59,7 @@ def engines_revenue(
         world.run(blocks // BATCHES)
         rewards = world.ledger.rewards_of_branch(world.head.hash)
         paid.append((float(rewards.get(0, 0)), float(sum(rewards.values()))))
-    attacker, total = ([after[side] - before[side] for before, after in pairwise(paid)] for side in (0, 1))
+    attacker, total = ([after[column] - before[column] for before, after in pairwise(paid)] for column in (0, 1))
     return ratio_and_error(attacker, total)
 
 

@@ -1,14 +1,17 @@
 """Deviations from the calm schedule that are possible in one round.
 
-A delay (late message, early timer) counts once. A fault (loss, crash, isolation, forged message) counts twice.
+The model checker delivers messages in *rounds*, and its *calm* schedule is the fault-free one. A *move* deviates from
+it. Towards the search's bound, a delay (late message, early timer) counts once, and a fault (loss, crash, isolation,
+forged message) twice. `plan.py` describes each kind of move.
 
-The *calm* schedule is the model checker's fault-free one. A *place* is a replica's index, a *liar* the one Byzantine
-replica, and a *lie* its forged message. `plan.py` describes each kind of move.
+A *place* is a replica's index, a *liar* the one Byzantine replica, and a *lie* its forged message. `Broken` reports a
+*breach*, a violated invariant. `CLIENT` is the sender of inputs that come from no replica, such as `Wait` (advance the
+clock) and `Find` (mine a block now).
 
 `Machine` interns all values, so these are indices into its tables: `local` (a replica's state), `inbox` (its incoming
 pairs of sender and message) and `output` (the messages that it sends). With n places, a state is (n locals, net, packed
 transaction count and liar), and `machine.nets[net]` is (n inboxes, delayed messages). Each delayed message is
-(receiver, inbox that holds only this message).
+(receiver, inbox that holds only this message). `machine.items` is the table of messages, and `EMPTY` the empty inbox.
 """
 
 from collections.abc import Hashable, Iterator, Sequence
@@ -99,6 +102,7 @@ class Moves:
         return results
 
     def _apply(self, state: State, result: MoveResult) -> State:
+        """Return the state with the result's local state, inbox, delayed messages and liar. Raises Broken."""
         if result.breach is not None:
             raise Broken(result.breach, result.move)
         machine, place = self.machine, result.move.place
@@ -106,11 +110,10 @@ class Moves:
         cache_key = (state[places], place, result.inbox, result.late)
         next_net = self._nets.get(cache_key)
         if next_net is None:
-            net = machine.nets[state[places]]
-            late = machine.intern_inbox((*machine.inboxes[net[places]], *result.late))
-            next_net = self._nets[cache_key] = machine.intern_net(
-                (*net[:place], result.inbox, *net[place + 1 : places], late)
-            )
+            *boxes, earlier_late = machine.nets[state[places]]
+            late = machine.intern_inbox((*machine.inboxes[earlier_late], *result.late))
+            boxes[place] = result.inbox
+            next_net = self._nets[cache_key] = machine.intern_net((*boxes, late))
         return (
             *state[:place],
             result.local,
@@ -132,7 +135,7 @@ class Moves:
             return
         for place in receivers:
             if only_place in (ALL_PLACES, place):
-                alone = [box if at == place else EMPTY for at, box in enumerate(net[:places])]
+                alone = [box if receiver == place else EMPTY for receiver, box in enumerate(net[:places])]
                 yield Move("alone", place), self._with_net(state, (*alone, net[places]))
         _, liar = unpack(state[places + 1])
         for place in range(places) if self._may_lie and liar == NO_LIAR else ():
@@ -158,32 +161,30 @@ class Moves:
         )
         if waits:
             late = [
-                (place, machine.intern_inbox((item,)))
+                (place, machine.intern_inbox((pair,)))
                 for place in range(places)
-                for item in machine.inboxes[net[place]]
+                for pair in machine.inboxes[net[place]]
             ]
+            # Each replica's inbox is replaced by this one, which only lets the time pass.
             wait = machine.intern_inbox(((CLIENT, machine.intern_item(Wait(max(waits)))),))
-            yield (
-                Move("slow", 0),
-                self._with_net(
-                    state, (*(wait,) * places, machine.intern_inbox((*machine.inboxes[net[places]], *late)))
-                ),
-            )
+            all_late = machine.intern_inbox((*machine.inboxes[net[places]], *late))
+            yield Move("slow", 0), self._with_net(state, (*(wait,) * places, all_late))
 
     def _false_proposals(self, state: State, place: int) -> Iterator[tuple[Move, State]]:
         """Yield the moves that replace this replica's proposal with a forgery."""
         machine = self.machine
         *boxes, late = machine.nets[state[machine.places]]
-        sent = {item for box in boxes for sender, item in machine.inboxes[box] if sender == place}
-        for item in sorted(sent):
-            original = machine.items[item]
+        sent = {message_id for box in boxes for sender, message_id in machine.inboxes[box] if sender == place}
+        for message_id in sorted(sent):
+            original = machine.items[message_id]
             if not carries_block(original):
                 continue
             for forgery_number, lie in enumerate(self._forgeries_of(place, state[place], original)):
                 # Skip forgeries whose header differs at most in its timestamp.
                 if carries_block(lie) and replace(lie.header, timestamp=original.header.timestamp) != original.header:
                     forged_inboxes = [
-                        self._replace_in_inbox(box, (place, item), (place, machine.intern_item(lie))) for box in boxes
+                        self._replace_in_inbox(box, (place, message_id), (place, machine.intern_item(lie)))
+                        for box in boxes
                     ]
                     yield (
                         Move("false", place, str(forgery_number)),
@@ -199,7 +200,7 @@ class Moves:
     def _forgeries_of(self, author: int, local: int, original: Message) -> list[Message]:
         """Return forgeries of `original` by `author`, made for a receiver in state `local`."""
         replica, host = self.machine.replica(local), self.machine.host
-        hashes = sorted(replica.chain._blocks)
+        hashes = sorted(replica.chain._blocks)  # of the blocks that the receiver knows
         node_id = host.instances[author].node_id
         return signed_mutants(replica.engine, host.signatures, node_id, original, hashes, replica.chain)[:LIES_MAX]
 
@@ -218,7 +219,7 @@ class Moves:
 
     def _delays(self, place: int, local: int, inbox: int) -> Iterator[MoveResult]:
         for number, group, rest in self._removable_groups(local, inbox):
-            later = tuple((place, self.machine.intern_inbox((item,))) for item in group)
+            later = tuple((place, self.machine.intern_inbox((pair,))) for pair in group)
             yield MoveResult(Move("late", place, str(number)), local, rest, later)
         yield from self._early_timer_moves(place, local, inbox)
 
@@ -227,37 +228,37 @@ class Moves:
         for number, _, rest in self._removable_groups(local, inbox):
             yield MoveResult(Move("lost", place, str(number)), local, rest)
         for number, group in self._groups(local, inbox):
-            yield from self._forgery_moves(place, local, inbox, number, group[0])
+            yield from self._forgery_moves(place, local, inbox, number, group[0])  # only a group's first message
         try:
-            crashes = machine.crashes(local, inbox)
+            crashes = machine.crashes(local, inbox)  # (local, output) after a restart from each point in the step
         except Broken as broken:
             yield MoveResult(Move("crash", place), local, inbox, breach=broken.breach)
             return
-        for number, (after, output) in enumerate(crashes):
-            yield MoveResult(Move("crash", place, str(number)), after, EMPTY, self._as_delayed(place, output))
+        for number, (restarted, output) in enumerate(crashes):
+            yield MoveResult(Move("crash", place, str(number)), restarted, EMPTY, self._as_delayed(place, output))
 
     def _removable_groups(self, local: int, inbox: int) -> Iterator[tuple[int, Inbox, int]]:
         """Yield (number, messages, remaining inbox) for each group whose absence changes the step."""
         machine = self.machine
         for number, group in self._groups(local, inbox):
-            rest = machine.intern_inbox(tuple(item for item in machine.inboxes[inbox] if item not in group))
+            rest = machine.intern_inbox(tuple(pair for pair in machine.inboxes[inbox] if pair not in group))
             if self._outcome(local, rest) != self._outcome(local, inbox):
                 yield number, group, rest
 
     def _forgery_moves(
-        self, place: int, local: int, inbox: int, number: int, item: tuple[int, int]
+        self, place: int, local: int, inbox: int, number: int, pair: tuple[int, int]
     ) -> Iterator[MoveResult]:
-        """Yield the moves in which the sender of `item` first sends a forgery to this replica only."""
-        machine, (sender, message_index) = self.machine, item
+        """Yield the moves in which the sender of `pair` first sends a forgery to this replica only."""
+        machine, (sender, message_id) = self.machine, pair
         if sender == CLIENT or not self._may_lie:
             return
-        items = machine.inboxes[inbox]
-        index = items.index(item)
+        pairs = machine.inboxes[inbox]
+        index = pairs.index(pair)
         known_outcomes = {self._outcome(local, inbox)}
-        for forgery_number, lie in enumerate(self._forgeries_of(sender, local, machine.items[message_index])):
-            forged_inbox = machine.intern_inbox((*items[:index], (sender, machine.intern_item(lie)), *items[index:]))
+        for forgery_number, lie in enumerate(self._forgeries_of(sender, local, machine.items[message_id])):
+            forged_inbox = machine.intern_inbox((*pairs[:index], (sender, machine.intern_item(lie)), *pairs[index:]))
             outcome = self._outcome(local, forged_inbox)
-            if outcome is None or outcome not in known_outcomes:
+            if outcome is None or outcome not in known_outcomes:  # a violation, or a new behaviour
                 known_outcomes.add(outcome)
                 yield MoveResult(Move("lie", place, f"{number}.{forgery_number}"), local, forged_inbox, liar=sender)
 
@@ -290,7 +291,7 @@ class Moves:
             yield MoveResult(move, after, inbox, self._as_delayed(move.place, output))
 
     def _outcome(self, local: int, inbox: int) -> tuple[int, int] | None:
-        """Return the step's result, used to skip equivalent inboxes; None if it violates an invariant."""
+        """Return the step's (local, output), used to skip equivalent inboxes; None if it violates an invariant."""
         try:
             return self.machine.step(local, inbox)
         except Broken:
@@ -298,7 +299,7 @@ class Moves:
 
     def _any_signed(self, group: Sequence[tuple[int, int]]) -> bool:
         """Return whether any of the messages is signed; unsigned ones decide nothing and are retransmitted."""
-        return any(self.machine.items[item].claims() for sender, item in group if sender != CLIENT)
+        return any(self.machine.items[message_id].claims() for sender, message_id in group if sender != CLIENT)
 
     def _signs_or_sends_block(self, replica: ExploredReplica, output: int) -> bool:
         """Return whether the replica signed a message or sent a block."""
@@ -316,13 +317,14 @@ class Moves:
         """Return the numbered groups of signed messages; votes that count only together form one group."""
         replica = self.machine.replica(local)
         groups: dict[Hashable, list[tuple[int, int]]] = {}
-        for item in self.machine.inboxes[inbox]:
-            sender, message_index = item
-            message = self.machine.items[message_index]
+        for pair in self.machine.inboxes[inbox]:
+            sender, message_id = pair
+            message = self.machine.items[message_id]
             ballot = self.machine.host.ballot(replica, message) if sender != CLIENT else None
-            # `ballot.place` is not a replica: it is the position in the protocol that the vote is for.
-            key = item if ballot is None or ballot.alone else (ballot.place, ballot.statement)
-            groups.setdefault(key, []).append(item)
+            # A ballot describes a vote: its `place` is the phase, view and height (not a replica), and its `statement`
+            # the value that it supports. A vote marked `alone` matters by itself.
+            key = pair if ballot is None or ballot.alone else (ballot.place, ballot.statement)
+            groups.setdefault(key, []).append(pair)
         return [(number, tuple(group)) for number, group in enumerate(groups.values()) if self._any_signed(group)]
 
 

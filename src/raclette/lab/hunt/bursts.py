@@ -95,12 +95,14 @@ def has_bursts(protocol: str) -> bool:
 
 def draw_schedule(protocol: str, seed: int) -> Schedule:
     """Draw a healthy run, or for a third of the seeds of a protocol with certificates, a burst over slow uplinks."""
+    # Some seeds prescribe a ledger, whereas a burst always runs on `evm`.
     has_slow_uplinks = has_bursts(protocol) and not ledger_of_seed(seed) and Random(seed, _STREAM_KIND).chance(1, 3)
     return draw_burst(protocol, seed) if has_slow_uplinks else draw_healthy(protocol, seed)
 
 
 def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
     """Read either kind of schedule from JSON. Raises ConfigError."""
+    # Only a healthy schedule has the field "episodes".
     kind = HealthySchedule if isinstance(values, Mapping) and "episodes" in values else BurstSchedule
     return kind.from_json(protocol, values, path)
 
@@ -140,6 +142,7 @@ def config_of(schedule: BurstSchedule) -> SimConfig:
         ledger="evm",
         nodes=nodes,
         seed=schedule.seed,
+        # With `ports="sender"`, a frame occupies only its sender's uplink.
         network=NetworkSpec("constant", schedule.latency_ms * MILLISECOND, bits_per_s=bits_per_s, ports="sender"),
         parameters=of_new_genesis(schedule.protocol, {}),
         accounts=nodes,

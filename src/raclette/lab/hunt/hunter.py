@@ -166,7 +166,7 @@ class HuntReport:
             "seeds_per_s": round(self.coverage.seeds / max(self.seconds, 1e-9), 2),
             "failures": self.failures,
             "interrupted": self.interrupted,
-            "weak": self.coverage.missing,
+            "weak": self.coverage.missing,  # required events that no run produced
             "coverage": self.coverage.to_json(),
             "findings": [finding.to_json() for finding in self.findings],
         }
@@ -216,6 +216,7 @@ def _outcomes(config: HuntConfig, jobs: int, started: float, failures: list[Outc
         for seed in count(config.first):
             is_past_last = config.seeds and seed >= config.first + config.seeds
             is_out_of_time = config.seconds and time.monotonic() - started >= config.seconds
+            # The caller appends to `failures` while this generator runs.
             if is_past_last or is_out_of_time or (config.mutant and failures):
                 return
             yield seed
@@ -237,7 +238,7 @@ def _shrink_and_save_findings(config: HuntConfig, findings: list[Finding]) -> No
         checker = finding.breach.checker
         if checker not in checkers and len(checkers) < FINDINGS_MAX:
             checkers.append(checker)
-            if checker not in (TIMEOUT, DIED):
+            if checker not in (TIMEOUT, DIED):  # a run that hung or killed its worker process is not repeated here
                 shrink_and_save(finding, config.folder(finding.seed, len(checkers) - 1), config)
     narrated = next(
         (other for other in findings if other.breach.checker == EXCEPTION and other.tactic in NARRATED), None
@@ -247,7 +248,7 @@ def _shrink_and_save_findings(config: HuntConfig, findings: list[Finding]) -> No
 
 
 def shrink_and_save(finding: Finding, folder: Path, config: HuntConfig) -> None:
-    """Shrink a finding's schedule within the config's time limit, and write its three files."""
+    """Shrink a finding's schedule within the time limit, write its replay, transcript and diagram, and update it."""
     tactic = TACTICS[finding.tactic]
     schedule = draw_schedule(tactic, config.protocol, finding.seed, config.mutant, config.without)
     checker = finding.breach.checker

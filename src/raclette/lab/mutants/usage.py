@@ -54,6 +54,7 @@ _enrol = execution._enrol
 
 def _look_delays_every_parent(batching: BlockBatching, name: str) -> None:
     """Extend the delay after every parent block to the latest of all, even if that delay is over."""
+    # A delay ends at `until`: at `usual` while transactions arrive, or at `latest` while frames wait at the gate.
     delays = batching._delays.values()
     usual, latest = max(((delay.usual, delay.latest) for delay in delays), default=(0, 0))
     for delay in delays:
@@ -82,7 +83,7 @@ def _only_cheaper_gives_way(tail: Entry, transaction: Transaction, fee: int, is_
 
 
 def _limit_needs_permissions(ledger: Community, transaction: Transaction, state: StateReader, timestamp: int) -> None:
-    """Check a sender's limit only on a chain with permissions, although it applies without them too."""
+    """Check a sender's daily limit only on a chain with permissions, although it applies without them too."""
     if ledger.permission_rules is not None:
         _check_at(ledger, transaction, state, timestamp)
 
@@ -138,6 +139,7 @@ def _bug(id: str, title: str, source: str, checker: str, swap: Swap, *other_chec
     """Build a mutant that the invariant checker `checker`, or one of `other_checkers`, must report."""
     # The mempool is also tested alone, without nodes; there the checker "ledger-pool" reports its bugs.
     invariants = (checker, "ledger-pool") if checker == "mempool" else (checker, *other_checkers)
+    # `ON_COMMITTEE` stands for a protocol with a fixed committee and immediate finality.
     return mutant(id, ON_COMMITTEE, title, source=source, invariants=invariants, swaps=(swap,))
 
 

@@ -52,7 +52,10 @@ def write_side_by_side(
     replay: str = "",
     notes: Sequence[str] = (),
 ) -> Path:
-    """Write `report.html`, `figures/` and `runs.json` into `directory`; return the page's path. Raises OSError."""
+    """Write `report.html`, `figures/` and `runs.json` into `directory`; return the page's path. Raises OSError.
+
+    `scenario` is the scenario's text, and `replay` the command that runs it again.
+    """
     report = real.report
     document = Document(title)
     runs = [run for run in (simulated, real) if run is not None]
@@ -174,6 +177,7 @@ def _sample_size_text(waits: Waits) -> str:
 
 
 def _messages_figure(labelled_records: Sequence[tuple[str, RunRecord]]) -> Figure | None:
+    # A row of `sent` has one count per node.
     totals = [(name, {kind: sum(row) for kind, row in record.sent.items()}) for name, record in labelled_records]
     kinds = sorted(
         {kind for _, total in totals for kind in total}, key=lambda k: (-max(t.get(k, 0) for _, t in totals), k)

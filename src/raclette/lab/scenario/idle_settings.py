@@ -30,6 +30,7 @@ def sweep_notes(runs: Iterable[tuple[Scenario, Row]], keys: Sequence[str]) -> li
     """
     from raclette.lab.sweep.results import results_of
 
+    # Where a result and a swept setting have the same name, `results_of` selects the result.
     return gather([(row, _swept_run_notes(scenario, results_of(row))) for scenario, row in runs], keys)
 
 
@@ -62,6 +63,7 @@ def _run_notes(scenario: Scenario, row: Row) -> Iterator[str]:
     # `mischief` counts attacks by malicious clients. A custom ledger's code may no longer be importable by now.
     if scenario.workload.mischief and is_code_found(scenario) and not attacks_of(scenario.ledger):
         yield f"workload.mischief had no effect: the ledger {scenario.ledger} has no ATTACKS in lab/adversary.py."
+    # A protocol declares notes for those of its parameters whose names mislead.
     notes = declaration_of(scenario.protocol.name).parameter_notes
     yield from (note for name, note in notes.items() if name in scenario.protocol.parameters)
     # Only protocols whose miners elect committees have this column.

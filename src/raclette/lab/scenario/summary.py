@@ -3,6 +3,7 @@
 An `Estimate` is a value with its 95 % confidence interval. A *share* is a proportion of hits among trials, such as
 stale blocks among all blocks. `metrics.py` defines the metrics. In a mining attack, "share" is the attacker's fraction
 of the hash power, "revenue" its fraction of the rewards, and "success-rate" that of its double spends that succeed.
+"gain" is the percentage by which the revenue exceeds the share.
 """
 
 from collections.abc import Mapping, Sequence

@@ -4,8 +4,9 @@ In a *race*, group 0 (the attacking *pool*, with the share `alpha` of the hash p
 and 2. Group 1, the share `gamma` of the honest power, follows the pool in a tie. After each block the pool's strategy
 chooses a *move*: wait, *show* (publish) blocks, or adopt the public branch.
 
-The compiled loop, `sim.fast.race`, documents the arrays. It keeps the moves in a table, and returns here when one is
-missing, so the strategy is asked once for each situation.
+`InstantWorld` runs the same race among real consensus engines. The compiled loop, `sim.fast.race`, documents the
+arrays. It keeps the moves in a table, and returns here when one is missing, so the strategy is asked once for each
+situation.
 """
 
 from copy import copy
@@ -33,16 +34,17 @@ _RATE = 2**64 // DIFFICULTY
 def race(strategy: Strategy, alpha: float, gamma: float, blocks: int, seed: int) -> tuple[AttackReport, Words]:
     """Return what `run_attack` reports, and for each block of the main chain whether it is the pool's.
 
-    Raises ConfigError.
+    A `PrivateChain` strategy attempts double spends; this updates its counters. Raises ConfigError.
     """
     powers = powers_of(alpha, gamma)
     double_spend = strategy if isinstance(strategy, PrivateChain) else None
     if blocks > BLOCKS_MAX:
         raise ConfigError(f"blocks: {blocks:,}; accepted are up to {BLOCKS_MAX:,}")
+    # A race may run over, so that its last double-spend attempt can end.
     block_limit = max(0, blocks) + (OVERTIME_MAX if double_spend else 0)
     # The horizon is the branch length beyond which the strategy's moves no longer change. If the table reaches that
     # far, the loop treats any longer branch as having the table's width.
-    horizon = horizon_of(strategy) or WIDTH_MAX + 1
+    horizon = horizon_of(strategy) or (WIDTH_MAX + 1)  # without a horizon, no table reaches far enough
     width = min(horizon, WIDTH_MAX)
     arrays = kernel.Race(
         at=np.zeros(kernel.PLACES, np.int64),
@@ -52,25 +54,27 @@ def race(strategy: Strategy, alpha: float, gamma: float, blocks: int, seed: int)
         chain=np.zeros(block_limit + 1, np.int32),
         depths=np.zeros(block_limit + 1, np.int32),
         rates=np.array(list(accumulate(power * _RATE for power in powers)), np.int64),
+        # A spare row, then `CASES` rows for each public length (0 to width) and lead (-width to width).
         moves=np.zeros((1 + (width + 1) * (2 * width + 1) * kernel.CASES, kernel.MOVE), np.int32),
         logarithms=tables(),
     )
     # `at` holds the loop's scalar variables, at the indexes that `kernel` names. `counts` is a view into it.
     variables, counts = arrays.at, arrays.at[kernel.COUNTS : kernel.HEADS]
     counts[:] = _double_spend_counts(strategy)
-    key, clips_lengths = np.uint64(stream_key(seed, STREAM_ATTACK)), int(horizon == width)
+    random_key, clips_lengths = np.uint64(stream_key(seed, STREAM_ATTACK)), int(horizon == width)
     # The loop returns the row of a move that the table lacks, or a negative number when the race is over.
-    while (row := kernel.run(arrays, key, INTERVAL_S * SECOND, blocks, block_limit, width, clips_lengths)) >= 0:
+    while (row := kernel.run(arrays, random_key, INTERVAL_S * SECOND, blocks, block_limit, width, clips_lengths)) >= 0:
         arrays.moves[row] = _move_row(strategy, arrays)
     # The larger honest group decides which chain is the main one.
     head = int(variables[kernel.HEADS + (1 if powers[1] >= powers[2] else 2)])
-    finders = np.zeros(arrays.heights[head], np.int8)
-    kernel.finders_of_branch(arrays, head, finders)
+    main_finders = np.zeros(arrays.heights[head], np.int8)
+    kernel.finders_of_branch(arrays, head, main_finders)  # fills in the group that mined each block
     attempts, successes, failures = counts.tolist()
     if double_spend:
         double_spend.attempts, double_spend.successes, double_spend.failures = attempts, successes, failures
-    mined, height, is_pool_block = int(variables[kernel.FOUND]), len(finders), finders == 0
-    pool_blocks, pool_main = mined - int(np.count_nonzero(arrays.finders)), int(np.count_nonzero(is_pool_block))
+    mined, height, is_pool_block = int(variables[kernel.FOUND]), len(main_finders), main_finders == 0
+    honest_blocks = int(np.count_nonzero(arrays.finders))
+    pool_blocks, pool_main = mined - honest_blocks, int(np.count_nonzero(is_pool_block))
     report = AttackReport(
         strategy=strategy.name,
         alpha=alpha,
@@ -90,7 +94,7 @@ def race(strategy: Strategy, alpha: float, gamma: float, blocks: int, seed: int)
         attempts=attempts,
         successes=successes,
         failures=failures,
-        censored=int(attempts > successes + failures),
+        censored=int(attempts > successes + failures),  # 1 if the last attempt is undecided
     )
     return report, is_pool_block
 
@@ -119,12 +123,13 @@ def _move_row(strategy: Strategy, arrays: kernel.Race) -> tuple[int, ...]:
         int(arrays.heights[variables[kernel.THEIRS]]),
         variables[kernel.PUBLIC],
     )
+    # The same three as lengths above the last common block: `ours`, `theirs` and `shown`.
     fork = Fork(*(height - variables[kernel.FORK] for height in heights))
     # The last block's finder is 0 for the pool (`found`), and otherwise an honest group (`heard`).
     move = strategy.heard(fork) if arrays.finders[variables[kernel.FOUND]] else strategy.found(fork)
-    show = len(range(fork.ours)[: move.show])  # limited by slicing, as in `Pool`
-    kind = kernel.SHOW_ALL if show == fork.ours else kernel.SHOW
-    kind = kernel.ADOPT if move.adopt else kind if show else kernel.WAIT
+    show = len(range(fork.ours)[: move.show])  # the length of the slice `[:move.show]` of the pool's branch
+    show_kind = kernel.SHOW_ALL if show == fork.ours else kernel.SHOW
+    kind = kernel.ADOPT if move.adopt else show_kind if show else kernel.WAIT
     return (
         kind,
         show - fork.theirs,

@@ -6,7 +6,8 @@ commits to the others. A certificate may follow its block by `CERTIFICATE_DELAY_
 A *term* is the period of one validator set, and its last block is its *border*. The validators of a block's term must
 have signed its certificate. That of a border also needs *approvals*: validators' signatures of the *record* that
 defines the next term. The checker derives the terms itself (`term_archive`), and decodes their certificates with an
-engine of its own, `term.judge`. TERM-n are rules of spec/terms.md.
+engine of its own, `term.judge`. A border's `nonce` is BORDER, and its `mix_hash` is the record's hash. *Seats* are the
+validators' voting weights. `view.terms()` is None if the protocol has no terms. TERM-n are rules of spec/terms.md.
 
 A final block may lack a certificate only if it lies:
 
@@ -55,6 +56,7 @@ class _UncertifiedBlock(NamedTuple):
 
 def certificate_rule(protocol: str) -> invariants.Certificates | None:
     """Create the protocol's invariant of certificates; None if its blocks are not signed."""
+    # A protocol may declare its own invariant for whole nodes; other committee protocols get the generic one.
     make_rule, parameter_class = on_nodes(protocol).certificates, find_protocol(protocol).parameters
     if make_rule is not None:
         return make_rule()
@@ -87,6 +89,7 @@ class Certificates(OnReplicas):
         return len(self._rule.right)
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
+        # `replicas` has the watched nodes, in the form that a protocol's invariants read.
         if not isinstance(notice, NewFinal) or not host.honest or host.index not in self.replicas:
             return
         certificate = self.view_of(host).certificate(notice.header.hash)
@@ -95,7 +98,7 @@ class Certificates(OnReplicas):
         # If the run names `core` nodes, only their faults must end. The other nodes may never hear a quorum again.
         elif not self._core or host.index in self._core:
             chain = cast(Node, host.node).chain
-            stored = max(header.number for header in (chain.head, *chain.headers_beside()))
+            stored = max(header.number for header in (chain.head, *chain.headers_beside()))  # includes side branches
             self._uncertified[host.index, notice.header.hash] = _UncertifiedBlock(
                 host, notice.header, world.kernel.now, stored
             )
@@ -107,7 +110,7 @@ class Certificates(OnReplicas):
             if (
                 host.alive
                 and since + CERTIFICATE_DELAY_NS < world.kernel.now
-                and header.number >= self.view_of(host).first
+                and header.number >= self.view_of(host).first  # lower blocks are pruned
             ):
                 self._check_uncertified(world, uncertified)
 
@@ -115,7 +118,7 @@ class Certificates(OnReplicas):
         """Check the block's certificate; if it may lack one, that of the next certified block of its term."""
         view, header = self.view_of(uncertified.host), uncertified.header
         if view.terms() is not None and header.nonce != BORDER and not view.certificate(header.hash):
-            self._archive.follow(view, [each.node_id for each in world.hosts])
+            self._archive.follow(view, [each.node_id for each in world.hosts])  # learns the node's terms
             term = self._archive.at(header.number)
             descendants = filter(None, map(view.canonical, range(header.number + 1, view.finalized.number + 1)))
             next_certified = next((descendant for descendant in descendants if view.certificate(descendant.hash)), None)
@@ -130,8 +133,9 @@ class Certificates(OnReplicas):
         self._check(world, uncertified.host, header, view.certificate(header.hash))
 
     def _is_too_deep(self, uncertified: _UncertifiedBlock, term: Term, top: Header) -> bool:
-        """Return whether a certificate with the headers up to `top` would be too long; `pbft` allows its `window`."""
+        """Return whether a certificate would be too long if it linked the block to `top` by the headers in between."""
         parameters = parse_parameters(term.protocol.parameters, term.record.parameters)
+        # `pbft` has a limit of its own, the parameter `window`.
         depth_limit = min(self._descendants_max, getattr(parameters, "window", DESCENDANTS_MAX))
         # Sync imports ancestors before their proof. After a crash, the blocks above may get other certificates.
         return max(top.number, uncertified.stored + 1) - uncertified.header.number > depth_limit
@@ -143,6 +147,7 @@ class Certificates(OnReplicas):
             if view.terms() is not None:
                 self._archive.follow(view, [each.node_id for each in world.hosts])
                 term = self._archive.at(header.number)
+                # A certificate's label is a prefix with its term's number and the height above which that term starts.
                 if certificate and label_of(certificate) != (term.number, term.base.number):
                     raise Violation(self.name, f"the certificate of block {header.number} names another term")
                 # The invariant reads the validators and the decoder from the replica, which may be in a later term.
@@ -168,6 +173,7 @@ def _highest_header_in_certificate(view: NodeView, header: Header) -> Header:
 
 
 def _is_proven_by_filler(view: NodeView, header: Header) -> bool:
+    """Return whether the block is a border whose certificate holds the votes for a filler."""
     certificate = view.certificate(header.hash)
     return header.nonce == BORDER and bool(certificate) and read_border(header, certificate).witness != header
 
@@ -175,9 +181,10 @@ def _is_proven_by_filler(view: NodeView, header: Header) -> bool:
 def _check_approvals(world: World, term: Term, border: Header, approvals: Approvals) -> None:
     """Raise Violation unless quorums of the old and the new seats, and all newcomers, signed the border's record."""
     old, new, parameter_class = term.record.seats, approvals.record.seats, term.protocol.parameters
-    signers = {claim.author for claim in approvals.claims() if world.verifier.holds(claim)}
+    signers = {claim.author for claim in approvals.claims() if world.verifier.holds(claim)}  # with valid signatures
     has_quorums = all(
         weigh(seats, signers) >= quorum_under(parameter_class, sum(seats.values())) for seats in (old, new)
     )
-    if not (has_quorums and new.keys() - old.keys() <= signers and border.mix_hash == approvals.record.hash):
+    newcomers = new.keys() - old.keys()
+    if not (has_quorums and newcomers <= signers and border.mix_hash == approvals.record.hash):
         raise Violation("certificates", f"border {border.number} lacks approvals of the record that it names")

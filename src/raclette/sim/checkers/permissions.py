@@ -3,6 +3,9 @@
 The *lists* are the model's pairs of (permission, holder) after a block. A *change* is a transaction that grants or
 revokes permissions. A *promise* is a client's transaction that a node has stored in order to publish it again. The
 *archive* is the checkers' own copy of all blocks, which is never pruned. REP-n are rules of spec/repetition.md.
+
+An *answer* is a node's reason for refusing a submitted transaction, or "" if it accepts. The model's `refusal` has the
+same form, with one of `REASONS`. `change_text` is None unless a transaction is a change.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -41,7 +44,7 @@ class PermissionRules(SubmissionChecker):
         self._model = PermissionModel(subject.genesis)
         self._random = Random(subject.config.seed, _STREAM)
         election = self._usage.election
-        # Election transactions outside their senders' roles, which therefore need the permission `send`.
+        # Voters and trustees need no permission `send` within their role. These election transactions are outside it.
         self._uninvited = script_of(election, subject.genesis.chain_id).uninvited if election else ()
         self._lists: dict[bytes, Lists] = {}  # by block hash
         self._tested_lists: set[Lists] = set()  # the lists on which `Trials` have run
@@ -54,6 +57,7 @@ class PermissionRules(SubmissionChecker):
     def _lists_after(self, node: Node, head: Header) -> Lists:
         """Return the lists after a block of the archive; check it and its ancestors once."""
         if head.hash not in self._lists:
+            # `branch` yields the head, then its ancestors. `first` has the lists of genesis.
             unchecked = takewhile(lambda block: block.hash not in self._lists, self._archive.branch(head))
             for block in reversed(list(unchecked)):
                 self._lists[block.hash] = self._check_block(node, block) if block.number else self._model.first
@@ -62,6 +66,7 @@ class PermissionRules(SubmissionChecker):
     def _check_block(self, node: Node, block: Block) -> Lists:
         """Execute a block in the model, add differences to `_unreported_problems`, and return the lists after it."""
         before, transactions = self._lists[block.header.parent_hash], list(map(node.decode, block.transactions))
+        # `succeeds` predicts, by hash, the outcome of those transactions whose success depends on permissions.
         lists, succeeds = self._model.execute(before, transactions)
         for transaction, receipt in zip(transactions, self._archive.receipts[block.hash], strict=True):
             where = f"transaction {transaction.hash.hex()[:12]} in block {block.number}"
@@ -79,15 +84,16 @@ class PermissionRules(SubmissionChecker):
             return
         self._head_at_start[host.index] = node.chain.head.hash
         handler, grace_until, boot_time = node.transactions, 0, world.kernel.now
-        head_moved, blame = handler.head_moved, handler._blame
+        # Wrap two methods of the node's transaction handler. `returned` transactions have left the chain.
+        real_head_moved, real_blame = handler.head_moved, handler._blame
 
         def checked_head_moved(returned: Sequence[Transaction], included: Sequence[Transaction]) -> None:
             nonlocal grace_until
             if world.kernel.now == boot_time:
                 self._head_at_start[host.index] = node.chain.head.hash
             if any(change_text(tx) is not None for tx in (*returned, *included)):
-                grace_until = node.out.now + MINUTE
-            head_moved(returned, included)
+                grace_until = node.out.now + MINUTE  # on the node's own clock
+            real_head_moved(returned, included)
             if handler._grace_until < grace_until:
                 self.report(world, host.index, "after a change, peers are excused for less than a minute")
 
@@ -96,17 +102,20 @@ class PermissionRules(SubmissionChecker):
                 lists = self._lists_after(node, self.view_of(host).head)
                 if any(self._model.refusal(lists, tx) == NOT_PERMITTED for tx in refused):
                     self.report(world, host.index, "a peer is blamed for a transaction just after a change")
-            blame(peer, useful, refused)
+            real_blame(peer, useful, refused)
 
         handler.head_moved, handler._blame = checked_head_moved, checked_blame  # type: ignore[method-assign]
 
     def expect(self, host: Host, node: Node, transaction: Transaction) -> AnswerCheck:
+        """Return the check of the node's answer. This is called before the node sees the transaction."""
         self._submitted[transaction.hash.hex()] = transaction
         expected = self._model.refusal(self._lists_after(node, self.view_of(host).head), transaction)
         if expected:
+            # A ledger reports a replay, such as a used nonce, in preference to a missing permission.
             expected = replay_refusal(node.ledger, node.chain.state(node.chain.head.hash), transaction) or expected
 
         def check_answer(answer: str) -> str:
+            # A permitted transaction may still be refused, for a reason that is unrelated to permissions.
             is_right = answer == expected or answer in _POOL_REASONS or (not expected and answer not in REASONS)
             return "" if is_right else f"the answer is {answer or 'accepted'}; expected {expected or 'no such refusal'}"
 
@@ -135,29 +144,31 @@ class PermissionRules(SubmissionChecker):
                 yield f"the pool keeps {transaction.hash.hex()[:12]}, which is {reason}"
         blocks = filter(None, (self._archive.blocks.get(header.hash) for header in (*notice.removed, *notice.added)))
         if any(change_text(node.decode(raw)) is not None for block in blocks for raw in block.transactions):
-            yield from wrong_lists(node.chain.state(head.hash), lists)
+            yield from wrong_lists(node.chain.state(head.hash), lists)  # compares the state's keys with the lists
             # REP-5: a revocation ends a promise, except in a reorganisation (the grant may return) or while the node
-            # starts.
+            # starts. The check is skipped if the head has moved again since this notice.
             if not notice.removed and notice.added[-1].hash == head.hash != self._head_at_start[host.index]:
                 yield from self._forbidden_promises(node, lists)
+        # Honest pools keep most forbidden transactions out of blocks, so `Trials` offers some to the ledger directly.
         if lists not in self._tested_lists:
             self._tested_lists.add(lists)
             trials = Trials(
                 node.config.genesis, node.ledger, node.chain.state(head.hash), node.view.next_context(), lists
             )
             yield from trials.queries()
-            yield from trials.forms(self._random)
+            yield from trials.forms(self._random)  # mostly malformed changes
             yield from trials.admission(list(map(node.decode, self._uninvited)))
             yield from chain.from_iterable(trials.block(self._random, self._usage.restricted) for _ in range(2))
 
     def _forbidden_promises(self, node: Node, lists: Lists) -> Iterator[str]:
+        """Yield a problem for each forbidden promise, stored with key PREFIX + hash and value time + transaction."""
         for key, value in node.store.scan(Table.OUTBOX):
             if key.startswith(PREFIX) and (reason := self._model.refusal(lists, node.decode(value[TIME_BYTES:]))):
                 yield f"{key[len(PREFIX) :].hex()[:12]} is {reason}, but would be published again after a grant"
 
-    def _report_first(self, world: World, host: Host, faults: Iterable[str]) -> None:
-        for fault in islice(faults, 1):
-            self.report(world, host.index, fault)
+    def _report_first(self, world: World, host: Host, problems: Iterable[str]) -> None:
+        for problem in islice(problems, 1):
+            self.report(world, host.index, problem)
 
     def finish(self, world: World) -> None:
         for host in world.hosts:

@@ -1,4 +1,4 @@
-"""Message delivery between simulated consensus engines: the common base class, and the plain Python kernel.
+"""Message delivery between simulated consensus engines: the base class, and its implementation in plain Python.
 
 Policy EVERY delivers each copy; FIRST only the first with the same content, which is also gossiped; QUORUM holds votes
 back until a threshold (see `tally`). Without a full mesh, neighbours relay validators' messages (`VoteForwarding`);
@@ -6,7 +6,8 @@ only block requests and their answers go directly to any node.
 
 The *world* is the event loop. The link model computes each copy's *fate*, its arrival time or loss, when it is sent.
 An *envelope* wraps a message; its *content* is a hash, and its *ballot* describes a counted vote. A *word* is a message
-that neighbours relay for its author. Nodes are named by index.
+that neighbours relay for its author. Nodes are named by index; `neighbours` lists each one's links, or is None for a
+full mesh. `world.now` counts ns from the run's start, and engines see it with `EPOCH` added.
 """
 
 from abc import ABC, abstractmethod
@@ -61,7 +62,7 @@ class VoteForwarding:
             neighbourhood = Neighbourhood(links)
             for peer in adjacent:
                 links.up(ids[peer])
-                neighbourhood.set_report(ids[peer], announced[peer])
+                neighbourhood.set_report(ids[peer], announced[peer])  # tells the node its neighbour's links
             self._neighbourhoods.append(neighbourhood)
 
     def record_receipt(self, now: int, node: int, last_hop: int, author: int, message_hash: int) -> RelayStatus:
@@ -88,7 +89,7 @@ class Uplinks(Protocol):
 class Delivery(ABC):
     """Routing of the engines' messages. `sent`, `bytes` and `arriving` (not lost) count by kind, `lost` by reason."""
 
-    kernel = ""
+    kernel = ""  # the name of the implementation; a compiled, fast one exists besides the reference below
 
     def __init__(
         self,
@@ -108,7 +109,7 @@ class Delivery(ABC):
         self._late_arrivals: list[tuple[int, str]] = []
         self._world = world
         self._uplinks = link_model
-        self._policies = policies
+        self._policies = policies  # by message kind
         self._default = default
         all_nodes = tuple(range(len(world.nodes)))
         self._others = [all_nodes[:index] + all_nodes[index + 1 :] for index in all_nodes]
@@ -139,7 +140,7 @@ class Delivery(ABC):
     def publish(self, node: Node, message: Message) -> None:
         """Gossip to all nodes."""
         envelope = self._make_envelope(node, message, gossip=True)
-        self._mark_seen(node.index, envelope)  # marks the message as known to its sender
+        self._mark_seen(node.index, envelope)  # the sender already has it
         self._send_own(envelope, node, self._neighbours[node.index])
 
     def send(self, node: Node, receiver: int, message: Message) -> None:
@@ -169,6 +170,7 @@ class Delivery(ABC):
                 size += registry.work.body_bytes(message.block)
         kind, author = message.kind, node.node_id
         policy = self._policies.get(kind, _FIRST if gossip else self._default)
+        # `node.counts` is the engine's optional function that describes a message as a vote.
         ballot = node.counts(message) if policy is _QUORUM and node.counts is not None else None
         # Count only votes that their author sends.
         if ballot is not None and ballot.author != author:
@@ -181,7 +183,7 @@ class Delivery(ABC):
         """Send a node's own message. If it is a vote, count it at that node first."""
         if envelope.ballot is not None:
             gathered = self._tallies[node.index].own(envelope.ballot, node.chain.finalized.number)
-            if gathered:
+            if gathered:  # the own vote reached a threshold; the world delivers the batch after the current effects
                 self._world.released_votes.append(self._make_batch(gathered))
         self._transmit(envelope, node.index, receivers)
 
@@ -216,10 +218,11 @@ class Delivery(ABC):
             and self._forwarding is not None
             and not self._relay(self._forwarding, envelope, sender, receiver)
         ):
-            return
+            return  # a duplicate; any other word goes on to the branches below
         elif envelope.ballot is not None:
             final_height = world.nodes[receiver].chain.finalized.number
             verdict = self._tallies[receiver].arrive(world.now, number, envelope, envelope.ballot, final_height)
+            # The tally holds the vote back, or releases votes: `gathered` in one event, and each of `alone` singly.
             if verdict.gathered:
                 world.dispatch(world.nodes[receiver], *self._make_batch(verdict.gathered))
             for alone in verdict.alone:
@@ -251,7 +254,7 @@ class Delivery(ABC):
         if seen is None:
             seen = self._seen[envelope.content] = bytearray(len(self._world.nodes))
             if len(self._seen) > SEEN_MAX:
-                del self._seen[next(iter(self._seen))]
+                del self._seen[next(iter(self._seen))]  # the oldest
         if seen[receiver]:
             return False
         seen[receiver] = 1
@@ -282,7 +285,7 @@ class Delivery(ABC):
 
     def request_block(self, node: Node, receiver: int, block_hash: bytes) -> None:
         """Request a block from one node, and from the next if that one lacks it."""
-        node.asked[block_hash] = 0
+        node.asked[block_hash] = 0  # counts the empty responses
         if receiver == node.index:
             receiver = (receiver + 1) % len(self._world.nodes)
         if receiver != node.index:
@@ -297,10 +300,11 @@ class Delivery(ABC):
         path: list[tuple[Block, bytes]] = []
         size = REQUEST_BYTES
         block = node.chain.block(request.block_hash)
+        # Walk down from the requested block, until genesis or an ancestor that the requester has.
         while block is not None and block.number and (not path or asker_chain.header(block.hash) is None):
             path.append((block, node.chain.certificate(block.hash)))
             block = node.chain.block(block.parent_hash)
-        chosen = tuple(reversed(path))[:ANSWER_BLOCKS_MAX]
+        chosen = tuple(reversed(path))[:ANSWER_BLOCKS_MAX]  # the oldest ones
         for included, certificate in chosen:
             size += len(included.header.encoded) + self._world.registry.work.body_bytes(included) + len(certificate)
         self._send_fetch_message(node, asker, BlockResponse(request.block_hash, chosen), "blocks", size)
@@ -310,7 +314,7 @@ class Delivery(ABC):
         world = self._world
         node = world.nodes[node_index]
         failures = node.asked.get(answer.block_hash)
-        if failures is None:
+        if failures is None:  # the request is no longer open
             return
         if not answer.blocks:
             node.asked[answer.block_hash] = failures + 1
@@ -327,11 +331,11 @@ class Delivery(ABC):
                 world.deliver_block(node_index, event)
 
     def _send_fetch_message(
-        self, node: Node, receiver: int, content: BlockRequest | BlockResponse, kind: str, size: int
+        self, node: Node, receiver: int, message: BlockRequest | BlockResponse, kind: str, size: int
     ) -> None:
-        short_hash = int.from_bytes(content.block_hash[:8], "big") >> 1
-        pair = (node.node_id, content)
-        envelope = Envelope(node.index, content, kind, size + FRAME_OVERHEAD_BYTES, short_hash, pair)
+        short_hash = int.from_bytes(message.block_hash[:8], "big") >> 1
+        id_and_message = (node.node_id, message)
+        envelope = Envelope(node.index, message, kind, size + FRAME_OVERHEAD_BYTES, short_hash, id_and_message)
         self._transmit(envelope, node.index, (receiver,))
 
 
@@ -360,7 +364,7 @@ class ReferenceDelivery(Delivery):
             world.trace.update(trace.encode_integers([duplicate_at for _, duplicate_at, _ in fates]))
         arriving = 0
         for receiver, (arrival, duplicate_at, number) in zip(receivers, fates, strict=True):
-            if arrival < 0:
+            if arrival < 0:  # a negative time encodes the reason for a loss
                 self.lost[LOSS_REASONS[arrival]] += 1
                 continue
             arriving += 1
@@ -371,9 +375,9 @@ class ReferenceDelivery(Delivery):
         self._count_traffic(envelope, len(receivers), arriving)
 
     def _queue(self, envelope: Envelope, sender: int, receiver: int, fate: Fate) -> None:
-        arrival, _, number = fate
+        arrival, _, number = fate  # the middle value is a duplicate's arrival time, or 0
         self._note_arrival(arrival, envelope.kind)
-        sort_key = place(Kind.ARRIVAL, receiver, sender)
+        sort_key = place(Kind.ARRIVAL, receiver, sender)  # orders the events of one instant
         self._world.schedule(
             arrival, sort_key, number, ARRIVAL_STEP, self._arrive, (envelope, sender, receiver, number)
         )

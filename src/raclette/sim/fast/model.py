@@ -8,6 +8,7 @@ It leaves out headers and their timestamps, difficulty rules (every block weighs
 what a node keeps (orphans, window of the tree).
 
 A block is identified by its *slot*, a serial number; genesis has 0. An *orphan* waits for its parent. Times are in ns.
+`net` has the network's arrays (`block_relay`), in which each block occupies a *row* until all nodes have it.
 """
 
 from collections.abc import Callable

@@ -4,10 +4,11 @@ An adapter names the protocol's messages, invariants and Byzantine behaviour, an
 exports its adapter class as `ADAPTER` in its module `lab.adapter`. Without that module it gets the adapter of the *kit*
 (the base classes for users' own protocols) if it is built on that, and otherwise `fallback_adapter.Plain`.
 
-A *world* is a simulated network of consensus engines without nodes. It is *healed* when its faults have ended, and has
-*settled* when its replicas have executed all transactions. A *tactic* is one way in which the hunt draws a run's faults
-(docs/reference/hunt-tactics.md). A *liar* is a Byzantine replica, and a *lie* a named way to falsify its messages. A
-*seal* is a block's proof of work.
+A *world* is a simulated network of *replicas*: consensus engines without the rest of a node, such as sync. It is
+*healed* when its faults have ended, and has *settled* when its replicas have executed all transactions. A *tactic* is
+one way in which the hunt draws a run's faults (docs/reference/hunt-tactics.md); `calm` has steady load and an honest
+leader. A *liar* is a Byzantine replica, and a *lie* a named way to falsify its messages. An *observer* is a replica
+without a vote. A *seal* is a block's proof of work.
 """
 
 from abc import ABC, abstractmethod
@@ -56,20 +57,21 @@ class Adapter(ABC):
     protocol: str
     # The class that controls Byzantine replicas; `ADVERSARY` in the protocol's `lab.adversary` takes precedence.
     adversary: type[Adversary[Any]] = Adversary
-    # Kinds of messages of which two different ones at one position must lead to an accusation with evidence.
+    # Kinds of messages for which equivocation must lead to an accusation with evidence.
     convicts: Sequence[str] = ()
     # Kinds of messages without a block that a leader must send.
     duties: Sequence[str] = ()
-    # Kinds of messages that tell a replica that a block is decided; for the plans of a protocol that nests this one.
+    # Kinds of messages that tell a replica that a block is decided. Hand-made schedules use them when this protocol
+    # runs inside another one.
     deciding: tuple[str, ...] = ()
     # True if the ledger's blocks are mined: replicas then keep all blocks on disk, and repeat their `greeting`.
     seals = False
     # True if committees are elected from a proof-of-work chain, and change during a run.
     rotates = False
-    # True if the hunt must measure whether rounds follow the clock, and may not expect a bare quorum to make progress.
+    # True if rounds might be fixed time slots. The hunt then measures whether they are, and in its test of quorum sizes
+    # expects progress only from n - f of the votes.
     may_be_clocked = False
-    # Time that the tactic `steady` adds for recovery after an outage of one kind of message, in multiples of that
-    # outage.
+    # After losing one kind of message for a time T, the tactic `steady` allows this many T more for recovery.
     recovery_outages = 0
     # Counters, of `tally` or of the tactics, that a hunt of full length must raise at least once.
     expected: Sequence[str] = ()
@@ -80,7 +82,7 @@ class Adapter(ABC):
     def __init__(self, protocol: str = "") -> None:
         """Look up `protocol`, by default the one that the class names. Raise ConfigError if it is unknown."""
         self.protocol = protocol or self.protocol
-        self._entry = find_protocol(self.protocol)
+        self._entry = find_protocol(self.protocol)  # the protocol's entry in the registry of protocols
         self.adversary = find_adversary(self._entry, self.adversary)
         # The validator registry of the world's chains; `parameters` sets it where votes are weighed by stake.
         self._roll: tuple[Member, ...] = ()
@@ -98,6 +100,7 @@ class Adapter(ABC):
     @cached_property
     def lies(self) -> Mapping[str, Sequence[str]]:
         """Return the names of the adversary's lies, each with the kinds of messages that it can replace."""
+        # A lie that lists no kinds applies to all phases.
         return {name: kinds or self.phases for name, kinds in self.adversary.LIES.items()}
 
     def lies_for(self, message: Message) -> list[str]:
@@ -158,9 +161,9 @@ class Adapter(ABC):
         return self._entry.liars(nodes)
 
     def with_one_liar(self, parameters: Mapping[str, Any], nodes: int) -> Mapping[str, Any] | None:
-        """Return `parameters`, adjusted so that the lightest of `nodes` replicas may be Byzantine; None if it may not.
+        """Return `parameters`, adjusted so that the replica of least weight may be Byzantine; None if it may not.
 
-        Stakes and hash power are about equal.
+        The `nodes` replicas have about equal stakes and hash power.
         """
         return parameters if self.liars_max(nodes) else None
 

@@ -45,6 +45,7 @@ class NamedLies(Liar):
             if getattr(self._adversary, "has_vote", node.config.active):
                 bare.wrap(self._alter_engine_effects)
 
+        # This calls back for the current engine and each later one. `bare` is the protocol's own engine in the node.
         follow_engines(node, attach_adversary)
 
     def _alter_engine_effects(self, event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
@@ -65,9 +66,11 @@ class NamedLies(Liar):
             return [effect]
         name = self._random.choice(names)
         self.told[name] = self.told.get(name, 0) + 1
-        lies = self._adversary.lies(name, original)
+        forged = self._adversary.lies(name, original)
         peers = [effect.peer] if isinstance(effect, Send) else self._peers
-        return [Send(peer, message) for peer in peers for message in (lies if peer in self._deceived else (original,))]
+        return [
+            Send(peer, message) for peer in peers for message in (forged if peer in self._deceived else (original,))
+        ]
 
     def _retort_to(self, message: Message) -> list[Effect]:
         """Let the adversary note a received message, and return its answers to the deceived nodes."""

@@ -42,6 +42,7 @@ class _Builder:
     def __init__(self, adapter: Adapter, seed: int) -> None:
         self.adapter = adapter
         self.random = random = Random(seed, _STREAM)
+        # Some protocols need more replicas than were drawn, to tolerate a fault.
         self.nodes = varied_size(adapter.protocol, seed, random.choice(COMMITTEE_SIZES))
         self.parameters = adapter.draw_parameters(random)
         self.unit_ms = adapter.unit_ms(self.parameters)
@@ -58,7 +59,7 @@ class _Builder:
         others = [place for place in range(self.nodes) if place not in self.victims or random.chance(1, 2)]
         self.liars = sorted(random.sample(others, random.between(1, liars_max))) if has_liars else []
         self.lie_random = Random(seed, _STREAM_LIES)
-        self.forges = has_liars and self.lie_random.chance(1, 2)
+        self.forges = has_liars and self.lie_random.chance(1, 2)  # otherwise liars follow the protocol
         if self.forges:
             # Leaders rotate in the order of their numbers; prefer an early one.
             leader = (1 + min(self.lie_random.below(self.rounds), self.lie_random.below(self.rounds))) % self.nodes
@@ -83,7 +84,7 @@ class _Builder:
             duration=self.duration,
             parameters=self.parameters,
             liars=tuple(self.liars),
-            silent_end=random.chance(7, 8),
+            silent_end=random.chance(7, 8),  # the liars stop when the network heals
             steps=tuple(steps),
         )
 
@@ -98,7 +99,7 @@ class _Builder:
         self.ahead = None
         if not number or random.chance(3, 4):
             kinds = tuple(sorted(random.sample(phases, min(len(phases), random.choice((1, 1, 1, 2))))))
-            above = self.fault_free_heights + random.choice((0, 0, 0, 1))
+            above = self.fault_free_heights + random.choice((0, 0, 0, 1))  # only greater heights lose messages
             steps.append(PhaseCut(number, kinds, self._draw_receivers(), above))
         return steps
 
@@ -152,7 +153,7 @@ class _Builder:
             random.below(max(1, self.unit_ms // 4) if random.chance(1, 2) else self.duration)
             for _ in range(random.between(SUBMITS_MIN, SUBMITS_MAX))
         ]
-        return [Submit(at, number, tuple(range(self.nodes))) for number, at in enumerate(times)]
+        return [Submit(at, number, to=tuple(range(self.nodes))) for number, at in enumerate(times)]
 
 
 def draw_phases(adapter: Adapter, seed: int) -> EngineSchedule:

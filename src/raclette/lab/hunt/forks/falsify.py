@@ -47,7 +47,7 @@ def falsified(liar: Liar, random: Random, kind: type, fields: dict[str, Any]) ->
 
 def _slots_in(value: Any, kind: Any) -> list[_Slot]:
     """Return the fields or members of a value. A name, such as that of an honest replica's word, has none."""
-    # Unwrap optional and annotated types.
+    # Unwrap optional and annotated types: `present_type` returns the first type argument that is not None.
     while get_origin(kind) not in (None, tuple):
         kind = present_type(kind)
     if isinstance(value, list):
@@ -62,7 +62,8 @@ def _replacements(liar: Liar, random: Random, kind: Any, value: Any) -> Iterator
         yield from (NO_BLOCK, random.choice(list(knowledge.blocks)))
     elif kind is Header:
         # A new block stays a new block, on another parent.
-        yield from (CHILD_OF * str(value).startswith(CHILD_OF) + name for name in knowledge.blocks)
+        prefix = CHILD_OF if str(value).startswith(CHILD_OF) else ""
+        yield from (prefix + name for name in knowledge.blocks)
     elif origin is Quorum:
         yield from knowledge.quorums_of(arguments[0])
     elif origin is Annotated:
@@ -79,7 +80,7 @@ def _replacements(liar: Liar, random: Random, kind: Any, value: Any) -> Iterator
         yield from (0, knowledge.height, *(f"round {new}" if round_prefix else new for new in shifted))
     elif issubclass(kind, IntEnum):
         yield from (member.value for member in kind)
-    else:
+    else:  # a Boolean, plain bytes, or else a class of signed messages
         yield from {bool: (False, True), bytes: ("", "ff")}.get(kind) or knowledge.words_of(kind)
 
 

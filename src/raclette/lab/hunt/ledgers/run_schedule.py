@@ -1,8 +1,8 @@
 """Differential test of ledgers: run a schedule, and compare every result with the ledger's reference model.
 
 A *ledger* is the application that executes transactions. A schedule has *cases* (its field `stories`), each a genesis
-(`setting`) and blocks (`pages`) of *orders*, which are unencoded transactions. It also has self-contained checks: see
-`probes` and `trials`.
+(`setting`) and blocks (`pages`) of *orders*, which are unencoded transactions. It also has self-contained checks:
+*probes* send costly input to find missing limits, and *trials* are random tests of single components.
 
 A block's *terms* are its base fee and gas limit. A `Breach` is a violation, reported under a *checker's* name; in its
 message, "the rules" are the model. In breaches and logs, block n has the time n seconds.
@@ -104,8 +104,10 @@ class _CaseRunner:
             return
         self._check_state(ledger)
         self._check_odd_queries(ledger)
-        header = Header(bytes(32), 0, 0, gas_limit=self._case.setting.gas_limit, base_fee=self._case.setting.base_fee)
-        limits = self._case.setting.pool
+        setting = self._case.setting
+        header = Header(bytes(32), number=0, timestamp=0, gas_limit=setting.gas_limit, base_fee=setting.base_fee)
+        # If the case has mempool limits, a real mempool is compared with a model of it too.
+        limits = setting.pool
         self._pool = PoolComparison(ledger, self._model, limits, header, self._require) if limits else None
         for number, spec in enumerate(self._case.pages, 1):
             self._block = spec.block(number)
@@ -128,10 +130,10 @@ class _CaseRunner:
                 base_fee=terms.base_fee,
             )
             self._check_next_terms(ledger, header)
-            self._model.finish()
+            self._model.finish()  # pays the block's reward
             self._check_state(ledger)
             if self._pool is not None:
-                self._pool.follow(header, included, self._state)
+                self._pool.follow(header, included, self._state)  # applies the block to both mempools
         self._happened.update(self._model.happened)
 
     def _check_next_terms(self, ledger: Ledger, header: Header) -> None:
@@ -185,11 +187,11 @@ class _CaseRunner:
         if self._pool is not None:
             self._pool.expire(self._state, context.timestamp * SECOND)
             self._pool.arrive(decoded, self._state, context.timestamp * SECOND)
-            self._pool.pool_model.record_nonces()
+            self._pool.pool_model.record_nonces()  # `follow` needs the nonces from before the block
         entries_before = dict(self._state.entries)
         transactions = [transaction for _, transaction in decoded]
         # A proposer (not strict) skips invalid transactions; a verifier (strict) rejects the block.
-        proposed = ledger.execute(context, transactions, self._state, strict=False)
+        proposed = ledger.execute(context, transactions, self._state, strict=False)  # changes `_state`
         self._check_execution(decoded, proposed)
         verifier_state = DictState(entries_before)
         try:
@@ -229,7 +231,7 @@ class _CaseRunner:
         """Decode an order with model and ledger, and return both results; None if both refuse it."""
         raw = order.encode()
         self.digest = keccak256(self.digest + raw)
-        reading = self._model.read(order, raw)
+        reading = self._model.read(order, raw)  # the expected fields, in the order of `actual` below
         try:
             decoded = ledger.decode(raw)
         except Refused as refused:
@@ -267,7 +269,8 @@ class _CaseRunner:
         self._require(actual == expected, "ledger-admission", f"{actual}, by the rules {tuple(expected)}: {sent.order}")
 
     def _check_execution(self, decoded: list[tuple[Sent, Transaction]], proposed: Execution) -> None:
-        """Compare the included transactions, their results and the refusals with the model."""
+        """Execute the block in the model, and compare the included transactions, their results and the refusals."""
+        # The keys are identities, so that equal transactions in one block stay apart.
         receipts = {
             id(transaction): receipt for transaction, receipt in zip(proposed.included, proposed.receipts, strict=True)
         }
@@ -275,7 +278,8 @@ class _CaseRunner:
         not_fitting = cumulative_gas = 0
         results: list[tuple[Sent, Done, Receipt]] = []
         for sent, transaction in decoded:
-            # A proposer gives up after `patience` transactions that did not fit.
+            # `take` executes an order, and returns `Done`, REFUSED (invalid) or FULL (the block lacks the gas). A
+            # proposer gives up after `patience` transactions that did not fit.
             predicted = self._model.take(sent) if not_fitting < self._model.patience else FULL
             not_fitting += predicted == FULL
             receipt, reason = receipts.get(id(transaction)), refused.get(id(transaction))
@@ -290,7 +294,7 @@ class _CaseRunner:
             self._log(outcome, hash=transaction.hash.hex()[:12], **({"reason": reason} if reason else {}))
             if isinstance(predicted, Done) and receipt is not None:
                 results.append((sent, predicted, receipt))
-        failed = self._model.settle()
+        failed = self._model.settle()  # indexes of the included orders that fail only at the block's end
         for index, (sent, done, receipt) in enumerate(results):
             cumulative_gas += done.gas
             actual, expected = (
@@ -314,6 +318,7 @@ class _CaseRunner:
 
     def _check_odd_queries(self, ledger: Ledger) -> None:
         """Check that queries with unexpected arguments return a result or raise Misuse."""
+        # A `path` is the name of a query, such as "balance".
         for path in dict.fromkeys(answer.path for answer in self._model.answers()):
             for arguments in _ODD_ARGUMENTS:
                 try:

@@ -50,9 +50,10 @@ def with_lawless_proposer(config: SimConfig, random: Random) -> SimConfig:
 
 def _may_node_0_be_byzantine(config: SimConfig) -> bool:
     """Return whether the first node may be Byzantine; only for fixed voters of equal weight in a full mesh."""
+    # `changes` are changes of the validator set during the run.
     is_plain = not (config.changes or config.hash_shares or {"validators", "weights"} & set(config.parameters))
     voters = config.nodes - config.observers
-    # The tuple gives each voter equal power.
+    # `too_many` says whether these liars exceed what the protocol tolerates. The tuple gives each voter equal power.
     return is_plain and config.topology == "full" and not too_many(config.protocol, [0], voters, (1,) * voters)
 
 
@@ -109,5 +110,5 @@ def _add_permissions(config: SimConfig, random: Random) -> SimConfig:
     return replace(config, usage=usage)
 
 
-BALLOTS = Use("ballots", _add_ballots, one_in=6)
+BALLOTS = Use("ballots", _add_ballots, one_in=6)  # applied to one run in six
 PERMISSIONS = Use("permissions", _add_permissions)

@@ -3,7 +3,7 @@
 Each call adds a single *flaw*: with several, the receiver's check for one would hide that another check is missing. A
 *word* is a signed message, and a *note* an unsigned one. The `Forger` signs for the *liars* (Byzantine replicas), and
 its *victim* is the receiver. A `Shape` is a field's type: a *scalar* is a number, hash or header, and any other
-field counts as a *proof*. `ODDS` has the probabilities.
+field counts as a *proof*. `ODDS` has the probabilities. `NO_BLOCK` is the zero hash.
 """
 
 from typing import Any
@@ -50,6 +50,7 @@ def with_flaw(forger: Forger, message: Word | Note, round: int, spared: str = ""
             for later in names[names.index(name) + 1 :]:
                 if later in scalar_names(kind):
                     del fields[later]
+    # `fit_scalars` adds missing scalars as an honest replica might, and `draft` builds the unsigned message.
     return forger.draft(kind, forger.fit_scalars(kind, fields), author)
 
 
@@ -59,16 +60,17 @@ def _mutate_value(forger: Forger, shape: Shape, old: object, round: int) -> obje
         return with_flaw(forger, old, round)
     if isinstance(old, tuple) and old and forger.random.percent(ODDS.inside_tuple_percent):
         items = _mutate_items(forger, shape_of(shape.item), list(old), round)
+        # Keep to the declared length limit, or without one to the committee's size.
         return tuple(items[: shape.size or forger.network.committee.size])
     is_nonzero = shape.is_scalar and isinstance(old, int | bytes) and old not in (0, NO_BLOCK)
     if is_nonzero and forger.random.percent(ODDS.zero_percent):
         return 0 if isinstance(old, int) else NO_BLOCK
     new = forger.draw_value(shape, round)
-    return forger.draw_value(shape, round) if new == old else new
+    return forger.draw_value(shape, round) if new == old else new  # one more try for a different value
 
 
 def _mutate_items(forger: Forger, shape: Shape, items: list[object], round: int) -> list[object]:
-    """Falsify or add one item, or keep too few and perhaps pad them with repeated or unrelated ones."""
+    """Falsify or add one item of type `shape`, or keep too few and perhaps pad them with repeated or unrelated ones."""
     random, first, victim_round = forger.random, items[0], forger.victim.round
     # Put a current word in front of an old certificate: the receiver may check only the first word's round.
     if isinstance(first, Word) and first.round < victim_round and random.percent(ODDS.new_first_word_percent):
@@ -77,6 +79,7 @@ def _mutate_items(forger: Forger, shape: Shape, items: list[object], round: int)
             current_word,
             *(item for item in items if isinstance(item, Word) and item.sender != current_word.sender),
         ]
+    # Falsify one item, and perhaps move it to either end. This is likelier the more ways an item can be wrong.
     if random.chance(count_possible_flaws(shape), count_possible_flaws(shape) + ODDS.shorten_weight):
         liar_indexes = [index for index, item in enumerate(items) if forger.is_signed_by_liar(item)]
         index = random.choice(
@@ -95,6 +98,7 @@ def _mutate_items(forger: Forger, shape: Shape, items: list[object], round: int)
     if padding == "repeated":
         return kept + [random.choice(kept) for _ in range(missing)]
     if padding == "unrelated" and issubclass(shape.base, Word):
+        # All words of this class that the forger knows, from any round.
         known = random.shuffled(word for words in forger.knowledge.words[shape.base].values() for word in words)
         if random.percent(ODDS.lowest_padding_percent):
             known.sort(key=sum_of_numbers, reverse=True)  # the last word of each author is taken

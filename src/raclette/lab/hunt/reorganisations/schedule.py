@@ -50,8 +50,8 @@ class UndoSchedule(Schedule):
     limits: ChainLimits = field(default_factory=ChainLimits)
     pool: MempoolLimits = field(default_factory=MempoolLimits)
     steps: tuple[Step, ...] = field(default=(), metadata={codec.FAMILY: KINDS})
-    parts_field = "steps"
-    uses_protocol = False
+    parts_field = "steps"  # the field from which shrinking removes items
+    uses_protocol = False  # the run is the same for every protocol
 
     def simpler(self) -> Iterator["UndoSchedule"]:
         """Yield copies with the default ledger, default limits, or fewer transactions."""
@@ -74,6 +74,7 @@ class UndoSchedule(Schedule):
         ]
 
     def to_json(self) -> dict[str, Any]:
+        # These three are written even if they have their default values.
         return super().to_json() | {"ledger": self.ledger, "narrow": self.narrow, "moving": self.moving}
 
     def check(self, path: str) -> None:
@@ -84,6 +85,7 @@ class UndoSchedule(Schedule):
 def _simpler_steps(step: Any) -> Iterator[Step]:
     """Yield copies of a step with one transaction fewer in `numbers`, or one option of `Make` reset to its default."""
     yield from (replace(step, numbers=rest) for rest in with_one_removed(getattr(step, "numbers", ())))
+    # By default a block arrives at once, is not built by the tested node, and has no limit on its transactions.
     defaults: Mapping[str, Any] = {"late": False, "own": False, "most": 0}
     for name, value in defaults.items():
         if getattr(step, name, value) != value:

@@ -1,8 +1,9 @@
 """A drawn history of terms. Each term's validators certify its blocks, and also blocks that no honest quorum would.
 
-The trial in `borders.py` feeds these blocks to a node. A *term* is the period of one validator set, and starts above
-its `base` block. It ends at a *border*, which names the *record* of the next set, or at a *reset* that operators order.
-A *filler* is an empty block above a border. A header's *mark*, its mix hash and nonce, identifies both (spec/terms.md).
+The test in `borders.py` feeds these blocks to one node, the *bench*. A *term* is the period of one validator set, and
+starts above its `base` block. It ends at a *border*, a block that names the *record* of the next set, or at a *reset*
+that operators order. A *filler* is an empty block above a border. A header's *mark* is its (mix hash, nonce): a border
+has (record's hash, BORDER), and its filler (border's hash, FILLER). See spec/terms.md.
 """
 
 from collections.abc import Mapping, Sequence
@@ -35,7 +36,7 @@ class Certified(NamedTuple):
     """A block with the protocol's own certificate."""
 
     block: Block
-    inner: bytes
+    inner: bytes  # the certificate, without a term's label or approvals
 
     @property
     def header(self) -> Header:
@@ -55,11 +56,13 @@ class Stage(NamedTuple):
 
 def approvals_of(record: TermRecord, signers: Sequence[bytes], now_s: int) -> Approvals:
     """Return these signers' approvals of the record."""
+    # `approve` returns `Approvals` with a single signature.
     return Approvals(record, tuple(approve(record, SIGNATURES.signer(signer), now_s).signed[0] for signer in signers))
 
 
 def for_other_chain(record: TermRecord) -> TermRecord:
     """Return the same record for another chain."""
+    # `previous` ties a record to one term of one chain, so any other value makes it foreign.
     return replace(record, previous=record.hash)
 
 
@@ -77,6 +80,7 @@ class _ScriptedFrame:
         self._child_marks: dict[Mark, Mark] = {}  # a parent's mark -> its child's, from the border on
 
     def mark(self, parent: Header, now: int) -> Mark:
+        """Return the mark for a child of `parent`."""
         record = self._record
         if parent.number <= self._height and parent.mix_hash != record.hash:
             return Mark(record.hash, BORDER) if parent.number == self._height else UNMARKED
@@ -92,8 +96,7 @@ class _ScriptedFrame:
             ]
             marks += Mark(record.hash, ZERO_NONCE), Mark(for_other_chain(record).hash, BORDER), UNMARKED
             self._child_marks.update(pairwise(marks))
-        # Some protocols derive a block's mark from earlier proposals, so the border may come late. Ask for it until
-        # then.
+        # Some protocols derive a block's mark from earlier proposals, so keep asking for the border until it appears.
         return self._child_marks.get(parent_mark, UNMARKED if self._child_marks else Mark(record.hash, BORDER))
 
     def check(self, header: Header, parent: Header, now: int) -> None:
@@ -109,7 +112,7 @@ class _ScriptedFrame:
 def _certify_blocks(
     bench: Bench, adapter: Adapter, term: SpecTerm, script: _ScriptedFrame, drawn: Mapping[str, Any]
 ) -> list[Certified]:
-    """Simulate the term's validators under the script, and return their certified blocks in order."""
+    """Simulate the term's validators under the script; return their certified blocks, and advance the bench's clock."""
     parameters = {**drawn, **term.record.parameters}
     parameters.pop(UNKNOWN_PARAMETER, None)
     make_engine = adapter.factory()
@@ -119,10 +122,10 @@ def _certify_blocks(
     world.new_chain = lambda: LightChain(term.domain, term.base)  # type: ignore[method-assign]
     world.start()
     world.submit(b"term %d" % term.number)
-    chain, certified = world[0].chain, list[Certified]()
+    chain, certified = world[0].chain, list[Certified]()  # the chain of replica 0
 
     def has_certified(above: int) -> bool:
-        """Return whether a border and the next `above` blocks have certificates."""
+        """Extend `certified` from the chain; return whether it has a border and `above` blocks after that."""
         while (header := chain.canonical(term.base.number + len(certified) + 1)) and chain.certificate(header.hash):
             certified.append(Certified(chain.block(header.hash) or Block(header), chain.certificate(header.hash)))
         return any(
@@ -142,16 +145,16 @@ def draw_history(bench: Bench, adapter: Adapter, drawn: Mapping[str, Any], rando
     """Draw this number of ended `terms`, from the bench's term 0 on. `drawn` has the protocol's parameters."""
     stages, term, is_stopped = [], bench.first_term, False
     for _ in range(terms):
-        record = term.next_record(draw_seats(random, 1, 3), drawn)
+        record = term.next_record(draw_seats(random, least=1, most=3), drawn)
         is_reset = is_stopped or random.chance(1, 3)
         next_is_stopped = not is_reset and random.chance(1, 5)  # the next term gets unknown rules or parameters
         if next_is_stopped:
+            # Nodes know only version 1 of the `rules`.
             record = random.choice(
                 (replace(record, rules=2), replace(record, settings=encode_parameters({UNKNOWN_PARAMETER: 1})))
             )
-        blocks = _certify_blocks(
-            bench, adapter, term, _ScriptedFrame(record, term.base.number + random.between(1, 4)), drawn
-        )
+        script = _ScriptedFrame(record, height=term.base.number + random.between(1, 4))
+        blocks = _certify_blocks(bench, adapter, term, script, drawn)
         border_index = [block.header.nonce for block in blocks].index(BORDER)
         ordinary, marked, above = (
             blocks[:border_index],
@@ -159,11 +162,11 @@ def draw_history(bench: Bench, adapter: Adapter, drawn: Mapping[str, Any], rando
             blocks[border_index + 1 :][: _ScriptedFrame.ABOVE],
         )
         if is_reset:
-            headers = [term.base, *(block.header for block in ordinary if not is_stopped)]
-            end = Border(random.choice(headers), record)
+            reset_points = [term.base, *(block.header for block in ordinary if not is_stopped)]
+            end = Border(random.choice(reset_points), record)  # a `Border` without a certificate is a reset
         else:
             approvals = approvals_of(record, term.draw_minimal_signers(record, random), bench.now // SECOND)
-            # The border is proven by its filler's certificate, or by its own.
+            # The border is proven by its filler's certificate and header, or by its own certificate.
             proof = (above[0].inner, above[0].header) if above and random.chance(1, 3) else (marked.inner, None)
             end = Border(marked.header, record, term.border_certificate(approvals, *proof))
         stages.append(Stage(term, ordinary, marked, above, end, is_stopped))

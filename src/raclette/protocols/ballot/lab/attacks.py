@@ -4,7 +4,8 @@ A *plan* is a stateful attack that the hunt (randomised testing) selects by its 
 receivers to replacements for a message of the liar's own engine. The plans here also send messages periodically.
 
 The liar sees all messages and timers, and has its own links without delay. It signs for its node and its *pseudonyms*:
-registered voters without a node. A *candidate* is a mined block that stands for election (spec/ballot.md).
+registered voters without a node. A *candidate* is a mined block that stands for election (spec/ballot.md). If voting
+has *two phases*, even rounds choose a candidate and odd ones confirm it.
 """
 
 from abc import ABC, abstractmethod
@@ -31,7 +32,7 @@ from raclette.sim.harness.adversary import FAR, below
 from raclette.sim.harness.replica import Replica
 
 TIMED_VOTES, STOCKPILE = "timed-votes", "stockpile"
-# Times in ns at which a timed vote may arrive, relative to the firing of a voter's round timer.
+# Times in ns at which a timed vote may arrive, relative to a voter's round timer; 1 is drawn twice as often.
 TIMER_OFFSETS_NS = (-5 * MILLISECOND, -1, 1, 1)
 # A *stock* is a batch of candidates on one parent. These are its possible sizes, the possible depths of the parent
 # below the head, and the number of stocks that a liar makes.
@@ -47,7 +48,7 @@ def signed_vote(codec: Codec, signer: Signer, height: int, round_number: int, bl
 
 def cheap_candidate(chain: ChainView, parent: Header, difficulty: int, seal: IdealSeal, serial: int) -> Candidate:
     """Return a valid, empty candidate on `parent`; each `serial` gives another one."""
-    claimed = claimed_ms(parent) + 1
+    claimed = claimed_ms(parent) + 1  # the creation time that the miner states, in ms
     # The serial number is the beneficiary's address, and the miner's tag in the extra data is zero.
     draft = Draft(
         claimed // MS_PER_S, serial.to_bytes(20, "big"), difficulty, extra_data(bytes(8), claimed), transactions=()
@@ -72,6 +73,7 @@ def old_block_messages(
         yield signed_vote(codec, signer, vote_height, 0, rival)
         yield candidate
     yield signed_vote(codec, signer, head.number + 1, 0, old.hash)
+    # Announce the old block as elected with its true certificate, then the rival with a certificate of one vote.
     yield codec.make_elected(old.number, old.hash, chain.certificate(old.hash))
     one_vote_certificate = make_certificate(
         weight=1, round_number=0, votes=[signed_vote(codec, signer, height, 0, rival)]
@@ -86,10 +88,10 @@ class _Attack(ABC):
     def __init__(self, replica: Replica, random: Random, period_ms: int) -> None:
         self._replica, self._random, self._world = replica, random, replica.world
         self._codec = Codec(replica.chain.chain_id)
-        voter_ids = (replica.node_id, *pseudonyms_of(replica.chain.roll))
+        voter_ids = (replica.node_id, *pseudonyms_of(replica.chain.roll))  # `roll` is the registry of voters
         self._signers = [self._world.signatures.signer(voter_id) for voter_id in voter_ids]
         self._period_ns = period_ms * MILLISECOND
-        self._world.at(0, self._tick)
+        self._world.at(0, self._tick)  # `at` takes a delay in ns
 
     def _tick(self) -> None:
         if self._replica.up and self._world.voters:  # `voters` are the honest voters that are up
@@ -138,7 +140,7 @@ class TimedVotes(_Attack):
         top_round, favourite = max(vote.round for vote in votes), vote_counts.most_common(1)[0][0]
         if top_round > self._last_round:
             for offset in range(self._far_round_count):
-                far_round = self._last_round + 20 + offset
+                far_round = self._last_round + 20 + offset  # well beyond the honest voters' rounds
                 self._vote(delay_ns=0, height=height, round_number=far_round, block_hash=favourite)
             return
         timer_deadlines = [voter.timers[ROUND] for voter in voters if ROUND in voter.timers]
@@ -171,7 +173,7 @@ class Stockpile(_Attack):
     def __init__(self, replica: Replica, random: Random) -> None:
         super().__init__(replica, random, period_ms=3 * replica.world.parameters["window_ms"])
         self._stocks: list[list[Candidate]] = []
-        self._serial = 0
+        self._serial = 0  # counts sent candidates; selects each vote's signer, and its round or height
 
     def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
         return {}  # the engine's own messages go out unchanged
@@ -192,6 +194,7 @@ class Stockpile(_Attack):
                 round_number = 2 * self._serial if has_two_phases(world) else 0
                 messages.append(signed_vote(self._codec, signer, header.number, round_number, header.hash))
             elif vote_mode == "far height":
+                # `FAR` is beyond any honest height.
                 messages.append(signed_vote(self._codec, signer, FAR + self._serial, 0, header.hash))
             messages.append(candidate)
         self._send(0, random.sample(world.voters, min(2, len(world.voters))), messages)

@@ -5,6 +5,10 @@ In `hybrid` (spec/hybrid.md), miners of the proof-of-work *snail chain* get the 
 *schedule* lists the faults (*steps*) of one run in a *world*, a simulated network of engines. The world is *healed*
 when they have ended. A *liar* is a Byzantine replica, and a *place* a replica's index.
 
+Three parameters count snail blocks: `stable_depth` until a snail block is trusted, `patience` from a committee's forced
+stop to the closing of its day, and `freshness` until a *fruit* (an easier proof of work) expires. Members sign an
+*entry* for each log block, and *complain* if they see no progress.
+
 Snail blocks come about once a second and committees have three to six seats, so a schedule spans several days. The
 protocol's assumptions are checked in every run (`claim`), and mostly hold: `fit` shortens faults that partition miners,
 and draws the depths `stable_depth` and `patience` above their length. Liars get little hash power, so they seldom win a
@@ -92,12 +96,12 @@ class Hybrid(Adapter):
     seals = False
     odd_values = ODD_VALUES
     rotates = True  # committees change during a run
-    plans = STRATEGIES
+    plans = STRATEGIES  # the liars' stateful attacks
 
     def __init__(self, protocol: str = "") -> None:
         super().__init__(protocol)
         self._shares: Sequence[int] = ()  # relative hash power by replica
-        self._archived_depth = 0
+        self._archived_depth = 0  # 0: the engine's default
         self._claim = AssumptionMonitor()
 
     def factory(self) -> EngineFactory:
@@ -154,6 +158,7 @@ class Hybrid(Adapter):
         liars, nodes = config.liars, config.nodes
         if not liars:
             return config
+        # Shares are relative; each honest node has 100.
         liar_share = max(1, NODE_LIARS_PERCENT * (nodes - len(liars)) // len(liars))
         return replace(config, hash_shares=tuple(liar_share if node in liars else 100 for node in range(nodes)))
 
@@ -170,9 +175,9 @@ class Hybrid(Adapter):
         stable, patience = random.between(blocks + 2, blocks + 5), random.between(blocks + 3, blocks + 9)
         parameters |= {"stable_depth": stable, "patience": patience, "freshness": 2 * stable + random.choice((1, 20))}
         parameters["shares"] = _shares(schedule, int(parameters.pop("liars_percent")))
-        archive = Random(schedule.seed, _STREAM_ARCHIVE)
-        if archive.chance(1, ARCHIVED_ONE_IN):
-            parameters["archived_depth"] = archive.choice(ARCHIVED_DEPTHS)
+        archive_random = Random(schedule.seed, _STREAM_ARCHIVE)
+        if archive_random.chance(1, ARCHIVED_ONE_IN):
+            parameters["archived_depth"] = archive_random.choice(ARCHIVED_DEPTHS)
         duration = schedule.duration
         if random.chance(1, 6):
             # Silence the committee for about as long as it takes to close its day by force.
@@ -180,7 +185,7 @@ class Hybrid(Adapter):
                 (parameters["committee_size"] + stable + 2 * patience + random.between(0, 10)) * 1_000 * INTERVAL_S
             )
             at = random.below(duration)
-            steps.append(KindLoss(at, lasting, (*_INNER_KINDS, "entry"), tuple(range(schedule.places))))
+            steps.append(KindLoss(at, lasting, kinds=(*_INNER_KINDS, "entry"), deaf=tuple(range(schedule.places))))
             duration = max(duration, at + lasting)
         elif random.chance(1, 2):
             # Withhold one phase of the inner protocol, possibly at the end of a day.
@@ -194,10 +199,10 @@ class Hybrid(Adapter):
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
-        """Return the genesis parameters, and take out the keys of `drawn` that only configure the simulation."""
+        """Return the genesis parameters. Remember the drawn hash shares for `power`, and the depth for `factory`."""
         values = {key: value for key, value in drawn.items() if key not in ("shares", "parted_ms", "liars_percent")}
         if values.pop("new_depths", False):
-            values |= new_depths()
+            values |= new_depths()  # `stable_depth` and `patience` as in a new genesis file
         self._archived_depth = values.pop("archived_depth", 0)
         self._shares = drawn.get("shares", [1] * len(ids))
         values = {"half_life_s": 300, "ancestor_proofs": True, **values}
@@ -213,6 +218,7 @@ class Hybrid(Adapter):
         return [max(1, INITIAL_DIFFICULTY // INTERVAL_S * share // sum(shares)) for share in shares]
 
     def checkers(self) -> list[Checker]:
+        # Most checkers apply only while the monitor finds that the assumptions hold.
         claim = self._claim = AssumptionMonitor()
         checks = [ClaimedAgreement(claim), ClaimedFinality(claim), Days(claim), Honesty(claim), Evidence(claim)]
         return [
@@ -229,6 +235,7 @@ class Hybrid(Adapter):
         """Return the inner engine's round, or an entry's day; snail blocks have none."""
         if isinstance(message, Signed):
             return message.entry.day
+        # These two classes wrap a message of a day's inner engine.
         inner = message.inner if isinstance(message, Daily | DailyBlock) else None
         if inner is None:
             return None
@@ -241,6 +248,7 @@ class Hybrid(Adapter):
         if not self._claim.holds:
             return ""
         miners = world.voters
+        # Done means that all have executed every transaction, and are at the same height.
         if world.have_all(miners) and len({replica.height for replica in miners}) <= 1:
             return ""
         return self._missing(world, miners)
@@ -263,9 +271,8 @@ class Hybrid(Adapter):
         """Allow time for a stalled day to be closed by force and for the next days to begin."""
         parameters = world.parameters
         blocks_per_day: int = parameters["committee_size"] + 2 * (parameters["stable_depth"] + parameters["patience"])
-        return 1_000 * INTERVAL_S * ((1 + CALM_DAYS) * blocks_per_day + 2 * SPARE_BLOCKS) + 60 * int(
-            parameters["timeout_ms"]
-        )
+        snail_blocks = (1 + CALM_DAYS) * blocks_per_day + 2 * SPARE_BLOCKS
+        return 1_000 * INTERVAL_S * snail_blocks + 60 * int(parameters["timeout_ms"])
 
     def finish(self, world: EngineWorld) -> None:
         """Check that without faults the committee rotates and the log grows."""
@@ -309,6 +316,7 @@ class Hybrid(Adapter):
 
 def _shortened(step: Step, limit_ms: int) -> Step:
     """Limit a step to `limit_ms` if it withholds snail blocks or log announcements; mere delays are exempt."""
+    # `high` is the longest delay in ms. Delays within `LONG_HOPS` are short compared with the snail interval.
     if isinstance(step, LinkFaults) and not step.loss and step.high <= max(LONG_HOPS):
         return step
     # A step with `lasting` 0 has no end, so it is shortened too.
@@ -324,6 +332,7 @@ def _shares(schedule: EngineSchedule, percent: int) -> list[int]:
     liars = set(schedule.liars)
     honest = schedule.nodes - len(liars)
     liar_instances = sum(2 if liar in schedule.twins else 1 for liar in schedule.liars)
+    # Each honest node has 100, so the liars' instances divide 100 * honest * percent / (100 - percent).
     return [
         max(1, percent * 100 * honest // ((100 - percent) * liar_instances)) if node in liars else 100
         for node in range(schedule.nodes)

@@ -55,10 +55,11 @@ class Slots(Checker):
             return  # already checked at another replica
         slot = Slot(*divmod(int.from_bytes(block.header.extra_data[NODE_ID_BYTES:], "big"), RANKS))
         rule = Rule(replica.world, replica.engine.graph.vertices, replica.engine.parameters)
-        for passed, verdict in rule.verdicts(self._last.round).items():
-            chosen = verdict.chosen if verdict is not None and self._last < passed < slot else None
+        for other_slot, verdict in rule.verdicts(self._last.round).items():
+            chosen = verdict.chosen if verdict is not None and self._last < other_slot < slot else None
             if chosen is not None and not self._final_transactions.issuperset(rule.transactions_below(chosen)):
                 detail = f"{replica.name} passes over the vertex of replica {chosen.author} in round {chosen.round}"
+                # "view-base" names the invariant that a leader leaves out nothing that was decided before.
                 raise Violation("view-base", detail, replica.number)
         self._height, self._last = block.number, slot
         self._final_transactions.update(block.transactions)
@@ -86,7 +87,7 @@ class Rule:
         return verdicts
 
     def transactions_below(self, chosen: Ref) -> Iterator[bytes]:
-        """Yield the transactions in a vertex's history, within `depth` rounds."""
+        """Yield the transactions in a vertex's history, as many rounds back as the parameter `depth` says."""
         for ref in self._history(chosen, max(1, chosen.round - self._parameters.depth + 1)):
             block = self._vertices[ref.digest].block
             yield from () if block is None else block.transactions

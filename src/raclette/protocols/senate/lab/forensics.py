@@ -150,7 +150,7 @@ class SenateForensics:
 
     def _record_justification(self, height: int, justification: Justification | None) -> None:
         if justification is not None:
-            for excuse in justification.excuses:
+            for excuse in justification.excuses:  # TIMEOUTs of the round before the justified one
                 self._record_timeout(height, excuse.sender, justification.round - 1, excuse.lock_rank, excuse.lock_hash)
             self._record_lock(height, justification.lock)
 

@@ -6,8 +6,9 @@ It runs after each *turn* (one call of sync) of a test against scripted peers, a
 
 Sync has four timers: IMPORT_TIMER for the next batch of imports, TICK_TIMER for the deadlines of requests,
 DEFERRED_TIMER for deferred fetches, and RETRY for the end of a back-off.
-A turn that has `given_up` blocks uses the freed room only at the next
-status, so two checks skip such turns.
+
+`turn.given_up` lists blocks that sync has dropped from the queue for lack of a body. Sync uses the freed room only when
+a peer's next status message arrives, so two checks skip such turns.
 """
 
 from collections import Counter
@@ -43,16 +44,16 @@ def _check_queue(node: SyncingNode) -> Iterator[str]:
         asked += state is State.ASKED
         size += len(wanted.body[0]) if wanted.body else 0  # a test block has at most one transaction
         decided += wanted.proven or bool(wanted.certificate)
-        is_above_stored = header.parent_hash in node.chain.blocks
-        if block_hash in node.chain.blocks or not (is_above_stored or header.parent_hash in queue._wanted):
+        is_parent_stored = header.parent_hash in node.chain.blocks
+        if block_hash in node.chain.blocks or not (is_parent_stored or header.parent_hash in queue._wanted):
             yield f"block {header.number} is queued, although it is stored or its parent is gone"
         if (state is State.WAITING and block_hash not in queue._to_request) or (
             state is State.ASKED and block_hash not in requested
         ):
             yield f"the body of block {header.number} is neither requested nor listed for a request"
-        if state is State.HERE and is_above_stored and IMPORT_TIMER not in node.timers:
+        if state is State.HERE and is_parent_stored and IMPORT_TIMER not in node.timers:
             yield f"block {header.number} is ready, but its import is not due"
-        if wanted.rounds >= sync.limits.rounds_max:
+        if wanted.rounds >= sync.limits.rounds_max:  # `rounds` counts the failed rounds of requests for this body
             yield f"the body of block {header.number} is requested in round {wanted.rounds + 1}"
     counts = (queue._window_count, queue._asked_count, queue._bytes, queue.decided)
     if counts != (ahead, asked, size, decided):
@@ -67,8 +68,10 @@ def _check_downloads(node: SyncingNode, turn: Turn) -> Iterator[str]:
     sync, limits, downloads = node.sync, node.sync.limits, node.sync._downloads
     requests, queued = sync._requests._open, len(sync._queue._wanted)
     counts = Counter(request.peer for request in requests.values())
-    for peer, state in sync._peers.items():
-        if (state.requests, state.owed, sync.is_owed(peer)) != (counts[peer], node.owed[peer], node.owed[peer] > 0):
+    # `owed` is the number of requests sent to a peer minus the answers received from it.
+    for peer, peer_state in sync._peers.items():
+        actual = (peer_state.requests, peer_state.owed, sync.is_owed(peer))
+        if actual != (counts[peer], node.owed[peer], node.owed[peer] > 0):
             yield f"{peer!r} has {counts[peer]} open requests and owes {node.owed[peer]} answers, but other counts"
     active = [*([downloads.main] if downloads.main else []), *downloads.fetches.values()]
     # A download needs an open request, unless it has paused because the queue is more than half full.
@@ -86,6 +89,7 @@ def _check_downloads(node: SyncingNode, turn: Turn) -> Iterator[str]:
             yield f"block {download.fork.number} may be deleted, although a download continues from it"
     if queued > 2 * limits.headers_max + limits.headers_per_request:
         yield f"{queued} headers are queued"
+    # A download that holds only its last header does not count towards this limit.
     if sum(len(download.held) > 1 for download in downloads.waiting.values()) > limits.waiting_max:
         yield "too many downloads wait with their headers"
 
@@ -106,23 +110,23 @@ def _check_queries(node: SyncingNode) -> Iterator[str]:
     main, progress = sync._downloads.main, sync.progress()
     # The followed peer's claimed height counts only once its branch has qualified for the queue (`released`).
     goal = max(highest, sync._peers[main.peer].height if queue and main is not None and main.released else 0)
-    # The last two fields of the progress are the current height and the goal.
-    if sync.highest() != highest or (progress and progress[1:]) != (
-        (head.number, goal) if goal > head.number else None
-    ):
+    expected_progress = (head.number, goal) if goal > head.number else None
+    # The progress is None, or ends with the current height and the goal.
+    if sync.highest() != highest or (progress and progress[1:]) != expected_progress:
         yield f"at height {head.number} of {goal}, the progress is {progress} and the highest header {sync.highest()}"
     if queue and not sync.awaits(next(iter(queue.values())).header.parent_hash):
         yield "the parent of a queued block may be deleted"
     claiming_more = {peer for peer, state in sync._peers.items() if node.claims_more(state)}
     validators = node.rules.validators()
     voters = [peer for peer in sync._peers if peer in validators]
-    # The node is behind if blocks are queued, or if most of these peers, and at least two, claim a better chain.
+    # The node is behind if blocks are queued, or if most peers, and at least two, claim a better chain. If two or more
+    # peers are validators, only those count.
     counted_peers = voters if len(voters) > 1 else list(sync._peers)
     if sync.is_behind(validators) != (
         bool(queue) or len(claiming_more.intersection(counted_peers)) > max(1, len(counted_peers) // 2)
     ):
         yield f"`is_behind` is wrong where {sorted(claiming_more)} of {counted_peers} claim more"
-    # A claim counts here only if the peer has had neither failed requests nor downloads without a result.
+    # Sync expects more blocks only from a claimant without failed requests and without fruitless downloads.
     if sync.may_be_shown_more() != any(
         not (sync._peers[claimant].failures or sync._peers[claimant].unfulfilled_downloads)
         for claimant in claiming_more
@@ -139,16 +143,17 @@ def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
         yield "deferred fetches have no timer"
     # Collect the times at which sync must act. First: when it stops disbelieving a peer's `doubted` claim.
     wake_times = [state.doubted_until for state in sync._peers.values() if state.doubted is not None]
-    has_room = len(queue._wanted) <= limits.headers_max // 2
-    # If a main download could start: when each peer with a better chain may be followed.
-    if sync._downloads.main is None and has_room and not node.awaits_border() and not turn.given_up:
+    has_header_room = len(queue._wanted) <= limits.headers_max // 2
+    # If a main download could start: when each peer with a better chain may be followed. None can start while a
+    # validator set's last block is queued (`awaits_border`), since no header above it can be checked yet.
+    if sync._downloads.main is None and has_header_room and not node.awaits_border() and not turn.given_up:
         wake_times += node.peers_ahead().values()
     # If the next body could be requested: when the back-off of each peer that may have it ends.
     waiting = (queue._wanted[block_hash] for block_hash in queue._to_request if block_hash in queue._wanted)
     next_block = next((wanted for wanted in waiting if wanted.state is State.WAITING), None)
-    has_room = queue._window_count < limits.bodies_ahead_max and queue._bytes < limits.bytes_ahead_max
-    if next_block is not None and (has_room or not queue._asked_count):
-        holders = node.body_holders(next_block)
+    has_body_room = queue._window_count < limits.bodies_ahead_max and queue._bytes < limits.bytes_ahead_max
+    if next_block is not None and (has_body_room or not queue._asked_count):  # one request may exceed the room
+        holders = node.body_holders(next_block)  # peer -> end of its back-off
         wake_times += [at for at in holders.values() if at > node.now]
         ready = node.peers_to_ask(next_block)
         awaited = [holder for holder in holders if sync._peers[holder].failures < 2 * limits.rounds_max]
@@ -160,5 +165,5 @@ def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
             yield f"the body of block {next_block.header.number} is neither requested nor given up"
     if wake_times and min(wake_times) <= node.now:
         yield "a peer claims more and may be followed, but no download runs"
-    elif wake_times and node.timers.get(RETRY, min(wake_times) + 1) > min(wake_times):
+    elif wake_times and node.timers.get(RETRY, min(wake_times) + 1) > min(wake_times):  # RETRY is unset or too late
         yield "no timer is set for the end of a back-off"

@@ -33,7 +33,7 @@ def _quorum_of_2f(
     self: Committee, ids: Sequence[bytes], chain_id: int, weights: Sequence[int] = (), **options: Any
 ) -> None:
     _init(self, ids, chain_id, weights, **options)
-    self.quorum = max(1, 2 * self.faults)
+    self.quorum = max(1, 2 * self.faults)  # `faults` is f
 
 
 def _quorum_of_f_plus_1(
@@ -46,7 +46,7 @@ def _quorum_of_f_plus_1(
 def _on_vote_counting_messages(self: Ordering, vote: Prepare | Commit) -> Filing:
     """Count a repeated vote as that of a non-existent replica."""
     filing = _on_vote(self, vote)
-    slot = self.core.slots.get(vote.height)
+    slot = self.core.slots.get(vote.height)  # the log's entry for this height
     # `OLD` means that the log already has this vote of the sender, or one of a later view.
     if filing is Filing.OLD and slot is not None and vote.sender != self.core.me:
         votes: dict[int, Any] = slot.prepares if isinstance(vote, Prepare) else slot.commits
