@@ -42,7 +42,7 @@ def render_run(title: str, scenario: Scenario, outcome: Outcome, notes: Sequence
 def render_seeds(title: str, scenario: Scenario, outcomes: Sequence[Outcome], rows: Sequence[Row]) -> str:
     """Render runs of one scenario: their summary, the figures if their records were kept, and estimates."""
     sentences = summarise_runs([each.report for each in outcomes], [each.course for each in outcomes], scenario)
-    sentences += seed_notes(scenario, rows)
+    sentences += seed_notes(scenario, rows)  # on settings that had no effect
     runs = [Run(each.report, each.record) for each in outcomes if each.record is not None]
     estimates = [
         (name, *("-" if entry[key] is None else entry[key] for key in ("mean", "low", "high")), entry["unit"])

@@ -3,7 +3,7 @@
 A `RunRecord` holds only integers, strings and lists; times are virtual ns, blocks and nodes are numbers. A block enters
 the tree when any node adopts it, so withheld blocks are included; blocks never adopted are added at the end.
 
-Recording costs memory per event and a few percent of time, and does not change the digest.
+Recording costs memory per event and a few percent of time, and does not change the hash of the run's events.
 
 `Recorder` fills the record during a simulation, and `measures.py` computes metrics from it. A block's number (or
 *place*) is its index in `RunRecord.blocks`, not its height. An *order* is a client's transaction, a *liar* a Byzantine
@@ -92,7 +92,7 @@ class FaultPeriod(NamedTuple):
 
 
 def stretch_of(fault: Fault) -> FaultPeriod:
-    """Convert a fault to a `FaultPeriod`."""
+    """Convert a fault to a `FaultPeriod`, named after its class: `CutLink` becomes "cut-link"."""
     name = "".join("-" + c.lower() if c.isupper() else c for c in type(fault).__name__).lstrip("-")
     shown = [f.name for f in fields(fault) if f.name not in ("at", "lasting")]  # type: ignore[arg-type]
     detail = " ".join(f"{key}={getattr(fault, key)}" for key in shown)
@@ -154,17 +154,7 @@ class Conditions:
 
 @dataclass
 class RunRecord:
-    """Data of one run. Per-node lists are in node order; times are virtual ns.
-
-    `reached[block][node]`: when the node first had the block on its branch, or -1; if `by_node` is False, each row is
-    sorted and identifies no node. `sent[kind][node]`, `sent_bytes[kind][node]`: frames sent, including
-    `FRAME_OVERHEAD_BYTES`. `heads` and `finals` are in order of time. `power`: relative hash power where nodes mine,
-    otherwise stake or seats at genesis. `liars`: the lie by node number; `down`: the nodes that do not run at the end.
-    Metrics exclude the time before `warm_up`. `traffic`, if known, has the messages and bytes sent from then until the
-    last node had adopted or finalised the chain's last block. `terms` begins with term 0, and is empty if the
-    validators never changed. `holders` (by node) is filled where stake draws the committees, and `days` where mining
-    elects them; both include the warm-up. If `rates_until` is set, throughput and traffic end at that time instead.
-    """
+    """Data of one run. Per-node lists are in node order; times are virtual ns."""
 
     protocol: str
     seed: int
@@ -172,26 +162,31 @@ class RunRecord:
     fidelity: str = "full"
     version: int = RECORD_VERSION
     end: int = 0
-    by_node: bool = True
+    by_node: bool = True  # if False, each row of `reached` is sorted and identifies no node
     regions: list[str] = field(default_factory=list)
     honest: list[bool] = field(default_factory=list)
-    power: list[int] = field(default_factory=list)
-    liars: dict[str, str] = field(default_factory=dict)
+    power: list[int] = field(default_factory=list)  # relative hash power if nodes mine; else initial stake or seats
+    liars: dict[str, str] = field(default_factory=dict)  # the name of the behaviour, by node number as text
     faults: list[FaultPeriod] = field(default_factory=list)
     blocks: list[BlockRecord] = field(default_factory=list)
+    # `reached[block][node]`: when the node first had the block on its branch, or -1.
     reached: list[list[int]] = field(default_factory=list)
-    heads: list[HeadChange] = field(default_factory=list)
-    finals: list[Finality] = field(default_factory=list)
+    heads: list[HeadChange] = field(default_factory=list)  # in order of time
+    finals: list[Finality] = field(default_factory=list)  # in order of time
     orders: list[TransactionTimes] = field(default_factory=list)
+    # `[kind][node]`: the frames sent, and their bytes including `FRAME_OVERHEAD_BYTES`.
     sent: dict[str, list[int]] = field(default_factory=dict)
     sent_bytes: dict[str, list[int]] = field(default_factory=dict)
-    down: list[int] = field(default_factory=list)
-    warm_up: int = 0
+    down: list[int] = field(default_factory=list)  # the nodes that do not run at the end
+    warm_up: int = 0  # metrics exclude the time before this
+    # [messages, bytes] sent from `warm_up` until the last node had adopted or finalised the chain's last block; empty
+    # if unknown.
     traffic: list[int] = field(default_factory=list)
-    terms: list[TermPeriod] = field(default_factory=list)
+    terms: list[TermPeriod] = field(default_factory=list)  # from term 0; empty if the validators never changed
+    # The committees, also during the warm-up: `holders` (by node) if stake draws them, `days` if mining elects them.
     holders: list[HolderRecord] = field(default_factory=list)
     days: list[DayRecord] = field(default_factory=list)
-    rates_until: int = NEVER
+    rates_until: int = NEVER  # if set, throughput and traffic end at this time instead
     conditions: Conditions = field(default_factory=Conditions)
 
     @property
@@ -266,7 +261,7 @@ class RunRecord:
                 index = self.blocks[index].parent
 
     def times_to_finality(self) -> list[int]:
-        """Return the waits of `measures.finalities` that have ended."""
+        """Return the ns from proposal to finality, for the blocks and nodes that `measures.finalities` counts."""
         from raclette.sim.measures import finalities
 
         return list(finalities(self).ended)
@@ -296,6 +291,7 @@ class RunRecord:
         return curve
 
     def _heights_at(self, sample_time: int) -> tuple[int, int]:
+        """Return the lowest and the highest head at that time, from `reached`."""
         head_heights = [0] * self.nodes
         for block, times in zip(self.blocks, self.reached, strict=True):
             if block.born <= sample_time:
@@ -358,7 +354,7 @@ class Recorder:
             index = self._index_of(notice.header, now)
             self.record.finals.append(Finality(now, host.index, index))
             if host.honest and self._committees.wants(notice.header):
-                self._committees.read(self._view_of(host))
+                self._committees.read(self._view_of(host))  # records the committees of the newly final blocks
 
     def finish(self, orders: Iterable[TransactionTimes] = (), raws: Sequence[bytes] = ()) -> RunRecord:
         """Add unadopted blocks, sizes and the canonical branch; return the record. `raws` are the orders' bytes."""
@@ -379,7 +375,8 @@ class Recorder:
             if host.honest and host.alive:
                 self._committees.read(self._view_of(host))
         record.holders, record.days = self._committees.holders, list(self._committees.days.values())
-        if record.nodes > 1 and not any(record.hash_power):  # a miner adopts its block at the moment it finds it
+        # Mined blocks are always `timed`, since a miner adopts its block at the moment it finds it.
+        if record.nodes > 1 and not any(record.hash_power):
             for header, entry in zip(self._headers[1:], record.blocks[1:], strict=True):
                 entry.timed = header.hash in self._first_sent or header.mix_hash in self._proposed_at
         record.down = [host.index for host in world.hosts if not host.alive]
@@ -439,7 +436,8 @@ class Recorder:
     def _add_block(self, header: Header, adopted_at: int) -> None:
         """Append a block. It is born when it or its proposal was first sent, or else at `adopted_at`."""
         # `_note_proposal` explains how `mix_hash` identifies a proposal.
-        born, _ = self._first_sent.get(header.hash, (self._proposed_at.get(header.mix_hash, adopted_at), header))
+        proposed_at = self._proposed_at.get(header.mix_hash, adopted_at)
+        born, _ = self._first_sent.get(header.hash, (proposed_at, header))
         self._traffic_before.setdefault(born, self._traffic)
         self._indexes[header.hash] = len(self._headers)
         self._headers.append(header)
@@ -470,6 +468,7 @@ class Recorder:
                     if block_hash not in self._indexes and block_hash not in unadopted:
                         unadopted[block_hash] = Header.decode(raw)
         for header in sorted(unadopted.values(), key=lambda each: (each.number, each.hash)):
+            # This adds the block. If it was never seen in a message, its timestamp gives its time of birth.
             self._index_of(header, max(0, header.timestamp * SECOND - self._world.epoch))
 
     def _any_view(self) -> NodeView:
@@ -490,6 +489,7 @@ class Recorder:
         return None
 
     def _on_sent(self, frame: Frame) -> None:
+        """Count a frame's traffic, and note any block that it proposes."""
         record, (sender, _, payload, kind, _, _, _, _) = self.record, frame
         counts = record.sent.get(kind)
         if counts is None:

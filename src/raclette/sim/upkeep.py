@@ -94,6 +94,7 @@ class Upkeep:
         """Schedule the work of each `Join`. Call before `plan_faults`, so that it precedes the node's start."""
         world.on_boot.append(self._on_boot)
         for join in self._config.joins:
+            # The zeros are the event's node, which only breaks ties in time, and its content for the run's digest.
             world.plan(join.at + join.lasting, Kind.FAULT, 0, 0, partial(self._join, world), join)
 
     def _on_boot(self, world: World, host: Host) -> None:
@@ -105,7 +106,8 @@ class Upkeep:
         now = world.kernel.now
         for host, node in running_nodes(world):
             chain_version = host.crashes, node.chain.head.hash
-            can_write = not host.store.full and host.still_until <= now
+            can_write = not host.store.full and host.still_until <= now  # the host is not frozen
+            # `keep_blocks` is 0 for a node that does not prune.
             if node.config.keep_blocks and can_write and self._indexed.get(host.index) != chain_version:
                 self._indexed[host.index] = chain_version
                 # `turn` does one bounded step of indexing.
@@ -122,14 +124,17 @@ class Upkeep:
         return sorted(nodes, key=lambda node: -node.chain.finalized.number)
 
     def _join(self, world: World, join: Join) -> None:
-        """Give a stopped node the trusted block and the snapshot that `join` asks for."""
+        """Give a stopped node the trusted block and the snapshot that `join` asks for.
+
+        `host.node` is still the node as it last ran, and supplies the configuration.
+        """
         host = world.hosts[join.node]
         sources = self._sources(world, host)
         if not sources or not host.honest or not isinstance(host.node, Node):
             return
         source = sources[0]
         if join.trust:
-            source.store.sync()  # a node that trusts a block needs a peer that has it
+            source.store.sync()  # the trusted block must survive a crash, so that some peer can serve it
             # With a snapshot, trust the block after which the current term began, unless that is genesis.
             base = cast(Terms, source.view.terms()).current.base
             use_base = join.snapshot and base.number
@@ -148,7 +153,7 @@ class Upkeep:
         if is_stranded and (fetched := self._fetch_snapshot(world, host, node, ahead[0], None)):
             self.counts["too-far-behind"] += 1
             self.trusted.pop(host.index, None)
-            world.crash(host.index, "clean")
+            world.crash(host.index, "clean")  # "clean" loses no writes
             self._install_snapshot(world, host, *fetched)
             world.restart(host.index)
 
@@ -178,7 +183,7 @@ class Upkeep:
         return None
 
     def _install_snapshot(self, world: World, host: Host, snapshot: Snapshot, known: Known) -> None:
-        new_store = MemoryStore(crash_model=True)
+        new_store = MemoryStore(crash_model=True)  # tracks unsynced writes, which a later crash can lose
         install_snapshot(host.store, new_store, snapshot, known)
         new_store.sync()
         host.store = new_store

@@ -2,8 +2,8 @@
 
 The module `signatures` changes single bytes of a few messages. This check takes signatures to another chain, raises
 each number by steps that expose a truncated or reduced one, changes each hash, and mixes a message with *donors*:
-messages of its kind from other periods. Each is decoded by its sender as it is sent, since an engine that runs a nested
-engine per committee may decode only the current committee's messages.
+messages of its kind from other periods. The sender decodes each changed message at the moment of sending, since an
+engine that runs a nested engine per committee may decode only the current committee's messages.
 
 A *claim* is (author, digest, signature), with the digest computed from the decoded fields. So if a changed message has
 the same claim, the signature does not cover the change. A *payload* is one byte for the message's kind and an RLP list.
@@ -43,12 +43,12 @@ def check_periods(world: ExamWorld, watched: "WatchedWorld") -> None:
     _check_chains(world)
     _check_kinds(world)
     watched.watch(world)
-    run_outages(watched)
+    run_outages(watched)  # message losses make the engines change rounds
 
 
 def _check_chains(world: ExamWorld) -> None:
     """Check that no signature is valid on a chain with another id."""
-    replica = world[1]
+    replica = world[1]  # a world is indexed by replica
     chain = world.chain_of(LightChain, replica.chain.chain_id + 1)
     engine = world.new_engine(replica.node_id, chain, records={})
     feed(engine, chain, Started(world.start_time))
@@ -93,6 +93,7 @@ def _check_kinds(world: ExamWorld) -> None:
             continue
         other = first_by_claim.setdefault(message.claims()[0], message)
         if other.kind != message.kind:
+            # Compare the payloads without their byte for the kind.
             shorter, longer = sorted((encode(other)[1:], encode(message)[1:]), key=len)
             if shorter not in longer:
                 fail(f"{message.kind}: its signature is also valid for a {other.kind}")

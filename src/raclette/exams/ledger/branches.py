@@ -182,6 +182,7 @@ class ScenarioRunner:
             case Settle(depth):
                 self._finalise(depth)
             case Prove(name):
+                # Skip genesis (name 0), and blocks that the subject does not have.
                 if name and name in self._blocks and self._subject.chain.header(self._blocks[name].hash) is not None:
                     self._subject.certify(self._blocks[name].hash, b"for %d" % name)
             case Restart(lost):
@@ -250,7 +251,7 @@ class ScenarioRunner:
             block = self._subject.chain.build(parent.header, plan)
         else:
             return
-        self._builder.chain.check(block)
+        self._builder.chain.check(block)  # also stores the block, so that the builder can extend it
         self._blocks[step.name], self._names[block.hash] = block, step.name
         contents = [item.hex()[:12] for item in block.transaction_hashes]
         self._record_outcome("made", block=step.name, on=step.on, transactions=contents)
@@ -387,7 +388,7 @@ class ScenarioRunner:
 
 # Random scenarios
 
-# `clients` may interleave this many lists of transactions. Each is valid in its order and conflicts with the others.
+# `clients` may interleave this many lists of transactions. Each list is valid in order and conflicts with the others.
 LISTS = 3
 
 

@@ -7,6 +7,9 @@ The share gamma of the honest miners receives the attacker's answer to an honest
 A *rule* defines fork choice and rewards, and `decisions` calls it and checks its answers. *References* are uncles. To
 *adopt* is to abandon the attacker's branch. The model records only the properties in `Races.detail`; if the rule
 depends on another, `NeedsDetail` is raised, and the search starts again with it.
+
+The details are `arrivals` (how blocks reached honest miners), `times` (timestamps), `weights` (branches are not ranked
+by length), `history` (how many blocks below the fork matter) and `irregular` (blocks pay their ancestors differently).
 """
 
 from collections.abc import Hashable, Iterator
@@ -92,13 +95,16 @@ class Races(Reads):
             return False
         position, length_max = self.start(), decisions.RACE_MAX
         for _ in range(length_max):  # grow both branches by one block
-            position = self._after_honest_block(self.outcomes(position)[0].position)
+            attacker_mined, _, _ = self.outcomes(position)
+            position = self._after_honest_block(attacker_mined.position)
+        # Compare each length with the shortest, the next shorter and an equal branch, on either side.
         for long in range(1, length_max + 1):
             for short in {1, max(long - 1, 1), long}:
                 for ours, theirs in ((long, short), (short, long)):
                     result = decisions.compare(self.rule, position.theirs[:theirs], position.ours[:ours])
                     if (result < 0, result > 0) != (theirs < ours, theirs > ours):  # not ranked by length
                         return False
+        # `reach` is how many blocks below a fork the rule has read.
         reads_more = self.reads_heights or self.reads_miners or self.reach
         return not (reads_more or self.has_own_rewards or self.has_own_difficulty)
 
@@ -123,7 +129,7 @@ class Races(Reads):
 
         The blocks are described by the rule's own `summary` if it has one and `summarise` is set, or else in full.
         """
-        # Blocks answer the rule from `self.arrivals` and `self.floor`, so both are set before the rule is called.
+        # The rule reads blocks, which look up `self.arrivals` and the fork's height `self.floor`. Set both first.
         base, ours, theirs, stale, shown, follow, is_fresh, _, self.arrivals, luck = position
         self.floor = base.number
         if self.ignores_losing_blocks and shown < len(theirs) and not follow:
@@ -148,12 +154,14 @@ class Races(Reads):
             relative_arrival = arrival and (arrival.head_height - block.number, arrival.delay_ms)
             # `arrival[0]` is the arrival's `time_ms`.
             times = detail.times and (block.tick - position.tick, arrival and arrival[0] // 1000 - block.timestamp)
+            # `below is None` marks a stale block whose parent is hidden from the rule (see `_referable`).
             return block.number - base_height, block.finder, block.below is None, relative_arrival, times
 
         ancestors, block = list[ModelBlock](), position.base
         while len(ancestors) < detail.history and block.below is not None:
             ancestors.append(block)
             block = block.below
+        # If only the branches' lengths matter, `key` has those already.
         branches = () if self.ignores_losing_blocks and not detail.times else (*position.ours, *position.theirs)
         blocks = tuple((describe(each), *map(describe, each.references)) for each in (*ancestors, *branches))
         return blocks, tuple(map(describe, position.stale))
@@ -169,22 +177,22 @@ class Races(Reads):
         wins, undecided, adoptions = [], [Option(show=0, adopt=False, paid=NOTHING_PAID, after=waiting)], []
         if position.theirs and not position.follow:
             adoptions.append(self._adopt(waiting))
-        follow = position.follow
+        previous_follow = position.follow
         for after, has_won in self._publications(position):
             if has_won:
                 wins.append(self._win(after))
-                if not self.detail.arrivals:
+                if not self.detail.arrivals:  # further blocks can as well be published in the next race
                     break
                 continue
             # A publication that does not win matters if it moves miners, offers an uncle or fixes an arrival time.
             is_referable = bool(
                 self.rule.references_max and self._uncle_candidates(after, None, after.ours[after.shown - 1])
             )
-            if after.follow != follow or is_referable or self.detail.arrivals:
+            if after.follow != previous_follow or is_referable or self.detail.arrivals:
                 undecided.append(Option(after.shown, adopt=False, paid=NOTHING_PAID, after=after))
             if is_referable and not after.follow:
                 adoptions.append(self._adopt(after)._replace(show=after.shown))
-            follow = after.follow
+            previous_follow = after.follow
         ending = [*wins[:1], *adoptions, *wins[1:]]
         continuing = [] if is_cut else [option for option in undecided if self._honest_miners_reunite(option.after)]
         return [*ending, *continuing] or [self._adopt(waiting)]
@@ -208,9 +216,11 @@ class Races(Reads):
         rule, (base, ours, theirs, stale, shown, late_follow, is_fresh, tick, arrivals, _) = self.rule, position
         self.floor = base.number
         early_switch, has_early_miners = 0.0, is_fresh and self.gamma > 0
+        # Skip the prefixes that are shorter than the honest branch, if they can have no effect.
         count_min = len(theirs) if self.ignores_losing_blocks and not self.detail.weights else 0
         for count in range(max(shown + 1, count_min), len(ours) + 1):
             branch = ours[:count]
+            # The length of the branch that the late miners are on when this block arrives.
             followed_length = count - 1 if late_follow == 1 else len(theirs)
             # Whether this is the first public block of its height.
             is_first = count > len(theirs) or (is_fresh and count == len(theirs))
@@ -222,12 +232,11 @@ class Races(Reads):
                 len(theirs) < count,
                 len(theirs) > count,
             ):
-                raise NeedsDetail("weights")
-            late_follow += (1 - late_follow) * float(
-                comparison < 0 if comparison else decisions.tie(rule, theirs, branch)
-            )
+                raise NeedsDetail("weights")  # the rule has not ranked the branches by length
+            late_switch = float(comparison < 0 if comparison else decisions.tie(rule, theirs, branch))
+            late_follow += (1 - late_follow) * late_switch
             follow = late_follow
-            if has_early_miners and not (late_follow == 1 and comparison < 0):
+            if has_early_miners and not (late_follow == 1 and comparison < 0):  # the attacker has not won outright
                 early_switch += (1 - early_switch) * float(decisions.switch_probability(rule, theirs[:-1], branch))
                 early_follow = early_switch and early_switch * float(
                     1 - decisions.switch_probability(rule, branch, theirs)
@@ -239,7 +248,7 @@ class Races(Reads):
                 theirs,
                 stale,
                 shown=count,
-                follow=round(follow, 12),
+                follow=round(follow, 12),  # so that rounding errors make no new states
                 is_fresh=False,
                 tick=tick,
                 arrivals=arrivals,
@@ -283,6 +292,7 @@ class Races(Reads):
         stale: tuple[ModelBlock, ...] = ()
         if self.rule.references_max:
             public = (*position.stale, *lost)
+            # Keep the blocks that the next block may reference, and those that are still too high for that.
             stale = (*self._referable(base, public), *(block for block in public if block.number > base.number))
         # Keep only recent arrivals, so that positions do not grow with the chain.
         oldest_tick = base.tick - 4 * (self.rule.reference_depth + len(won) + len(withheld)) - 64
@@ -323,13 +333,17 @@ class Races(Reads):
         on_honest_branch = Outcome(1 - follow, NOTHING_PAID, self._after_honest_block(position)) if follow < 1 else None
         if not follow:
             return Outcome(1.0, NOTHING_PAID, attacker_mined), on_honest_branch, None
+        # An honest block on the published prefix settles that prefix, and begins the next race.
         block, arrivals = self._honest_block(position, ours[:shown])
         _, _, paid, after = self._win(position._replace(arrivals=arrivals))
         after = after._replace(theirs=(block,), is_fresh=True, tick=tick + 1)
         return Outcome(1.0, NOTHING_PAID, attacker_mined), on_honest_branch, Outcome(follow, paid, after)
 
     def draws(self, before: Position, after: Position) -> list[tuple[float, Position]]:
-        """Return the positions among which the new block's hash chooses, with their probabilities."""
+        """Return the positions among which the new block's hash chooses, with their probabilities.
+
+        Here hashes have no effect; the subclass in `hash_races` overrides this.
+        """
         return [(1.0, after)]
 
     def _after_honest_block(self, position: Position) -> Position:
@@ -342,6 +356,7 @@ class Races(Reads):
     def _honest_block(
         self, position: Position, branch: tuple[ModelBlock, ...]
     ) -> tuple[ModelBlock, dict[int, Arrival]]:
+        """Mine an honest block on `branch`; return it, and the arrivals with its own added."""
         block = self._mine(position, branch, HONEST)
         is_first = len(branch) >= max(position.shown, len(position.theirs))
         return block, self._with_arrival(position.arrivals, block, block.tick, block.number - 1, is_first)
@@ -356,7 +371,7 @@ class Races(Reads):
             block.references = decisions.references(
                 self.rule, parent, self._uncle_candidates(position, parent, *public)
             )
-        attacker_rewards, total_rewards, blocks, references = parent.paid
+        attacker_rewards, total_rewards, blocks, references = parent.paid  # running totals of the branch
         payments = self._payments(block)
         try:
             self.has_own_difficulty = (
@@ -400,7 +415,7 @@ class Races(Reads):
         """Yield the `blocks` that a child of `parent` may reference."""
         reads_heights = self.reads_heights
         unreferenced = decisions.unreferenced(self.rule, parent, blocks)
-        self.reads_heights = reads_heights  # `unreferenced` has read them, not the rule
+        self.reads_heights = reads_heights  # `unreferenced` has read heights, not the rule
         for block in unreferenced:
             # The rule sees a stale block's parent only if that is on the referencing chain.
             candidate = block if block.below == _ancestor(parent, block.number - 1) else replace(block, below=None)

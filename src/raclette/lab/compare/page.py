@@ -68,6 +68,7 @@ def costs(summaries: Sequence[Summary]) -> list[tuple[str, ...]]:
         "messages_per_transaction",
         "bytes_per_transaction",
     )
+    # Only the median latency is shown with its confidence interval.
     return [
         (summary.protocol, summary.finality, *(format_mean(summary, name, interval=name == names[0]) for name in names))
         for summary in summaries
@@ -114,8 +115,8 @@ def caveats(rows: Sequence[Row]) -> Iterator[str]:
             f"The load was too short to measure the throughput and traffic of {listed(list(short))} reliably: a run "
             f"made fewer than {STEADY_BLOCKS} blocks under load. Raise --seconds."
         )
-    if ends := [row.virtual_s for row in rows if not row.recovered and row.virtual_s]:
-        yield f"{counted(len(ends), 'run')} ended with waiting transactions, after at least {say(min(ends), 's')}."
+    if ends_s := [row.virtual_s for row in rows if not row.recovered and row.virtual_s]:
+        yield f"{counted(len(ends_s), 'run')} ended with waiting transactions, after at least {say(min(ends_s), 's')}."
 
 
 def method(comparison: Comparison) -> str:
@@ -169,6 +170,7 @@ def figures(summaries: Sequence[Summary], seeds: int) -> list[Figure]:
             Axis("percentile", limits=(0, 100)),
             Axis("submission to finality", "log", unit="ms"),
             [
+                # `quantiles` maps each percentile to its estimated latency.
                 Line(summary.protocol, list(summary.quantiles), *_columns(list(summary.quantiles.values())))
                 for summary in calm
                 if summary.quantiles

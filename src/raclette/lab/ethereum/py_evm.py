@@ -79,6 +79,7 @@ class PyEvm:
             difficulty=environment.difficulty,
             mix_hash=environment.random,
             gas_limit=environment.gas_limit,
+            # Newest first.
             prev_hashes=[before.to_bytes(32) for before in range(number - 1, max(number - HASHES_KEPT, 0) - 1, -1)],
             chain_id=environment.chain_id,
             base_fee_per_gas=environment.base_fee,
@@ -95,7 +96,7 @@ class PyEvm:
         except ValidationError:
             return None
         gas = message.gas - computation.get_gas_remaining()
-        gas -= min(computation.get_gas_refund(), gas // 5)
+        gas -= min(computation.get_gas_refund(), gas // 5)  # EIP-3529
         output = b"" if computation.is_error and not isinstance(computation.error, Revert) else computation.output
         logs = tuple(
             Log(address, tuple(topic.to_bytes(32) for topic in topics), data)

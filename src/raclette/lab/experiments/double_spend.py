@@ -56,7 +56,7 @@ def nakamoto(q: float, z: int) -> float:
         share = Decimal(q)
         ratio = share / (1 - share)
         mean = z * ratio
-        term = (-mean).exp()
+        term = (-mean).exp()  # the Poisson probability of `found` attacker blocks
         total = Decimal(1)
         for found in range(z + 1):
             total -= term * (1 - ratio ** (z - found))
@@ -81,7 +81,7 @@ def poisson_thresholds(q: float, z: int) -> list[int]:
 
 
 def deficit_to_give_up(q: float) -> int:
-    """Return the deficit n at which the chance (q/p)**n of catching up is negligible."""
+    """Return the deficit n at which the chance (q / (1 - q))**n of catching up is negligible."""
     return 10**9 if q >= 0.5 else max(2, ceil(log(_GIVE_UP_CHANCE) / log(q / (1 - q))))
 
 
@@ -109,10 +109,10 @@ def _rows_for_point(settings: Settings, q: float, z: int) -> list[Row]:
     from raclette.lab.experiments.tree_race import overtakes
 
     trials, tree_trials, seed = settings.whole("trials"), settings.whole("engine_trials"), settings.seed
-    give_up, share, point = deficit_to_give_up(q), threshold(q), {"q": q, "z": z}
+    give_up, q_threshold, point = deficit_to_give_up(q), threshold(q), {"q": q, "z": z}
     seed_of_point = point_seed(seed, q, z)
     exact, estimate = rosenfeld(q, z), nakamoto(q, z)
-    won = int(double_spends(stream_key(seed_of_point, _STREAM_RACE), share, z, give_up, trials))
+    won = int(double_spends(stream_key(seed_of_point, _STREAM_RACE), q_threshold, z, give_up, trials))
     rows = [_row("race", point, won, trials, exact, seed, str(ROSENFELD))]
     tree_trials = min(tree_trials, _TREE_BLOCKS_MAX // race_length(q, z))
     if tree_trials:
@@ -120,7 +120,7 @@ def _rows_for_point(settings: Settings, q: float, z: int) -> list[Row]:
         rows.append(_row("race in the engine's tree", point, won, tree_trials, exact, seed, str(ROSENFELD)))
     rows += _whole_engine_rows(settings, q, z, exact)
     table = np.array(poisson_thresholds(q, z), dtype=np.uint64)
-    won = int(catch_ups(stream_key(seed_of_point, _STREAM_ESTIMATE), share, table, z, give_up, trials))
+    won = int(catch_ups(stream_key(seed_of_point, _STREAM_ESTIMATE), q_threshold, table, z, give_up, trials))
     rows.append(_row("Nakamoto's estimate", point, won, trials, estimate, seed, str(NAKAMOTO), printed=True))
     return rows
 
@@ -193,7 +193,7 @@ EXPERIMENT = Experiment(
     title="Double spending by a private branch",
     claim="The success rate falls exponentially with the confirmations, but slower than Nakamoto estimated.",
     papers=(NAKAMOTO, ROSENFELD),
-    parameters=(
+    parameters=(  # name, meaning, default, minimum, maximum; `quick` is the default of quick runs
         Parameter("q", "attacker's share of the hash power", (0.1, 0.2, 0.3, 0.4), 0.001, 0.49, quick=(0.1, 0.3)),
         Parameter("z", "confirmations awaited", (0, 1, 2, 3, 4, 5, 6, 8, 10), 0, 200, quick=(1, 5), whole=True),
         Parameter("trials", "simulated races", 1_000_000, 100, 100_000_000, quick=100_000, whole=True),

@@ -100,7 +100,7 @@ def mining_table(results: Sequence[tuple[Experiment, Result]]) -> str:
     lines = []
     for experiment, result in results:
         for row in result.rows if experiment.id in _MINING_EXPERIMENTS else ():
-            if row.origin == "printed":
+            if row.origin == "printed":  # the reference is a number from a paper's table or text
                 quantity, at, *_, tolerance, judged = _cells(row)
                 figures = f"{row.published:.4g} | {row.simulated:.5f} | {tolerance}"
                 lines.append(f"| {experiment.id} | {quantity} | {at} | {figures} | {judged} |\n")
@@ -120,7 +120,7 @@ def bft_table(results: Sequence[tuple[Experiment, Result]]) -> str:
 
 def _bft_table_line(name: str, rows: Sequence[Row]) -> str:
     """Return one table line for a quantity, with the distinct values of its rows in each cell."""
-    relation = rows[0].relation and f"{rows[0].relation} "
+    relation = rows[0].relation and f"{rows[0].relation} "  # "at least ", "at most " or ""
     columns = ([row.published or 0.0 for row in rows], [row.simulated for row in rows], [row.tolerance for row in rows])
     paper, simulated, tolerance = (", ".join(dict.fromkeys(map(_digits, column))) for column in columns)
     sizes = ", ".join(f"{row.parameters['n']:g}" for row in rows if "n" in row.parameters) or "all"
@@ -128,7 +128,7 @@ def _bft_table_line(name: str, rows: Sequence[Row]) -> str:
 
 
 def _digits(value: float) -> str:
-    """Format with four significant digits."""
+    """Format with four significant digits, writing 12345.6 as "12,350" rather than with an exponent."""
     return f"{float(f'{value:.4g}'):,.10g}"
 
 

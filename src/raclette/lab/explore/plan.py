@@ -65,7 +65,7 @@ class Plan(Schedule):
 
     @property
     def weight(self) -> int:
-        """The number of deviations, with faults counted twice."""
+        """The number of deviations, with those of the kinds `FAULTS` counted twice."""
         return sum(2 if deviation.fault in FAULTS else 1 for deviation in self.deviations)
 
     def name_of(self, place: int) -> str:
@@ -102,7 +102,7 @@ def make_plan(protocol: str, nodes: int, parameters: Mapping[str, Any], timed_mo
 def play(plan: Plan, sink: Sink | None = None) -> Outcome:
     """Replay a plan, and return its outcome with the first violation, if any. `sink` receives the log of events."""
     host = ReplicaHost(find_adapter(plan.protocol), plan.nodes, plan.parameters)
-    machine = Machine(host, exact=True)
+    machine = Machine(host, exact=True)  # never merge equivalent states
     moves, remaining, rounds = Moves(machine), sorted(plan.deviations, key=lambda deviation: deviation.round), 0
     breaches: tuple[Breach, ...] = ()
     try:
@@ -112,13 +112,15 @@ def play(plan: Plan, sink: Sink | None = None) -> Outcome:
                 deviation = remaining.pop(0)
                 host.sink = sink
                 if deviation.fault == "crash":  # log the events before the crash
-                    # The arguments are the replica's local state and its inbox; see `transitions.State`.
-                    machine.step(state[deviation.place], machine.nets[state[plan.nodes]][deviation.place])
+                    # A state lists each replica's local state, and then the index of the messages in flight.
+                    local_state = state[deviation.place]
+                    inboxes = machine.nets[state[plan.nodes]]
+                    machine.step(local_state, inboxes[deviation.place])
                 _log_deviation(host, deviation)
                 host.sink = None  # `make` tries out other moves, which must not be logged
                 state = moves.make(state, Move(deviation.fault, deviation.place, deviation.which))
             host.sink = sink
-            after = machine.calm(state)
+            after = machine.calm(state)  # one round without a deviation
             host.sink = None
             if after is None:  # all transactions are final
                 break

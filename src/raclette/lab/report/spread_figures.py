@@ -24,10 +24,11 @@ def propagation_figure(records: Sequence[RunRecord]) -> Figure | None:
     shares = [step / 10 for step in _PERMILLE_STEPS]
     # For each share of the nodes: the sorted times that the blocks took to reach it.
     columns = [sorted(quantile(delays, step) for delays in per_block) for step in _PERMILLE_STEPS]
-    unit, unit_ns = ("s", SECOND) if columns[-1][-1] >= SHOW_SECONDS_FROM_NS else ("ms", MILLISECOND)
+    longest_delay = columns[-1][-1]
+    unit, unit_ns = ("s", SECOND) if longest_delay >= SHOW_SECONDS_FROM_NS else ("ms", MILLISECOND)
     means = [sum(column) / len(column) / unit_ns for column in columns]
     low, high = ([quantile(column, permille) / unit_ns for column in columns] for permille in (100, 900))
-    layers: list[Layer] = [
+    layers: list[Layer] = [  # the same `series` gives them one colour
         Line("an average block", means, shares, steps=True, series=0),
         Line("10th percentile", low, shares, dotted=True, series=0),
         Line("90th percentile", high, shares, dashed=True, series=0),
@@ -56,6 +57,7 @@ def _complete_delays(record: RunRecord) -> list[list[int]]:
 
 
 def _honest_blocks(record: RunRecord) -> list[int]:
+    """Return the indexes of the blocks that no liar made, without genesis."""
     return [n for n, block in enumerate(record.blocks) if n and str(block.miner) not in record.liars]
 
 

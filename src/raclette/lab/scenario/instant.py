@@ -110,6 +110,7 @@ def check_instant(scenario: Scenario) -> None:
                 "does not apply at instant fidelity, where miners race without a network; accepted are "
                 f"{', '.join(ACCEPTED_KEYS)} and attacker{hint}",
             )
+    # A mining rule's own parameters are all accepted, but of those of `nakamoto` only `PARAMETERS`.
     accepted = [*(key for key in protocol.parameters.names() if key not in Parameters.model_fields), *PARAMETERS]
     for key in scenario.protocol.parameters:
         if key not in accepted:
@@ -123,7 +124,7 @@ def check_instant(scenario: Scenario) -> None:
     except ConfigError as error:
         path, _, message = str(error).removeprefix("config.").partition(": ")
         raise ScenarioError(path, message) from None
-    check_difficulty_parameters(scenario.protocol.parameters, "fixed")
+    check_difficulty_parameters(scenario.protocol.parameters, default_rule="fixed")
     for index, name in enumerate(scenario.checkers):
         if name not in CHECKERS:
             raise ScenarioError(
@@ -247,7 +248,7 @@ class Race:
             "reorganisations": {str(depth): count for depth, count in depths},
             "gamma": self.attacker.gamma / MILLION,
             "groups": {
-                "honest": self._group(honest, self._revenue_of(range(1, len(GROUPS)))),
+                "honest": self._group(honest, self._revenue_of(range(1, len(GROUPS)))),  # group 0 is the attacker
                 "attacker": {"lie": str(self.attacker.lie)} | attacker_results,
             },
             "published": published(self.attacker) if self.world.mining_rule is None else {},
@@ -299,14 +300,12 @@ def _common_prefix(race: Race) -> str:
     `CommonPrefix` in `protocols.nakamoto.lab.backbone` is the counterpart for whole nodes.
     """
     share_per_mille = -(-race.attacker.share * 1_000 // MILLION)  # rounded up
-    limit = (
-        max(PREFIX_MIN, safe_depth(share_per_mille))
-        if share_per_mille <= SHARE_MAX
-        else PREFIX_BEYOND
-        if race.beyond
-        else None
-    )
-    depth = max(race.world.reorganisations, default=0)
+    limit: int | None
+    if share_per_mille <= SHARE_MAX:
+        limit = max(PREFIX_MIN, safe_depth(share_per_mille))
+    else:
+        limit = PREFIX_BEYOND if race.beyond else None
+    depth = max(race.world.reorganisations, default=0)  # the keys are depths
     if limit is None or depth <= limit:
         return ""
     return f"reorganisation of {depth} blocks exceeds the limit of {limit}"

@@ -34,13 +34,13 @@ def parse(text: str, file: str) -> dict[str, Any]:
     try:
         return parse_toml(text)
     except TextError as error:
-        raise ScenarioError("", error.said, file, error.line) from None
+        raise ScenarioError("", error.said, file, error.line) from None  # `said` is the bare message
 
 
 def find_lines(text: str) -> dict[str, int]:
     """Map the path of each table and key to its line, from 1. Keys inside values are not found."""
     lines: dict[str, int] = {}
-    last_indices: dict[str, int] = {}
+    last_indices: dict[str, int] = {}  # for each list of tables, the index of its latest entry
     table = ""
     for number, line in enumerate(text.splitlines(), 1):
         header = _HEADER.fullmatch(line)
@@ -60,7 +60,7 @@ def find_lines(text: str) -> dict[str, int]:
 def line_of(lines: Mapping[str, int], path: str) -> int:
     """Return the line of `path` or of the nearest enclosing table, or 0."""
     while path:
-        for key in (path, f"{path}[0]"):
+        for key in (path, f"{path}[0]"):  # a list of tables begins at its first entry
             if key in lines:
                 return lines[key]
         path = path[: max(path.rfind("."), path.rfind("["), 0)]
@@ -132,7 +132,7 @@ def _has_path(tree: Any, parts: list[str | int]) -> bool:
 
 
 def _set_at_path(tree: dict[str, Any], parts: list[str | int], value: Any, path: str) -> None:
-    """Set the value, creating missing tables; list indices must exist."""
+    """Set the value, creating missing tables; list indices must exist. `path` serves only for error messages."""
     container: Any = tree
     for depth, part in enumerate(parts):
         is_last = depth == len(parts) - 1

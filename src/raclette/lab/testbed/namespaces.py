@@ -54,7 +54,7 @@ class Namespaces:
     """`deploy.links.Wires` on emulated network namespaces; created by `open_namespaces`."""
 
     name = "namespaces"
-    emulates = True
+    emulates = True  # these wires can delay, drop and block packets
 
     def __init__(self, nodes: int) -> None:
         if not 1 <= nodes <= NODES_MAX:
@@ -66,6 +66,7 @@ class Namespaces:
         self._emulator: asyncio.subprocess.Process | None = None
 
     def address(self, node: int) -> str:
+        """Return the node's IP address. Each value of the third byte serves 250 nodes."""
         return f"{self._subnet}.255.254" if node == CONTROL else f"{self._subnet}.{node // 250}.{node % 250 + 1}"
 
     def prefix(self, node: int) -> list[str]:

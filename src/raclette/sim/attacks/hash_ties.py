@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from raclette.protocols.mining import Rule, RuleError, decisions
 
 RANKS = 8
-# The ranks' boundaries are estimated from a sample of hashes. The first of them also play a round robin of ties.
+# The hashes from which the ranks' boundaries are estimated, and how many of them also play a round robin of ties.
 _SAMPLE_SIZE, _TOURNAMENT_SIZE = 1024, 64
 
 
@@ -52,7 +52,8 @@ class HashTies:
         scores = dict.fromkeys(sample[:_TOURNAMENT_SIZE], 0)
         for number, (one, other) in enumerate(combinations(scores, 2)):
             wins = self._wins(one, other)
-            # The winner must depend neither on the order of arrival nor on the branches' length.
+            # The winner must depend neither on the order of arrival nor on the branches' length, which is varied up to
+            # the longest that a rule may decide (`RACE_MAX`).
             if wins == self._wins(other, one, length=1 + number % decisions.RACE_MAX):
                 raise unsupported(rule)
             scores[one if wins else other] += 1

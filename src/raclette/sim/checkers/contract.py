@@ -67,11 +67,11 @@ class Subject:
         from the outdated copy that a `Move` left behind. That copy signs until it meets a vote of its successor
         (TERM-58).
         """
-        waived, moved, rebooted = (
+        told_to_sign, moved, old_copy_started = (
             {fault.node for fault in self.config.faults if isinstance(fault, kind)}
             for kind in (SignAgain, Move, OldMachine)
         )
-        return self.config.wiped | waived | (moved & rebooted)
+        return self.config.wiped | told_to_sign | (moved & old_copy_started)
 
 
 class RunChecker(Protocol):

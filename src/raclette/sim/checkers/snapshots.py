@@ -61,6 +61,7 @@ class Snapshots(Base):
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
+        # `installed` is the run's live table of the nodes that began at a snapshot.
         self._subject, self._installed = subject, subject.upkeep.installed
         self._random = Random(subject.config.seed, _STREAM)
         self._tested_situations: set[str] = set()  # the situations of `observe` that have had their trial
@@ -70,9 +71,9 @@ class Snapshots(Base):
             top, base = last_certified(node).number, cast(Terms, node.view.terms()).current.base.number
             situations = {"border": top == base, "below head": top < node.chain.head.number}
             situations["joined"] = host.index in self._installed
-            new = {name for name, holds in situations.items() if holds} - self._tested_situations
-            if new and top >= _lowest_top(node):
-                self._tested_situations |= new
+            untested = {name for name, holds in situations.items() if holds} - self._tested_situations
+            if untested and top >= _lowest_top(node):
+                self._tested_situations |= untested
                 self._run_trial(world, host, node)
 
     def finish(self, world: World) -> None:
@@ -98,6 +99,7 @@ def _lowest_top(node: Node) -> int:
 
 
 def _is_plain_account(key: bytes, value: bytes) -> bool:
+    """Return whether a row of the state is an account without storage."""
     return len(key) == ADDRESS_BYTES and is_account(value) and root_in(value) == EMPTY_ROOT
 
 
@@ -107,7 +109,7 @@ class _Trial:
     def __init__(self, node: Node, subject: Subject, verifier: Verifier, random: Random) -> None:
         self._node, self._subject, self._verifier, self._random = node, subject, verifier, random
         archive = subject.archive
-        self._retention = node.config.limits.retention
+        self._retention = node.config.limits.retention  # how many headers, blocks and bytes a snapshot has
         # The blocks from genesis to the top, indexed by height.
         self._branch = list(archive.branch(archive.blocks[last_certified(node).hash].header))[::-1]
         self._top = top = self._branch[-1].header
@@ -128,6 +130,7 @@ class _Trial:
     def problems(self) -> Iterator[str]:
         """Yield what is wrong. The first one may be the cause of the others."""
         yield from self._check_rows()
+        # A limit of exactly the snapshot's size must suffice, and one byte less must not.
         size = sum(len(key) + len(value) + ROW_OVERHEAD for _, key, value in self._true_offer)
         snapshot = self._verify(self._true_offer, self._newcomer, size)
         if isinstance(snapshot, PeerFault):
@@ -139,7 +142,7 @@ class _Trial:
         result = self._verify(self._true_offer.put(Table.STATE, code_key(keccak256(b"\xfe")), b"\xfe"), self._newcomer)
         if isinstance(result, PeerFault) or result.state != snapshot.state:
             yield "code that no account has is not dropped from a snapshot"
-        for key in [key for key, value in snapshot.state.items() if _is_plain_account(key, value)][:1]:
+        for key in [key for key, value in snapshot.state.items() if _is_plain_account(key, value)][:1]:  # one, if any
             marked = self._true_offer.put(Table.STATE, key, with_root(snapshot.state[key], HAS_STORAGE))
             if isinstance(result := self._verify(marked, self._newcomer), PeerFault) or result.state != snapshot.state:
                 yield "a placeholder of storage without slots is not dropped from a snapshot"
@@ -176,11 +179,13 @@ class _Trial:
     def _full_blocks(self) -> Sequence[Block]:
         """Return the blocks whose bodies the snapshot must have, newest first."""
         blocks, size = list[Block](), 0
+        # `chain.first` is the lowest block whose body the node has not pruned.
         newest_first = self._branch[max(self._first_height, self._node.chain.first) :][::-1]
         for block in newest_first[: self._retention.snapshot_blocks]:
             blocks.append(block)
             receipts = self._node.chain.receipts(block.hash) or ()
             size += len(block.encoded_body) + len(rlp.encode([receipt.encode() for receipt in receipts]))
+            # A snapshot's receipts lack their internal transfers (`moves`), so it ends at a block that has any.
             if size >= self._retention.snapshot_bytes or any(receipt.moves for receipt in receipts):
                 break
         return blocks
@@ -188,24 +193,27 @@ class _Trial:
     def _history_cases(self) -> Iterator[tuple[str, Offer, Known, bool]]:
         """Yield (description, offer, receiver's knowledge, whether it must accept) for receivers with a history."""
         # `Known` has the receiver's terms, its last final block, and the resets that it has yet to apply.
-        true_offer, new, top, terms = self._true_offer, self._newcomer, self._top, self._terms
-        parent, record = self._branch[-2].header, terms.current.successor()
+        true_offer, newcomer, top, terms = self._true_offer, self._newcomer, self._top, self._terms
+        # `successor` describes a next term, by default with the same validators.
+        parent, next_record = self._branch[-2].header, terms.current.successor()
         parent_terms = Terms(tuple(term for term in terms.all if term.base.number <= parent.number))
-        pending_resets = [reset for reset in new.resets if reset not in parent_terms.borders]
+        pending_resets = [reset for reset in newcomer.resets if reset not in parent_terms.borders]
         yield "that lacks one block", true_offer, Known(parent_terms, parent, pending_resets), True
         yield "that has its block", true_offer, Known(terms, top), False
         if parent.number:
-            forked = Known(parent_terms, other_block(parent), pending_resets)
+            forked = Known(parent_terms, other_block(parent), pending_resets)  # a sibling of the true parent
             yield "with another final block", true_offer, forked, False
         seats = {bytes(32): 1}  # a made-up validator set
         foreign_border = Border(parent, parent_terms.current.successor(seats))
         foreign_terms = parent_terms.extended(foreign_border)
         yield "that has seen another term", true_offer, Known(foreign_terms, parent, pending_resets), False
-        yield "with an earlier reset", true_offer, new._replace(resets=[*new.resets, foreign_border]), False
-        yield "with a reset at its block", true_offer, new._replace(resets=[*new.resets, Border(top, record)]), True
+        yield "with an earlier reset", true_offer, newcomer._replace(resets=[*newcomer.resets, foreign_border]), False
+        with_reset_at_top = newcomer._replace(resets=[*newcomer.resets, Border(top, next_record)])
+        yield "with a reset at its block", true_offer, with_reset_at_top, True
+        # The offer and the receiver agree on a reset, but its block is not on the snapshot's branch.
         for header in (other_block(top), replace(top, number=top.number + 1)):
-            reset = Border(header, record)
-            known = new._replace(resets=[*new.resets, reset])
+            reset = Border(header, next_record)
+            known = newcomer._replace(resets=[*newcomer.resets, reset])
             yield f"with a reset on another block {header.number}", true_offer.with_border(reset), known, False
 
     def _trust_cases(self) -> Iterator[tuple[str, Offer, Known, bool]]:
@@ -216,7 +224,7 @@ class _Trial:
         top, bases = self._top.number, [term.base.number for term in self._terms.all]
         for number in sorted({1, self._first_height, bases[-1], bases[-1] + 1, top, top + 1} - {0}):
             header = self._branch[min(number, top)].header
-            base = max(base for base in bases if base < number)
+            base = max(base for base in bases if base < number)  # the base of that block's term
             must_accept = number in bases or (base >= self._first_height - 1 and number <= top)
             known = self._newcomer._replace(trusted=TrustedBlock(number, header.hash))
             yield f"that trusts block {number}", self._true_offer, known, must_accept
@@ -232,9 +240,10 @@ class _Trial:
         known = read_known(old, config.genesis, self._branch[0], (), TrustedBlock(1, self._branch[1].hash))
         if known.trusted is None:
             yield "a node without blocks would take a snapshot without regard to its trusted block"
+        # The added row stands for an entry of the former block tree.
         rows_to_drop = [*_ROWS_TO_DROP, (Table.META, TREE_PREFIX + bytes(40), b"former")]
         old.write(Batch(*_ROWS_TO_KEEP, *rows_to_drop))
-        with suppress(StoreRefused):
+        with suppress(StoreRefused):  # the installation must raise, which skips the `yield`
             install_snapshot(old, MemoryStore(), snapshot, known._replace(final=self._top))
             yield "a snapshot replaces a database that has changed since its verification"
         install_snapshot(old, new, snapshot, known)
@@ -246,6 +255,7 @@ class _Trial:
         for key, certificate in self._true_offer[Table.CERTIFICATES].items():
             if new.get(Table.CERTIFICATES, key) != certificate:
                 yield "the installed database lacks a certificate of the snapshot"
+        # Delete the marker rows, which hold no valid data, before a node opens the database.
         new.write(Batch(*((table, key, None) for table, key, _ in _ROWS_TO_KEEP)))
         node = Node(config, new)
         installed = Installed(self._top.number, self._full_blocks()[-1].number, self._first_height)
@@ -254,6 +264,7 @@ class _Trial:
         # The heights of the head, the last final block, the stored state, the first body and the first header.
         if audit.marks[:5] != (top, top, top, installed.first, installed.header):
             yield f"after a snapshot with {installed}, the database has {audit.marks}"
+        # The weight of a certified chain is its height.
         if cast(Terms, node.view.terms()).borders != self._terms.borders or node.sync.weight != top:
             yield f"a node that starts at the snapshot after block {top} has other terms or another weight"
         yield from (f"after a snapshot, {problem}" for problem in audit.problems_of_copy(self._verifier))

@@ -9,6 +9,9 @@ trace equals that of `delivery.ReferenceDelivery`.
 A place without a row is *closed* if its votes can affect no node, or *slow* if the plain Python tallies count them. It
 becomes slow in rare cases: its votes conflict, a crash reopens it, or the rows run out. Relayed votes (`is_word`) are
 queued hop by hop. A vote marked `alone` counts in its row, but is delivered singly.
+
+An engine receives released votes together, in one `Gathered` event. `content` is the hash of a message, or the sum for
+several, for the run's trace. `number` is a copy's frame number, which breaks ties between arrivals from one sender.
 """
 
 from collections.abc import Hashable, Mapping, Sequence
@@ -44,7 +47,7 @@ from raclette.sim.kernel import NODES_MAX, Kind, place
 
 IntArray = npt.NDArray[Any]
 
-# Sets of receivers kept as arrays: one for each node's broadcasts and one for its neighbours, and some to spare.
+# The most entries of `_receiver_arrays`: one for each node's broadcasts, one for its neighbours, and some to spare.
 PACKED_MAX = 4_096
 _NODE_MASK = NODES_MAX - 1
 _NODE_BITS = _NODE_MASK.bit_length()
@@ -71,6 +74,8 @@ class FastDelivery(Delivery):
     ) -> None:
         super().__init__(world, link_model, policies, default, neighbours)
         self._links = link_model
+        # Each `launch` overwrites `fates`, which has for each receiver the arrival time (not positive if lost), that of
+        # a duplicate (0 if none), and the frame number. These are live views of the first two.
         self._arrivals, self._duplicates = link_model.fates[FATE_ARRIVAL].data, link_model.fates[FATE_DUPLICATE].data
         # Receivers as arrays, by the `id` of their tuple. The tuple is kept too, so that its `id` cannot be reused.
         self._receiver_arrays: dict[int, tuple[tuple[int, ...], IntArray]] = {}
@@ -79,7 +84,7 @@ class FastDelivery(Delivery):
         # Places whose votes are counted in Python (`Tally`), and places that are closed everywhere, each with a ballot.
         self._slow_places: dict[Hashable, VoteInfo] = {}
         self._closed_places: dict[Hashable, VoteInfo] = {}
-        self._never_restarting = {down.node for down in world.plan.down if down.end >= NEVER}
+        self._never_restarting = {down.node for down in world.plan.down if down.end >= NEVER}  # `plan.down`: crashes
 
     # --- sending --------------------------------------------------------------------------------------------------
 
@@ -101,10 +106,11 @@ class FastDelivery(Delivery):
         if row is not None:
             if row.ballot.statement == ballot.statement:
                 return row
-            self._move_to_tallies(row)
+            self._move_to_tallies(row)  # two votes of this place conflict
             return None
         if ballot.place in self._slow_places or ballot.place in self._closed_places:
             return None
+        # Close unneeded rows when the open ones have doubled since the last collection, or no row is free.
         if len(rows.by_place) >= rows.collect_at or not rows.free:
             self._collect_rows(rows)
             rows.collect_at = max(COLLECT_AT_MIN, 2 * len(rows.by_place))
@@ -114,6 +120,7 @@ class FastDelivery(Delivery):
         """Compute, trace and count the arrivals; then insert them into `row`, or else queue an event for each."""
         world = self._world
         receiver_array = self._as_array(receivers)
+        # `lost`, `blocked` and `down` count the copies lost to noise, blocked links and crashed nodes.
         count, arriving, lost, blocked, down, last_arrival, duplicates = self._links.launch(
             world.now, sender, receiver_array, envelope.size
         )
@@ -132,7 +139,7 @@ class FastDelivery(Delivery):
             self.last_arrival = last_arrival
         if row is None:
             ballot = envelope.ballot
-            # The remaining case is a vote of a closed place, which needs no event.
+            # Only a plain vote of a closed place needs no event.
             if ballot is None or ballot.alone or envelope.is_word or ballot.place in self._slow_places:
                 self._queue_all(envelope, sender, receivers)
             return
@@ -180,6 +187,8 @@ class FastDelivery(Delivery):
         is_alone = envelope.ballot is not None and envelope.ballot.alone
         tag, own_order = sender | ALONE if is_alone else sender, self._current_order(sender)
         final_height, fates = world.nodes[sender].chain.finalized.number, self._links.fates
+        # The results: the threshold that the sender's own vote reaches (0: none), the number of surplus copies, and the
+        # row's next wake.
         reached, repeats, time, node, order = insert_broadcast(
             table,
             row.index,
@@ -221,6 +230,7 @@ class FastDelivery(Delivery):
         """Replace the row's wake. The old one stays in the event queue, and `_on_wake` ignores it."""
         if wake != row.wake and wake != NO_WAKE:
             time, node, order = wake
+            # A wake sorts with the arrival of the vote that reaches the threshold; see `_current_order`.
             sort_key = _ARRIVAL | node << _NODE_BITS | order >> SENDER_SHIFT
             self._world.schedule(time, sort_key, order & _NUMBER_MASK, WAKE_STEP, self._on_wake, (row, wake))
         row.wake = wake
@@ -232,6 +242,7 @@ class FastDelivery(Delivery):
         _, node_index, _ = wake
         rows, node = self._rows, self._world.nodes[node_index]
         final_height = node.chain.finalized.number
+        # `taken` counts the released votes, and the last three results are the row's next wake.
         taken, content, time, next_node, order = wake_up(
             rows.table, row.index, node.index, final_height, row.thresholds
         )
@@ -245,6 +256,7 @@ class FastDelivery(Delivery):
         A vote's *order* breaks ties in time: sender << SENDER_SHIFT | frame number.
         """
         _, sort_key, number = self._world.current_key
+        # If the current event is an arrival at `node`, the difference of the keys is its sender.
         sender = sort_key - (_ARRIVAL | node << _NODE_BITS)
         if not 0 <= sender <= _NODE_MASK:
             # The current event comes before or after all arrivals at this node.
@@ -309,6 +321,7 @@ class FastDelivery(Delivery):
     # --- votes that wait ------------------------------------------------------------------------------------------
 
     def flush(self, node: int) -> VoteBatch | None:
+        """Release all votes that are held for the node, in the order of their arrival."""
         final_height = self._world.nodes[node].chain.finalized.number
         waiting = self._tallies[node].flush(final_height)
         for row in self._rows.by_place.values():
@@ -320,6 +333,7 @@ class FastDelivery(Delivery):
         return self._make_batch(waiting) if waiting else None
 
     def _take_held(self, row: Row, node: int) -> list[HeldVote]:
+        """Return the row's votes that have arrived at `node` and are held, and mark them as delivered."""
         rows = self._rows
         count = rows.count_arrived(row, node, self._world.now, self._current_order(node))
         held = self._held_votes(row, node, count)
@@ -332,7 +346,7 @@ class FastDelivery(Delivery):
         held = []
         for position in range(int(rows.table.handed[index, node]), count):
             author = int(rows.table.votes[index, node, position, VOTE_TAG])
-            if author < ALONE:
+            if author < ALONE:  # a tag with a flag marks a vote that is never held
                 number = int(rows.table.votes[index, node, position, VOTE_ORDER]) & _NUMBER_MASK
                 held.append(
                     HeldVote(
@@ -351,7 +365,7 @@ class FastDelivery(Delivery):
             self._slow_places[vote_place] = ballot
             for other, tally in enumerate(self._tallies):
                 if other != node:
-                    tally.resume(ballot, authors=(), waiting=(), spent=True)
+                    tally.resume(ballot, authors=(), waiting=(), spent=True)  # spent: past all thresholds
         self._closed_places.clear()
 
     # --- closing rows ---------------------------------------------------------------------------------------------
@@ -369,6 +383,7 @@ class FastDelivery(Delivery):
             if row.last_arrival < world.now and rows.is_closed_everywhere(row, lowest_final, listeners):
                 self._closed_places[row.ballot.place] = row.ballot
                 rows.close(row)
+        # Forget a place once all listeners have finalised the height that makes its votes irrelevant.
         for places in (self._closed_places, self._slow_places):
             for vote_place in [
                 vote_place for vote_place, ballot in places.items() if ballot.useless_from <= lowest_final

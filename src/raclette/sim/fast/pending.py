@@ -142,9 +142,9 @@ def first_timer(miners: MinerArrays) -> Number:
 
 def _end(miners: MinerArrays, node: Number, began: Number, length: Number) -> Number:
     """Return the end of a search of `length` (in units of 2**-48 of the node's mean)."""
-    mean = miners.nodes[
-        MEAN_SEARCH, node
-    ]  # if negative, in units of 2**LONG_SEARCH_BITS ns (`hash_rates.packed_search`)
+    # The mean is in ns or, if negative, in units of 2**LONG_SEARCH_BITS ns (`hash_rates.packed_search`).
+    # `product3(a, b, c, shift)` is a * b * c >> shift without overflow.
+    mean = miners.nodes[MEAN_SEARCH, node]
     if mean < 0:
         return min(began + 1 + product3(-mean, length, 1, FRACTION - LONG_SEARCH_BITS), NEVER)
     return min(began + 1 + product3(mean, length, 1, FRACTION), NEVER)
@@ -152,6 +152,7 @@ def _end(miners: MinerArrays, node: Number, began: Number, length: Number) -> Nu
 
 def _compute_exact_end(net: RelayArrays, miners: MinerArrays, node: Number) -> Number:
     """Compute the exact end of a search of which only a bound was known."""
+    # The draw depends only on its arguments, so it is the one that `start_search` used for the bound.
     uniform = search_uniform(miners.seed[0], node, miners.nodes[SEARCHES_DRAWN, node])
     end = _end(miners, node, miners.nodes[SEARCH_START, node], unit_exponential(uniform, net.tables))
     miners.nodes[SEARCH_END, node] = end
@@ -177,6 +178,7 @@ def stop_search(net: RelayArrays, miners: MinerArrays, node: Number) -> None:
     miners.nodes[SEARCH_START, node] = END_IS_EXACT
     if miners.meta[FIRST_NODE] == node:
         first = _earliest_searcher(miners)
+        # Make bounds exact until the earliest end is an exact one.
         while miners.nodes[SEARCH_START, first] != END_IS_EXACT:
             _compute_exact_end(net, miners, first)
             first = _earliest_searcher(miners)
@@ -190,7 +192,7 @@ def start_search(net: RelayArrays, miners: MinerArrays, time: Number, node: Numb
     miners.nodes[SEARCHES_DRAWN, node] += 1
     uniform = search_uniform(miners.seed[0], node, miners.nodes[SEARCHES_DRAWN, node])
     miners.nodes[SEARCH_START, node] = time
-    miners.nodes[SEARCH_END, node] = _end(miners, node, time, unit_exponential_least(uniform))
+    miners.nodes[SEARCH_END, node] = _end(miners, node, time, unit_exponential_least(uniform))  # a lower bound
     if miners.nodes[SEARCH_END, node] > miners.meta[FIRST_END]:
         return
     end = _compute_exact_end(net, miners, node)
@@ -219,10 +221,13 @@ def _trace_fired(miners: MinerArrays, time: Number, code: Number) -> None:
 
 
 def end_of_run(net: RelayArrays, miners: MinerArrays) -> Number:
-    """Return the time after which no timer fires, or NEVER while blocks are mined or relayed (`sim.relay.Relay`)."""
+    """Return the time after which no timer fires, or NEVER while blocks are mined or relayed (`sim.relay.Relay`).
+
+    A run goes on for `LOOKAHEAD_MAX_NS` after its last delivery, so that all kernels stop at the same event.
+    """
     if miners.meta[BLOCKS_MINED] < miners.meta[BLOCKS_WANTED]:
         return NEVER
-    if net.meta[INCOMPLETE] == 0:
+    if net.meta[INCOMPLETE] == 0:  # every block has reached every node
         return miners.meta[LAST_BLOCK_AT] + LOOKAHEAD_MAX_NS
     return NEVER if net.meta[HEAP_SIZE] > 0 else net.meta[NOW] + LOOKAHEAD_MAX_NS
 
@@ -241,7 +246,7 @@ def peek_next_event(net: RelayArrays, miners: MinerArrays) -> tuple[Number, Numb
     kind = TIMER_DUE
     if miners.meta[BLOCKS_MINED] < miners.meta[BLOCKS_WANTED] and miners.meta[FIRST_END] < due:
         kind, due = SEARCH_ENDS, miners.meta[FIRST_END]
-    is_over = due > end_of_run(net, miners)
+    is_over = due > end_of_run(net, miners)  # this ends the timers, but messages in flight are still handled
     if net.meta[HEAP_SIZE] > 0 and (is_over or net.heap[0, WHEN] <= due):
         return MESSAGE, timer, due
     if is_over or due == NEVER:
@@ -253,7 +258,7 @@ def handle_message(net: RelayArrays, miners: MinerArrays) -> Number:
     """Handle the first message; return True if it delivered a block, which is then in `RelayArrays.out[0]`."""
     time, code = net.heap[0, WHEN], net.heap[0, PAYLOAD]
     net.meta[HEAP_SIZE] = drop_first(net.heap, net.meta[HEAP_SIZE])
-    step(net, time, code)
+    step(net, time, code)  # the relay processes the message
     if net.meta[OUT_COUNT] == 0:
         return False
     net.meta[OUT_COUNT] = 0
@@ -263,7 +268,7 @@ def handle_message(net: RelayArrays, miners: MinerArrays) -> Number:
 
 def room_needed(net: RelayArrays, miners: MinerArrays) -> Number:
     """Return what `make_room` must do before the next event. Here FINISHED means that nothing is needed."""
-    # A restored link can add two announcements for each block.
+    # A restored link can add two announcements for each block (`SLOT_COUNT` counts the blocks).
     if net.meta[HEAP_SIZE] + net.const[HEAP_RESERVE] + 2 * net.meta[SLOT_COUNT] > len(net.heap):
         return HEAP_FULL
     if net.meta[TRACED] == TRACE_ROWS or miners.meta[TRACE_USED] == TRACE_ROWS:
@@ -281,12 +286,12 @@ class FiredDigest:
         self._hash = blake2b(digest_size=32)
 
     def flush_trace(self, miners: MinerArrays) -> None:
-        """Add the events in `m.trace` to the hash, and empty the trace."""
+        """Add the events in `miners.trace` to the hash, and empty the trace."""
         self._hash.update(miners.trace[: miners.meta[TRACE_USED]].astype("<i8", copy=False).data)
         miners.meta[TRACE_USED] = 0
 
     def hexdigest(self) -> str:
-        """Return the hex digest of the folded events."""
+        """Return the hex digest of the events flushed so far."""
         return self._hash.hexdigest()
 
 

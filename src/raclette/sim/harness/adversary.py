@@ -51,9 +51,9 @@ class BareReplica:
     engine: Any
     chain: Any
     node_id: bytes
-    world: Any
+    world: Any  # the simulated network, which has the signature scheme
     number: int = 0  # the node's index; for an inner engine's number, see `CommitteeAdversary.me`
-    clock: int = 0
+    clock: int = 0  # the replica's local time, in ns
 
 
 class Position(NamedTuple):
@@ -190,6 +190,7 @@ class Adversary(Generic[C]):
             case "repeat":
                 return [message] * 3
             case "relabel":
+                # The first blocks' hashes serve as values that a mutant may exchange for each other.
                 hashes = [header.hash for height in range(3) if (header := replica.chain.canonical(height)) is not None]
                 signatures = replica.world.signatures
                 variants = signed_mutants(replica.engine, signatures, replica.node_id, message, hashes, replica.chain)
@@ -253,6 +254,7 @@ class Adversary(Generic[C]):
         if self.is_proposal(message):
             block = self.rival_block(message.header, rivals)
             return None if block is None else self.with_block(message, block)
+        # A vote switches to the rivals of its blocks. A message that names no block gets other certificates.
         hashes = {name: rival_hash(rivals, getattr(message, name)) for name in self.hash_fields(message)}
         return self.changed(message, **hashes) if hashes else self.with_other_proof(message)
 
@@ -271,12 +273,14 @@ class Adversary(Generic[C]):
     # --- additional messages ------------------------------------------------------------------------------------------
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
-        """Return the unsolicited messages that the lie `name` sends on receiving `message`."""
+        """Return the unsolicited messages that the retort `name` sends on receiving `message`."""
         return []
 
     def forgeries(self, *, refused: bool) -> Sequence[str]:
         """Return the names that `forge` takes now, of messages that a gate refuses or of those that it accepts."""
-        return () if not self.has_vote else self.REFUSED if refused else self.ACCEPTED
+        if not self.has_vote:
+            return ()
+        return self.REFUSED if refused else self.ACCEPTED
 
     def forge(self, name: str) -> Message | None:
         """Make the forgery `name`; None if the material for it has not been received yet."""
@@ -328,13 +332,13 @@ class CommitteeAdversary(Adversary[N]):
         A repeated signer cannot be forged, since signers are a bit field on the wire.
         """
         committee = self.core.committee
-        signers = self.smallest_quorum()
+        signers = self.smallest_quorum()  # any other name keeps this quorum, whose signatures are false
         if name == "own-signature-alone":
             signers = [self.me]
         elif name == "too-few-signers":
             signers.pop()
         elif name == "foreign-signer":
-            signers[-1] = committee.size + self.random.below(3)
+            signers[-1] = committee.size + self.random.below(3)  # a number outside the committee
         return tuple((number, signature) for number in signers)
 
 
@@ -384,7 +388,7 @@ def rival_block(
     )
     try:
         block = chain.build(parent, draft)
-        chain.check(block)
+        chain.check(block)  # also stores the block in the chain's tree
     except (Misuse, PeerFault):
         return None  # a branch that is no longer kept
     if block.hash == header.hash or not (block.transactions or empty):

@@ -31,7 +31,7 @@ class Bodies(Liar):
     """
 
     def __init__(self, inner: HostedNode, random: Random, percent: int) -> None:
-        super().__init__(inner)
+        super().__init__(inner)  # the honest node whose output is altered
         self._random = random
         self._percent = percent
         random_subset = random.sample(WAYS, random.between(1, len(WAYS)))
@@ -54,7 +54,7 @@ class Bodies(Liar):
         if name == "bodies":
             self._alter_bodies(content)
         elif name == "block_transactions":
-            self._alter_list(content.raw)
+            self._alter_list(content.raw)  # the encoded transactions
         elif content.HasField("body"):  # a compact block, which lists short transaction ids
             ids = content.body.short_ids
             items = [ids[offset : offset + SHORT_ID_BYTES] for offset in range(0, len(ids), SHORT_ID_BYTES)]

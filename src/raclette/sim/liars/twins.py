@@ -66,7 +66,7 @@ class Twins:
         twin = transaction.hash[0] & 1
         try:
             return tuple(self._filter_effects(twin, self.twins[twin].submit(now, transaction)))
-        except Refused:
+        except Refused:  # the twins' mempools differ, so the other one may accept it
             return tuple(self._filter_effects(1 - twin, self.twins[1 - twin].submit(now, transaction)))
 
     def _filter_effects(self, twin: int, effects: tuple[HostEffect, ...]) -> list[HostEffect]:

@@ -3,6 +3,8 @@
 In `catching-up`, one node falls behind many times. Each absence with the sync after it is a *return*, in which a peer
 sends a faulty response. Consecutive returns, also across runs, step through `TABLE`. After the first pass through the
 table, half of the returns get a second fault. The kind of absence rotates independently.
+The node that falls behind is the *late* node, and the load is made of *bursts* of transactions.
+
 A *meeting* is a much cheaper test of the sync state machine alone, against scripted peers.
 """
 
@@ -19,7 +21,7 @@ from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
 from raclette.sim.harness.adapter import find_adapter
 
-_STREAM = 115
+_STREAM = 115  # selects this module's sequence of random numbers
 # Returns in one run.
 RETURNS = 16
 # Meetings in one run: four for each entry of `meetings.draw.THEMES`.
@@ -59,19 +61,19 @@ def draw_meetings(protocol: str, seed: int) -> LateSchedule:
 
 
 def draw_late(protocol: str, seed: int) -> LateSchedule:
-    """Draw the schedule of this seed."""
+    """Draw the `catching-up` schedule of this seed."""
     random = Random(seed, _STREAM)
     run_number = turn_of("catching-up", seed)  # the serial number of this run within the tactic
     # The late node is a validator in only one run of four: a validator also catches up through consensus messages,
     # which hides bugs of sync. The other nodes must be a quorum without it.
-    votes = run_number % 4 == 3 and find_protocol(protocol).fewest_nodes <= NODES
+    is_validator = run_number % 4 == 3 and find_protocol(protocol).fewest_nodes <= NODES
     # A validator must keep its stored votes, so it is only stopped (DOWN) or partitioned (ALONE), and keeps its disk.
-    absences = (DOWN, ALONE) if votes else ABSENCES
-    partition = _draw_partition(random, protocol) if votes else ()
+    absences = (DOWN, ALONE) if is_validator else ABSENCES
+    partition = _draw_partition(random, protocol) if is_validator else ()
     # One return has no faulty response but growing link delays (`slow`, in ms), which start within a request's
     # deadline. A validator skips it, since the retransmissions to it take long and do not test sync.
     slow_return = Return(DOWN, missed=random.between(1, 4), live=3, slow=random.between(1_000, 4_000))
-    slow = () if votes else (slow_return,)
+    slow = () if is_validator else (slow_return,)
     # Omit the ledger `data`: a corrupted entry is a valid entry of another author there, so it cannot be detected.
     ledgers = [name for name in weighted_ledgers(seed) if traits_of(name).model != "entries"]
     ledger = random.choice(ledgers or [DEFAULT_LEDGER])
@@ -80,7 +82,8 @@ def draw_late(protocol: str, seed: int) -> LateSchedule:
         seed=seed,
         grown=0 if partition else LateSchedule.grown,  # bursts before the first return
         ledger=ledger,
-        votes=votes,
+        votes=is_validator,
+        # `plain` leaves most parameters at their defaults.
         parameters=find_adapter(protocol).draw_node_parameters(random, plain=random.chance(1, 2)),
         returns=(
             *partition,
@@ -109,14 +112,15 @@ def _draw_return(random: Random, number: int, absences: Sequence[str]) -> Return
     # Shift the absences by one in each pass through the table, so that a fault is combined with different ones.
     absence = absences[(number + number // len(TABLE)) % len(absences)]
     keeps_disk = absence in (DOWN, ALONE)
+    affects_sync_response = fault.answer in _SYNC_RESPONSES  # `answer` is the kind of the faulty frame
     return Return(
         absence,
         # A node that keeps its disk must miss bursts to have anything to sync. The fault OLDER replays an earlier
         # answer, which differs from the true one only if blocks were made since.
-        missed=2 if keeps_disk and fault.answer in _SYNC_RESPONSES else int(keeps_disk or fault.way == OLDER),
+        missed=2 if keeps_disk and affects_sync_response else int(keeps_disk or fault.way == OLDER),
         # `live` bursts arrive during sync. The penalty for a false answer is checked only without them, so a return
         # with false headers or bodies gets such a burst only if its fault is lasting.
-        live=int(fault.answer in _KINDS_NEEDING_LOAD or (fault.lasting and fault.answer in _SYNC_RESPONSES)),
+        live=int(fault.answer in _KINDS_NEEDING_LOAD or (fault.lasting and affects_sync_response)),
         # A `deaf` node gets no gossiped transactions, and so must request those of a block.
         deaf=any(fault.answer == "block_transactions" for fault in faults),
         wrongs=faults,

@@ -69,6 +69,7 @@ class HiddenBase:
         delay_ms = self._random.choice((0, 20, 100))
         # Messages of other kinds may have pushed the hidden one out.
         base = [item for item in self._hidden if item.kind == message.kind][-1:]
+        # Without receivers the key is -1, which matches no place.
         return {self._chosen_receiver: tuple(PlannedMessage(item, delay_ms) for item in (*base, message))}
 
 

@@ -30,7 +30,7 @@ def block_hash_of(word: Word) -> bytes:
         return word.header.hash
     names = hash_field_names(type(word))
     block_hash: bytes = getattr(word, names[0]) if names else b""
-    return block_hash if any(block_hash) else b""
+    return block_hash if any(block_hash) else b""  # the zero hash means no block
 
 
 class Knowledge:
@@ -67,7 +67,7 @@ class Knowledge:
             self.count_signature(word)
 
     def add_block(self, proposal: BlockWord) -> None:
-        """Learn the block of a proposal."""
+        """Learn the block of a proposal, and add it to the replica's chain, if it is valid."""
         if proposal.block is not None and import_block(self._chain, proposal.block):
             header = proposal.header
             self._add(self.blocks, f"block {proposal.round - self.rounds_before}", header.hash, header)

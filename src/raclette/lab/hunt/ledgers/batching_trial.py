@@ -58,11 +58,14 @@ class BatchingTrial:
 
     def __init__(self, random: Random, require: Require) -> None:
         self._random, self._require = random, require
+        # A parent with `many` transactions lets its child be delayed; `enough` pending ones end the delay.
         self._limits = BatchingLimits(many=random.between(1, 3), enough=random.between(3, 6))
         max_delay_ns = random.choice((3, 5, 7, 10, 15)) * MILLISECOND
         self._node = _FakeNode()
         node: Any = self._node
-        self._policy = BlockBatching(node, node, node, node.wake_engine, self._limits)
+        self._policy = BlockBatching(
+            mempool=node, out=node, links=node, notify_engine=node.wake_engine, limits=self._limits
+        )
         self._policy.enable(max_delay_ns)
         self._bounds = WaitBounds(max_delay_ns, self._limits.many)
 
@@ -104,4 +107,4 @@ class BatchingTrial:
         node.now += duration_ns
         if node.timer_due is not None and node.timer_due <= node.now:
             node.now, node.timer_due = node.timer_due, None
-            self._policy.fired("look")
+            self._policy.fired("look")  # the name of the policy's polling timer

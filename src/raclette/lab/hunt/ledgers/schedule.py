@@ -133,26 +133,27 @@ def _with_one_field_reset(instance: Any) -> Iterator[Any]:
 
 def draw_case(ledger: str, seed: int, variant: str = "") -> LedgerCase:
     """Draw a case, running the model so that each order suits the state that it meets."""
-    # A ledger's position in this list selects its random stream.
+    # A ledger's position in this list selects its random stream. Ledgers with a `hunt_weight` of 0 come last.
     ledger_names = sorted(MODELS, key=lambda name: (not traits_of(name).hunt_weight, name))
     random = Random(seed, _STREAM + ledger_names.index(ledger))
     model_type = variant_models(ledger)[variant] if variant else MODELS[ledger]
     setting = model_type.draw_setting(random)
     model = model_type(setting)
     pages: list[BlockSpec] = []
+    # A genesis that the model refuses gets no blocks. `model.blocks` is the (fewest, most) of a case.
     for _ in range(0 if model.refuses else random.between(*model.blocks)):
         block = model.draw_block(random)
         model.begin(block)
         orders = tuple(_draw_orders(model, random))
         pages.append(BlockSpec(block.timestamp, block.beneficiary.hex(), block.reward, orders))
-        model.settle()
+        model.settle()  # applies what follows the block's last order
         model.finish()
     return LedgerCase(ledger, setting, tuple(pages))
 
 
 def _draw_orders(model: Model, random: Random) -> Iterator[Any]:
     """Yield one block's orders, and apply them to the model until the block is full."""
-    surplus = 0
+    surplus = 0  # the orders from the first that did not fit, which are not applied
     for _ in range(random.between(1, ORDERS_MAX)):
         order = model.draw_order(random)
         yield order

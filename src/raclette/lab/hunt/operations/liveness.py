@@ -58,6 +58,7 @@ def _add_lost_frames(config: SimConfig, random: Random) -> SimConfig:
     quiet_at = max(
         last_payment_at, config.duration, quiet_from(config.faults), *(change.at for change in config.changes)
     )
+    # Prefer the followers, which do not vote in the last term, by listing them twice.
     return _with_faults(
         config,
         LoseFrames(
@@ -85,12 +86,17 @@ def _add_outage(config: SimConfig, random: Random) -> SimConfig:
     if config.changes and random.chance(1, 2):
         at = random.choice(config.changes).at + random.below(500 * MILLISECOND)
     nodes = sorted(random.sample(range(config.nodes), random.choice((1, 1, config.nodes // 2, config.nodes))))
+    # Either jump all clocks during a short outage, or simulate the whole downtime.
     if config.liars or random.chance(3, 4):
         return _with_faults(
-            config, SkipTime(at, random.between(1, 3) * SECOND, random.choice(_CLOCK_JUMPS_NS), tuple(nodes))
+            config,
+            SkipTime(
+                at, lasting=random.between(1, 3) * SECOND, by_ns=random.choice(_CLOCK_JUMPS_NS), nodes=tuple(nodes)
+            ),
         )
     downtime_ns = random.choice(_DOWNTIMES_NS)
-    return _with_faults(config, *(Crash(at, node, "lose", downtime_ns) for node in nodes))
+    # Loses unsynced writes.
+    return _with_faults(config, *(Crash(at, node, mode="lose", lasting=downtime_ns) for node in nodes))
 
 
 def _crash_for_ever(at: int, node: int, others: list[int], random: Random) -> list[Fault]:
@@ -129,7 +135,7 @@ def _can_progress_without(config: SimConfig, absent: Collection[int]) -> bool:
         seats = seats_by_term(config)
         joining = {node for before, after in pairwise(seats) for node in after if node not in before}
         return joining.isdisjoint(absent) and not too_many_in_terms(config.protocol, faulty, seats)
-    power = config.balances[:nodes] if protocol.enrolls else config.hash_shares
+    power = config.balances[:nodes] if protocol.enrolls else config.hash_shares  # empty if all are equal
     return not too_many(config.protocol, faulty, nodes - config.observers, power or (1,) * nodes, config.parameters)
 
 
@@ -152,7 +158,10 @@ def with_single_bridge(config: SimConfig, random: Random) -> SimConfig | None:
 
 
 def _add_core(config: SimConfig, random: Random) -> SimConfig:
-    """Leave as many nodes broken for ever as the others can do without, and stop the clients."""
+    """Leave as many nodes broken for ever as the others can do without.
+
+    Setting `core` also stops the clients from resending transactions after `config.duration`.
+    """
     if any(change.reset for change in config.changes):
         # A reset replaces the validators without a vote. For that, operators must reach every surviving node to find
         # the highest final block, so no further node may break.
@@ -172,6 +181,7 @@ def _add_core(config: SimConfig, random: Random) -> SimConfig:
     return replace(_with_faults(config, *faults), core=core)
 
 
+# A use is added to one run in `one_in`, by default one in two.
 LOST_FRAMES = Use("lost frames", _add_lost_frames)
 OUTAGES = Use("outages", _add_outage, one_in=4)
 CORE = Use("core", _add_core, one_in=3)

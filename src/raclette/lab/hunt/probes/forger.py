@@ -8,6 +8,9 @@ replicas) and signatures that were already sent (`Knowledge`). `ODDS` has the pr
 - A `Shape` is a field's type. *Scalars* are numbers, hashes and headers. All other fields count as *proofs*, and are
   drawn first; each scalar is then *fitted* to them from an *origin*, such as "the round of the enclosed quorum".
 - A `Quorum` is one word with many signatures; a *certificate* here is a list of words. *Seats* are voting weight.
+
+A shape's `base` is its class, `item` the type inside a tuple or quorum, and `size` its length or limit (0: none).
+`random.recent` mostly draws one of the last items of a list, and `random.pick` draws a key of a table of weights.
 """
 
 from collections.abc import Hashable, Sequence
@@ -54,7 +57,7 @@ class Forger:
         self.victim = network.engine(victim)
         self.liar_ids = [network.ids[index] for index in sorted(network.liars)]
         self.subject = b""
-        self._quorums: dict[Kind, list[Quorum[Word]]] = {}
+        self._quorums: dict[Kind, list[Quorum[Word]]] = {}  # cache of `quorums`
         # Blocks by (round, parent's hash, variant).
         self._built_blocks: dict[tuple[int, bytes, int], Block] = {}
         # Cache of `_candidates_for`.
@@ -81,11 +84,11 @@ class Forger:
             value = self.random.choice(values)
             if value is not None and shapes_of(kind)[name].base is Header:
                 # For a header, the drawn value is the parent's hash.
-                known = [block for block in self.knowledge.proposed if block.parent_hash == value]
-                if issubclass(kind, BlockWord) or not known:
+                children = [block for block in self.knowledge.proposed if block.parent_hash == value]
+                if issubclass(kind, BlockWord) or not children:
                     value = self.block(fields.get("round", self.victim.round), value).header
                 else:
-                    value = self.random.recent(known).header
+                    value = self.random.recent(children).header
             fields[name] = value
         return fields
 
@@ -94,6 +97,7 @@ class Forger:
         key = kind, name, *fields.items()
         if (candidates := self._candidates.get(key)) is None:
             origins = self.knowledge.origins(kind, name, fields, self.victim)
+            # The model has learned from the engines' own messages how well each origin predicts this field.
             weights = self.knowledge.model.weights(kind, name, fields, origins)
             candidates = self._candidates[key] = list(origins.values()), weights
         return candidates
@@ -136,6 +140,7 @@ class Forger:
             blocks = network.blocks
             parent = blocks.header(parent_hash) or blocks.header(self.victim.final.hash) or blocks.genesis
             extra, body = extra_data(network.ids[self.victim.leader(round)], round), tuple(network.submitted)
+            # This `Draft` holds a new block's header fields, and is no draft of a message.
             draft = Draft(parent.timestamp, variant.to_bytes(ADDRESS_BYTES), extra_data=extra, transactions=body)
             self._built_blocks[key] = blocks.build(parent, draft)
         return self._built_blocks[key]
@@ -154,6 +159,7 @@ class Forger:
             raise
 
     def _draw_scalar(self, shape: Shape, round: int) -> int | bytes | Header:
+        """Draw a number, or the header or hash of a known or new block."""
         random, proposed = self.random, self.knowledge.proposed
         if shape.base is int:
             numbers = {
@@ -178,6 +184,7 @@ class Forger:
             quorums = self.quorums(shape.item)
             if not quorums:
                 raise CannotForge
+            # Prefer a quorum for the favoured block; if there is none, an optional field may stay empty.
             for_subject = [quorum for quorum in quorums if block_of(quorum.word) == self.subject]
             if shape.is_optional and self.subject and not for_subject and random.percent(ODDS.absent_quorum_percent):
                 return None
@@ -203,11 +210,12 @@ class Forger:
         return self.knowledge.words[kind].get(round, ()) if issubclass(kind, Word) else self.knowledge.notes[kind]
 
     def draw_round_of(self, kind: Kind, round: int, latest_percent: int) -> int:
-        """Draw a round up to `round` that has words of this kind; if none has, `round` or the one before."""
-        rounds = sorted(earlier for earlier in self.knowledge.words[kind] if earlier <= round) or [
-            round,
-            max(0, round - 1),
-        ]
+        """Draw a round up to `round` that has words of this kind; if none has, `round` or the one before.
+
+        If there are such words, their latest round is taken outright in `latest_percent` % of the draws.
+        """
+        with_words = sorted(earlier for earlier in self.knowledge.words[kind] if earlier <= round)
+        rounds = with_words or [round, max(0, round - 1)]
         return rounds[-1] if self.random.percent(latest_percent) else self.random.recent(rounds)
 
     # Certificates
@@ -218,7 +226,7 @@ class Forger:
             committee, signatures = self.network.committee, self.network.signatures
             self._quorums[kind] = []
             for _, words in sorted(self.knowledge.words[kind].items()):
-                for digest, word in {word.claim.digest: word for word in words}.items():
+                for digest, word in {word.claim.digest: word for word in words}.items():  # equal words share a digest
                     claims = [vote.claim for vote in words if vote.claim.digest == digest]
                     claims += [Claim(liar, digest, signatures.signer(liar).sign(digest)) for liar in self.liar_ids]
                     votes = {committee.numbers[claim.author]: claim for claim in claims}
@@ -234,14 +242,14 @@ class Forger:
         sent = self.knowledge.words[kind].get(round, ())
         honest = random.shuffled(word for word in sent if word.sender not in self.liar_ids)
         # Honest words are taken from the front. The sorts are stable, so a later one takes precedence.
-        if not committee.equal and random.percent(ODDS.fewest_seats_percent):
+        if not committee.equal and random.percent(ODDS.fewest_seats_percent):  # unequal weights
             honest.sort(key=lambda word: self.victim.seats_of([word]))
         if random.percent(ODDS.lowest_words_with_subject_percent if self.subject else ODDS.lowest_words_percent):
-            honest.sort(key=sum_of_numbers)
+            honest.sort(key=sum_of_numbers)  # a low sum mostly means an old lock or none
         elif honest and random.percent(ODDS.equal_words_percent):
             digest = honest[0].claim.digest
-            honest.sort(key=lambda word: word.claim.digest != digest)
-        if honest and random.percent(ODDS.echo_percent):
+            honest.sort(key=lambda word: word.claim.digest != digest)  # words equal to the first come first
+        if honest and random.percent(ODDS.echo_percent):  # the liars copy an honest word
             words = [self.with_author(honest[0], honest[0].sender, liar) for liar in self.liar_ids]
         else:
             words = [self.draw_message(kind, round, liar) for liar in self.liar_ids]

@@ -52,7 +52,7 @@ VALUE_MAX = 3 * SAMPLE_BALANCE // 10
 MOVING_FEE_KEY = "movingBaseFee"
 # A `narrow` block has gas for this many of the largest transactions.
 NARROW_BLOCK_TRANSACTIONS = 2
-# The peer that relays transactions.
+# The peer that relays transactions: node 1 of the made-up ids in `fixture_of`. The node under test is node 0.
 PEER = bytes((0xA0, 1)) * (NODE_ID_BYTES // 2)
 
 
@@ -77,7 +77,7 @@ def fixture_of(ledger: str, narrow: bool, moving: bool) -> Fixture:
     `narrow` gives blocks very little gas; `moving` lets the base fee follow demand, if the ledger supports that.
     """
     ids = [bytes((0xA0, number)) * (NODE_ID_BYTES // 2) for number in range(4)]
-    load = Workload(count=WORKLOAD_SIZE, mischief=ATTACK_ACCOUNT_SETS)
+    load = Workload(count=WORKLOAD_SIZE, mischief=ATTACK_ACCOUNT_SETS)  # `mischief` makes genesis fund those sets
     # Take a protocol whose blocks need only a nonce, since it restricts headers least. Its engine never runs here.
     protocol = next(name for name in PROTOCOLS if PROTOCOLS[name].declared.draft is not None)
     genesis = make_genesis(SimConfig(protocol=protocol, ledger=ledger, accounts=ACCOUNTS, workload=load), ids)
@@ -119,7 +119,9 @@ def _raw_transactions(genesis: Genesis) -> list[bytes]:
         # With a moving base fee, the prices are about 7/9, 10/9 and 111 times its first value.
         priced_genesis = replace(genesis, base_fee=price + price * genesis.base_fee // 9, ledger_parameters=parameters)
         workloads.append(
-            sample_transactions(priced_genesis, Demand(WORKLOAD_SIZE, number, ACCOUNTS, value_max=VALUE_MAX))
+            sample_transactions(
+                priced_genesis, Demand(WORKLOAD_SIZE, seed=number, accounts=ACCOUNTS, value_max=VALUE_MAX)
+            )
         )
     raws = [raw for row in zip(*workloads, strict=True) for raw in row]
     for index, attack in enumerate(attacks_of(genesis.ledger)):
@@ -127,6 +129,7 @@ def _raw_transactions(genesis: Genesis) -> list[bytes]:
         raws += [attempt.raw for attempt in attack(accounts, Random(index))]
     # An empty transfer to the validator registry removes the sender's node from it.
     deregister = partial(sign_transfer, chain_id=genesis.chain_id, to=ROLL_ADDRESS, value=0, fee=genesis.base_fee)
+    # Each account uses another nonce, so the removals become valid at different points of a workload.
     raws += [deregister(sample_key(account), nonce=account) for account in range(ACCOUNTS)]
     return raws
 
@@ -170,7 +173,7 @@ class NodeSubject:
             beneficiary=fixture.clients[0].sender,
             verifier=signatures,
             has_peers=True,
-            active=False,
+            active=False,  # it neither proposes nor mines
             restarts_engine=False,  # the script takes the engine's place
             mempool=pool,
             first_block=fixture.first,

@@ -56,7 +56,7 @@ class SpecTerm:
         return TermRecord(self.number + 1, self.id, tuple(seats), tuple(seats.values()), encode_parameters(settings))
 
     def term_after(self, border: Border) -> "SpecTerm":
-        """Return the term after the border (TERM-5)."""
+        """Return the term after the border. Its domain is 64 bits of a hash, with the top bit set (TERM-5)."""
         digest = digest_of("raclette/terms/domain", border.record.hash, border.header.hash)
         return SpecTerm(border.record, border.header, int.from_bytes(digest[:8], "big") | 1 << 63, self.model)
 
@@ -71,7 +71,7 @@ class SpecTerm:
         return weigh(seats, nodes) >= quorum_under(self.model, sum(seats.values()))
 
     def are_complete(self, record: TermRecord, signers: Collection[bytes]) -> bool:
-        """Return whether approvals of these signers are complete (TERM-11)."""
+        """Return whether the signers include a quorum of both terms, and all newcomers (TERM-11)."""
         has_quorums = self.is_quorum(self.seats, signers) and self.is_quorum(record.seats, signers)
         return has_quorums and self.newcomers(record).issubset(signers)
 
@@ -88,5 +88,8 @@ class SpecTerm:
         return self.label + inner if self.number else inner
 
     def border_certificate(self, approvals: Approvals, inner: bytes, witness: Header | None = None) -> bytes:
-        """Return a border's certificate; `inner` is that of the `witness` above it, if there is one (TERM-30)."""
+        """Return a border's certificate (TERM-30).
+
+        `inner` is the protocol's certificate of the border itself, or of a `witness`: a later block that names it.
+        """
         return self.label + rlp.encode([approvals.encode(), witness.encoded if witness else b"", inner])

@@ -5,8 +5,11 @@ file hashes), and the limit per sender: a leaky bucket of gas. A transaction's r
 
 Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). `read` predicts decoding, `admit` the
 mempool's check and `perform` execution; each returns None for a refusal. An admitted transaction is `futile` if it
-would fail. A block is `begin`, `take` for each candidate, and `finish`. The `draw_*` methods make the input: a
-*setting* (genesis) and *orders* (unencoded transactions). `near` draws one of its arguments, sometimes off by one.
+would fail. A block is `begin`, `take` for each candidate, and `finish`.
+
+A `Reading` is the result of `read`, a `Standing` that of `admit`, and `Done` that of `perform`. `Sent` is a transaction
+with its bytes and its reading. The `draw_*` methods make the input: a *setting* (genesis) and *orders* (unencoded
+transactions). `near` draws one of its arguments, sometimes off by one.
 """
 
 from collections.abc import Iterator
@@ -36,7 +39,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.randomness import Random
 
 ENTRIES, NOTARY = bytes(13) + b"entries", bytes(14) + b"notary"
-GAS_RECORD, GAS_BYTE, GAS_STAMP = 40_000, 200, 60_000
+GAS_RECORD, GAS_BYTE, GAS_STAMP = 40_000, 200, 60_000  # per entry, per byte of it, and per stamp
 DATA_MAX = 16 * 1024
 GAS_PER_DAY, DAY_S = 200_000_000, 86_400
 # The file hashes that drawn orders stamp.
@@ -75,8 +78,8 @@ class CommunityModel(BankModel):
         if reading is None or to not in (POLL, ENTRIES, NOTARY):
             return reading
         if to == POLL:
-            action = self.poll.read(order, raw)
-            return None if action is None else reading._replace(gas=action.gas)
+            poll_reading = self.poll.read(order, raw)
+            return None if poll_reading is None else reading._replace(gas=poll_reading.gas)
         has_valid_size = len(order.payload) == 32 if to == NOTARY else len(order.payload) <= DATA_MAX
         gas = reading.gas + surcharge(order)
         return reading._replace(gas=gas) if has_valid_size and not order.value and gas <= order.gas else None
@@ -90,13 +93,14 @@ class CommunityModel(BankModel):
     def admit(self, sent: Sent) -> Standing | None:
         standing, order = super().admit(sent), sent.order
         if standing is None or order.to != POLL.hex():
-            return standing and standing._replace(futile=self._is_duplicate(order))
+            return None if standing is None else standing._replace(futile=self._is_duplicate(order))
         # This model owns the nonces, so the model of `poll` gets a copy before each use.
         self.poll.nonces = dict(self.nonces)
-        action = self.poll.admit(sent)
-        return action and standing._replace(futile=action.futile)
+        poll_standing = self.poll.admit(sent)
+        return None if poll_standing is None else standing._replace(futile=poll_standing.futile)
 
     def begin(self, block: Block) -> None:
+        # Buckets leak `gas_per_day` a day. `self.block` is still the previous block.
         drained = Fraction(self.gas_per_day * (block.timestamp - self.block.timestamp), DAY_S)
         self.buckets = {sender: max(Fraction(0), gas - drained) for sender, gas in self.buckets.items()}
         super().begin(block)
@@ -107,12 +111,14 @@ class CommunityModel(BankModel):
         return checksum_address(order.sender) not in self.administrators
 
     def take(self, sent: Sent) -> Done | str:
+        """Add a transaction to the block, or return why not. Only earlier blocks count towards the sender's limit."""
         is_limited = self.gas_per_day and self.is_limited(sent.order)
         if is_limited and self.buckets.get(sent.order.sender, 0) >= self.gas_per_day:
             return REFUSED
         return super().take(sent)
 
     def perform(self, sent: Sent) -> Done | None:
+        # Only the checks of `bank` refuse a transaction here; a bad action is included, and fails.
         order, standing = sent.order, BankModel.admit(self, sent)
         if standing is None or order.nonce != standing.next_nonce:
             return None
@@ -156,16 +162,17 @@ class CommunityModel(BankModel):
         super().finish()
 
     def answers(self) -> Iterator[Answer]:
+        """Yield queries as (path, arguments, expected result)."""
         yield from super().answers()
         yield from (answer for answer in self.poll.answers() if answer.path not in _ACCOUNT_QUERIES)
         expected = [{"author": checksum_address(signer), "data": "0x" + data.hex()} for signer, data in self.entries]
         yield Answer("count", (), len(expected))
-        yield Answer("entries", (0, 1_000), expected)
+        yield Answer("entries", (0, 1_000), expected)  # a range that covers all entries
         for file in FILES:
             by_author, text = self.stamps.get(file, {}), "0x" + file.hex()
             stamps = list(by_author.values())
             yield Answer("stamps", (text,), {"count": len(stamps), "stamps": stamps})
-            yield Answer("stamps", (text, 1), {"count": len(stamps), "stamps": stamps[1:]})
+            yield Answer("stamps", (text, 1), {"count": len(stamps), "stamps": stamps[1:]})  # from offset 1
             for author in map(address, range(ACCOUNTS)):
                 yield Answer("stamp", (text, author), by_author.get(author))
 
@@ -175,6 +182,7 @@ class CommunityModel(BankModel):
         setting = PollModel.draw_setting(random)
         rules = dict(setting.parameters)
         if random.chance(2, 3):
+            # TRANSFER is the gas of one plain transfer, and `text_of` gives a sample account's address.
             rules["gasPerDay"] = near(random, 0, TRANSFER, TRANSFER, 2 * TRANSFER, 100_000)
             if random.chance(1, 2):
                 rules["permissions"] = {"admin": [text_of(random.below(2))], "connect": []}
@@ -194,7 +202,7 @@ class CommunityModel(BankModel):
         signer, data = random.below(3), random.choice(FILES if recipient == NOTARY else (b"", b"a", b"\x00b"))
         order = Order(signer, chain=self.setting.chain, nonce=self.nonces[address(signer)], to=recipient.hex())
         padding = near(random, 1, DATA_MAX - len(data)) if random.chance(1, 10) else 0
-        order = replace(order, data=data.hex(), ones=padding)
+        order = replace(order, data=data.hex(), ones=padding)  # `ones` appends that many bytes 0x01
         # `draw_edge_case` draws a value and often moves one field to a boundary. A value above 0 makes this order
         # invalid, so it is usually removed again.
         changed = draw_edge_case(random, replace(order, gas=intrinsic_gas_of(order) + surcharge(order)), self)

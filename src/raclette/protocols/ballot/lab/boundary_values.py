@@ -44,7 +44,7 @@ from raclette.sim.harness.replica import feed
 
 _STREAM = 123  # selects this module's sequence of random numbers
 PEER = b"\x0c" * 32
-HEIGHTS, CANDIDATES = 2, 3
+HEIGHTS, CANDIDATES = 2, 3  # elections in a row, and candidates in each
 TRANSACTIONS_MAX = 12  # only limits of transactions below this are tested
 # For `_check_later_choice`: the number of equal voters, and pairs of (quorum, tolerated Byzantine share).
 VOTERS, QUORUMS = 10, (("2/3", "1/10"), ("4/5", "1/5"))
@@ -58,6 +58,7 @@ class EngineDriver:
 
     def __init__(self, case: Case, number: int | None = None) -> None:
         self.case, self.parameters = case, case.read  # `case.read` holds the parsed genesis parameters
+        # `number` is the node's index; the one after the last gives an observer.
         self.engine, self.chain = case.engine(case.nodes if number is None else number)
         self.builder = LightChain(CHAIN_ID, GENESIS)  # a second chain, on which the test builds its blocks
         self.now_ms = GENESIS.timestamp * 1_000
@@ -88,7 +89,7 @@ class EngineDriver:
 
         `miner` is the miner's number, which makes siblings differ.
         """
-        # The parent's timestamp is rounded down to seconds. These margins put both times after its claimed time.
+        # The parent's timestamp is its claimed time rounded down. Put the clock and the new claim safely after that.
         self.now_ms = max(self.now_ms, parent.timestamp * 1_000 + 2_000) + miner
         claimed = max(self.now_ms - age_ms, parent.timestamp * 1_000 + 1_001)
         for number in range(transactions):
@@ -102,7 +103,7 @@ class EngineDriver:
         )
         unsealed = self.builder.build(parent, draft)
         block = Block(SEAL.seal(unsealed.header), unsealed.transactions)
-        self.builder.check(block)
+        self.builder.check(block)  # stores it as a possible parent
         # The empty bytes stand for the parent's certificate, which is left out.
         self._candidates[block.hash] = self.engine.core.codec.make_candidate(block.header, b"").with_block(block)
         self.deliver(self._candidates[block.hash])
@@ -165,27 +166,26 @@ def _check_headers(driver: EngineDriver, random: Random) -> None:
     now_ms = parent_ms + random.choice((0, 1, 5_000)) - random.choice((0, limit, limit + 2))
     difficulty = max(1, parameters.initial_difficulty // parameters.candidates)
 
-    def verdict_on(claimed: int, difficulty: int, seconds: int = 0) -> str:
-        """Return TAKEN, EARLY or REFUSED for a header whose timestamp is `seconds` off its claimed time."""
+    def verdict_on(claimed: int, difficulty: int, offset_s: int = 0) -> str:
+        """Return TAKEN, EARLY or REFUSED for a header whose timestamp is `offset_s` off its claimed time."""
         extra = extra_data(bytes(32), claimed)
-        header = Header(GENESIS.hash, 1, claimed // 1_000 + seconds, difficulty=difficulty, extra_data=extra)
+        header = Header(GENESIS.hash, 1, claimed // 1_000 + offset_s, difficulty=difficulty, extra_data=extra)
         return verdict(driver.engine, SEAL.seal(header), GENESIS, lambda block_hash: None, now_ms * MILLISECOND)
 
     for claimed in {parent_ms - 1, parent_ms, parent_ms + 1, parent_ms + 2, now_ms + limit, now_ms + limit + 1}:
-        wanted = (
-            REFUSED
-            if claimed <= parent_ms
-            else TAKEN
-            if claimed == parent_ms + 1 or claimed <= now_ms + limit
-            else EARLY
-        )
+        if claimed <= parent_ms:
+            wanted = REFUSED
+        elif claimed == parent_ms + 1 or claimed <= now_ms + limit:  # the earliest valid time is never too early
+            wanted = TAKEN
+        else:
+            wanted = EARLY
         description = f"a candidate {claimed - parent_ms} ms after its parent, {claimed - now_ms} ms from now"
         expect(description, verdict_on(claimed, difficulty), wanted)
     expect("a candidate that is easier", verdict_on(parent_ms + 1, difficulty - 1), REFUSED)
-    doubled = TAKEN if driver.by_stake else REFUSED  # BAL-53
+    doubled = TAKEN if driver.by_stake else REFUSED  # version 2 allows any number of doublings (BAL-53)
     expect("a candidate that is twice as hard", verdict_on(parent_ms + 1, 2 * difficulty), doubled)
     expect("a candidate that is three times as hard", verdict_on(parent_ms + 1, 3 * difficulty), REFUSED)
-    expect("a candidate whose two times differ", verdict_on(parent_ms + 1, difficulty, seconds=1), REFUSED)
+    expect("a candidate whose two times differ", verdict_on(parent_ms + 1, difficulty, offset_s=1), REFUSED)
 
 
 def _check_transaction_limit(driver: EngineDriver) -> None:
@@ -203,6 +203,7 @@ def _check_round_timeouts(driver: EngineDriver) -> None:
     for height in (0, 1):
         block, voters = driver.deliver_candidate(parent, miner=1).header, driver.weights(driver.case.roll(height))
         driver.now_ms += parameters.window_ms
+        # End the window for candidates, then each round in turn, and collect the round timers that the engine sets.
         name, timeouts_ms = "ballot/window", list[int]()
         for _ in wanted:
             effects = driver.handle(TimerFired(driver.now_ms * MILLISECOND, name))
@@ -215,7 +216,7 @@ def _check_round_timeouts(driver: EngineDriver) -> None:
         for voter in voters:
             driver.deliver(driver.vote(voter, block))
         # BAL-55: with two phases, the next head does not reset the timeout.
-        if driver.chain.head.hash != block.hash or driver.electing_round:
+        if driver.chain.head.hash != block.hash or driver.electing_round:  # or nothing was elected
             return
         parent = block
 
@@ -240,25 +241,25 @@ def _check_first_choice(case: Case, random: Random) -> None:
     chosen = [
         vote.block_hash for vote in driver.fire_timer("ballot/window", driver.parameters.window_ms) if vote.round == 0
     ]
-    expect(f"who is voted for, with a bound of {bound} ms", chosen, [min(ranks)[1]])
+    _, best_hash = min(ranks)
+    expect(f"who is voted for, with a bound of {bound} ms", chosen, [best_hash])
 
 
 def _check_later_choice(case: Case, random: Random) -> None:
     """Check which candidate a voter chooses after a round without an election, and when (BAL-50, BAL-59)."""
     quorum, faults = random.choice(QUORUMS)
     parameters = {"voting_version": 2, "quorum": quorum, "faults": faults}
+    # Equal stakes, which no block changes (`moved`).
     case = replace(case, nodes=VOTERS, parameters=parameters, stakes=(1,) * VOTERS, moved=())
     # The round under test, without or with a leader.
-    number = random.choice((LEADER_PERIOD // 2, LEADER_PERIOD, 2 * LEADER_PERIOD))
+    tested_round = random.choice((LEADER_PERIOD // 2, LEADER_PERIOD, 2 * LEADER_PERIOD))
     # Draw the leader by BAL-59: the voter at a pseudo-random point of the total weight.
     total = int(sum(stake_weights(case.roll()).values()))
-    point = int.from_bytes(sha256(GENESIS.hash + number.to_bytes(8))) % total
-    leader = None if number % LEADER_PERIOD else case.ids[point * VOTERS // total]
+    point = int.from_bytes(sha256(GENESIS.hash + tested_round.to_bytes(8))) % total
+    leader = None if tested_round % LEADER_PERIOD else case.ids[point * VOTERS // total]
     tested_voter = leader if leader and random.chance(1, 4) else random.choice(case.ids)
-    driver, others = (
-        EngineDriver(case, case.ids.index(tested_voter)),
-        [voter for voter in case.ids if voter != tested_voter],
-    )
+    driver = EngineDriver(case, case.ids.index(tested_voter))
+    others = [voter for voter in case.ids if voter != tested_voter]
     popular, confirmed, leaders_choice = blocks = [
         driver.deliver_candidate(GENESIS, index).hash for index in range(1, CANDIDATES + 1)
     ]
@@ -267,26 +268,39 @@ def _check_later_choice(case: Case, random: Random) -> None:
     # Two rounds earlier, most weight goes to `popular`. In the round before, a minority confirms `confirmed`, and the
     # others vote blank, which is a vote for the parent.
     for index, voter in enumerate(others):
-        driver.deliver(driver.vote_in(1, number - 2, voter, (popular, confirmed, popular, leaders_choice)[index % 4]))
-        driver.deliver(driver.vote_in(1, number - 1, voter, confirmed if index < confirmations else GENESIS.hash))
+        earlier_choice = (popular, confirmed, popular, leaders_choice)[index % 4]
+        driver.deliver(driver.vote_in(1, tested_round - 2, voter, earlier_choice))
+        driver.deliver(driver.vote_in(1, tested_round - 1, voter, confirmed if index < confirmations else GENESIS.hash))
     # The engine must vote for `choice` when its round timer has fired `due_timer` times.
     due_timer = 1 if leader is None else LEADER_TIMER if leader == tested_voter else FOLLOWER_TIMER
+    # Confirmations decide if they exceed the tolerated faults; to overrule a leader, twice that number.
     choice = confirmed if confirmations > faulty_voters else popular
     if leader is not None and leader != tested_voter and random.chance(2, 3):
-        driver.deliver(driver.vote_in(1, number, leader, leaders_choice))
+        driver.deliver(driver.vote_in(1, tested_round, leader, leaders_choice))
         due_timer, choice = 1, confirmed if confirmations > 2 * faulty_voters else leaders_choice
     timers = (
         (timer, driver.fire_timer("ballot/round", driver.parameters.round_ms)) for timer in range(1, due_timer + 1)
     )
-    cast = [(timer, blocks.index(vote.block_hash)) for timer, votes in timers for vote in votes if vote.round == number]
-    what = f"timer and candidate of the choice in round {number}, after {confirmations} confirmations of candidate 1"
+    cast = [
+        (timer, blocks.index(vote.block_hash))
+        for timer, votes in timers
+        for vote in votes
+        if vote.round == tested_round
+    ]
+    what = (
+        f"timer and candidate of the choice in round {tested_round}, after {confirmations} confirmations of candidate 1"
+    )
     expect(what, cast, [(due_timer, blocks.index(choice))])
 
 
 def elected_by(
     votes: Mapping[bytes, bytes], weights: Mapping[bytes, Fraction], quorum: Fraction, *, by_stake: bool = False
 ) -> bytes | None:
-    """Return the block that registered voters' `votes` elect, if any (BAL-22 to BAL-24, BAL-46)."""
+    """Return the block that registered voters' `votes` elect, if any (BAL-22 to BAL-24, BAL-46).
+
+    The turnout must exceed the quorum, by stake or else by heads. The heaviest block wins, and in a tie the lowest
+    hash. From a quorum of 1/2 on, the winner's own weight must exceed the quorum too.
+    """
     one_each = {voter: Fraction(1) for voter in weights}
     counted = weights if by_stake else one_each
     if sum(counted[voter] for voter in votes) <= quorum * sum(counted.values()):
@@ -306,7 +320,7 @@ def _check_election(driver: EngineDriver, parent: Header, roll: Sequence[Member]
     blocks = [driver.deliver_candidate(parent, miner).header for miner in range(1, CANDIDATES + 1)]
     favourite = random.choice(blocks)
     votes: dict[bytes, bytes] = {}  # voter -> block hash
-    certified_weight: dict[bytes, Fraction] = {}
+    certified_weight: dict[bytes, Fraction] = {}  # of each block that has been elected
     cast: list[Vote] = []
     head = parent
     signers = [*(member.node_id for member in roll), b"\x0d" * 32]  # the last one is not on the roll
@@ -334,7 +348,7 @@ def _check_certificate(
 ) -> None:
     """Check that a newcomer accepts the electing votes, but not one less or a wrong weight (BAL-26)."""
     if parent is not GENESIS:
-        return
+        return  # a newcomer has only genesis
     offers = (
         ("all", cast, weight, True),
         ("all but the last", cast[:-1], weight, False),
@@ -342,7 +356,7 @@ def _check_certificate(
     )
     for what, votes, claimed_weight, is_accepted in offers:
         newcomer = EngineDriver(driver.case)
-        for miner in range(1, CANDIDATES + 1):
+        for miner in range(1, CANDIDATES + 1):  # the same calls build the same candidates as `driver` has
             newcomer.deliver_candidate(parent, miner)
         try:
             data = encode_certificate(make_certificate(claimed_weight, driver.electing_round, votes))

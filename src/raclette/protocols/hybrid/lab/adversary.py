@@ -9,6 +9,7 @@ In `hybrid` (spec/hybrid.md), miners of the proof-of-work *snail chain*, or of e
 *day*. An *election* is the hash of the snail block that chose it. The committee orders the *log* with an *inner* BFT
 engine, whose messages travel in `Daily` and `DailyBlock`. Members sign an *entry* for each log block (`Signed`), and
 signatures of a third of the votes are its *proof* (`Logged`). Snail blocks *record* proofs, complaints and fruits.
+A *complaint* says that a committee orders nothing although transactions wait. A *stranger* is a non-member.
 
 The base class documents the hooks. A *lie* replaces an own message, a *retort* answers a received one, a *forgery* is
 made on request, and a *rival* conflicts with an own message. To *seal* is to add a proof of work, which the simulated
@@ -55,6 +56,7 @@ from raclette.protocols.hybrid.records import (
 from raclette.sim.harness.adversary import FAR, Adversary, BareReplica, Position, find_adversary, rival_hash
 from raclette.sim.harness.mutation import step
 
+# The adversary classes of the protocols that a committee can run.
 _INNER = [find_adversary(find_protocol(name)) for name in inner_protocols()]
 _PROPOSALS = ("pre-prepare", "proposal")
 _ENTRY, _LOGGED, _SNAIL = ("entry",), ("logged",), ("snail-block",)
@@ -113,6 +115,7 @@ class HybridAdversary(Adversary[Core]):
 
     LIES = LIES
     RETORTS = RETORTS
+    # The lies and retorts that need a free proof of work.
     SEALING = (*(name for name in LIES if name.startswith("records-")), "false-successor", "stale-fruit")
     # Forgeries that a node's signature check refuses, and those that pass it and reach the engine.
     REFUSED = ("entry-in-anothers-name",)
@@ -134,12 +137,12 @@ class HybridAdversary(Adversary[Core]):
 
     @property
     def _run(self) -> DayRun:
-        """The running day; only valid while `_inner_adversary` returns an adversary."""
+        """The current day with its inner engine; only valid while `_inner_adversary` returns an adversary."""
         run: DayRun = self.replica.engine.run
         return run
 
     def _inner_adversary(self, message: Message | None = None) -> Adversary[Any] | None:
-        """Return the inner engine's adversary; None without a seat, or if `message` is not for that engine."""
+        """Return the inner engine's adversary; None for a non-member, or if `message` is not for that engine."""
         replica, run = self.replica, self.replica.engine.run
         if run is None:
             return None
@@ -155,6 +158,7 @@ class HybridAdversary(Adversary[Core]):
         return inner if inner.has_vote else None
 
     def _wrapped(self, inner: Message) -> Message:
+        """Put an inner engine's message into the envelope of the current day."""
         return wrap(self._run.day, self._run.engine.encode(inner), inner)
 
     def _falsify_inner(self, message: Any, lie: Callable[[Adversary[Any], Message], Message | None]) -> Message | None:
@@ -176,7 +180,7 @@ class HybridAdversary(Adversary[Core]):
             inner.overhear(message.inner)
 
     def intercept(self, message: Message) -> bool:
-        """Return whether an attack may replace this message: a committee's, unless its payload is undecoded."""
+        """Return whether a liar may replace the message: only signed entries, and inner messages that are decoded."""
         return isinstance(message, Daily | DailyBlock | Signed) and not is_closed(message)
 
     def position_of(self, message: Any) -> Position:
@@ -204,6 +208,7 @@ class HybridAdversary(Adversary[Core]):
                 return self._false_snail_blocks(name, message)
             case "other-day", Daily() | DailyBlock() if message.inner is not None:
                 return [replace(message, day=max(1, message.day + self.random.choice((-1, 1, 1_000))))]
+        # The remaining lies concern messages of the inner engine.
         inner = self._inner_adversary(message)
         if inner is None:
             return [message]
@@ -233,6 +238,7 @@ class HybridAdversary(Adversary[Core]):
             known = [entry.block_hash for entry in self.entries] if name == "block_hash" else ()
             value = step(getattr(message.entry, name), random, known)  # a nearby value, or a known hash
             mutant = message.entry._replace(**{name: value})
+            # Days and entry numbers begin at 1.
             return self._sign_entry(mutant) if mutant != message.entry and mutant.day and mutant.number else None
         if self.is_proposal(message) and self.is_own(message) and random.chance(1, 3):
             return self.lies(random.choice(("false-mark", "false-day")), message)[0]
@@ -279,7 +285,7 @@ class HybridAdversary(Adversary[Core]):
         """Return the log block with a false proof; for "thin-proof", one with this node's signature alone."""
         proof = decode_proof(message.certificate)
         if name == "repeated-signer":
-            proof = Proof(proof.entry, proof.signers[:1] * max(2, len(proof.signers)))
+            proof = Proof(proof.entry, proof.signers[:1] * max(2, len(proof.signers)))  # the first signer, repeated
         elif name == "proof-with-false-end":
             proof = self._own_proof(proof.entry._replace(ends=not proof.entry.ends))
         else:
@@ -295,6 +301,7 @@ class HybridAdversary(Adversary[Core]):
     def _false_snail_blocks(self, name: str, message: SnailBlock) -> Sequence[Message]:
         """Return the replacements for a snail block that this node mined. Its `transactions` hold its records."""
         block = message.block
+        # The `claim` of a body is the record that names its miner; elsewhere a claim is a signature.
         if decode_records(self._chain_id, block.transactions).claim.node_id != self.replica.node_id:
             return [message]
         if name == "withheld":
@@ -308,20 +315,20 @@ class HybridAdversary(Adversary[Core]):
         """Return the block with false records, sealed again."""
         body = decode_records(self._chain_id, block.transactions)
         proof, complaints, fruits = body.proof, list(body.complaints), list(body.fruits)
-        newest = max(self.proofs.values(), key=lambda known: (known.entry.day, known.entry.number), default=None)
+        newest_proof = max(self.proofs.values(), key=lambda known: (known.entry.day, known.entry.number), default=None)
         day = self.replica.engine.snail.chain.schedule().day
         match name:
             case "records-a-stranger":
                 # An invented log block with the number 1,000.
                 proof = self._own_proof(day.entry(1_000, self.random.bytes(32), ends=False))
-            case "records-below-threshold" if newest is not None:
-                proof = Proof(newest.entry, newest.signers[:1])
-            case "records-a-repeated-signer" if newest is not None:
-                proof = Proof(newest.entry, newest.signers[:1] * max(2, len(newest.signers)))
-            case "records-an-old-entry" if newest is not None:
+            case "records-below-threshold" if newest_proof is not None:
+                proof = Proof(newest_proof.entry, newest_proof.signers[:1])
+            case "records-a-repeated-signer" if newest_proof is not None:
+                proof = Proof(newest_proof.entry, newest_proof.signers[:1] * max(2, len(newest_proof.signers)))
+            case "records-an-old-entry" if newest_proof is not None:
                 proof = self.random.choice(list(self.proofs.values()))
-            case "records-a-false-end" if newest is not None:
-                proof = self._own_proof(newest.entry._replace(ends=True))
+            case "records-a-false-end" if newest_proof is not None:
+                proof = self._own_proof(newest_proof.entry._replace(ends=True))
             case "records-a-complaint" | "records-itself-twice":
                 complaints += [self._sign_complaint(day.snail_hash)] * (2 if name == "records-itself-twice" else 1)
             case "records-a-stale-fruit" | "records-a-fruit-again":
@@ -340,6 +347,7 @@ class HybridAdversary(Adversary[Core]):
         draft = Draft(parent.timestamp + 1, self.replica.node_id[:20], rule.after(parent, snail.chain.header), b"liar")
         block = snail.chain.build(parent, draft)
         forged = self._with_false_records(self.random.choice(_NEVER_VALID), block)
+        # Without a known proof, some of the lies change nothing, and the block would be valid.
         return [forged] if forged.block.transactions != block.transactions else []
 
     def _stale_fruits(self) -> list[Fruit]:
@@ -372,7 +380,7 @@ class HybridAdversary(Adversary[Core]):
             case "complain":
                 return [self._sign_complaint(snail.schedule().day.snail_hash)]
             case "complain-about-nobody":
-                return [self._sign_complaint(snail.head.hash)]
+                return [self._sign_complaint(snail.head.hash)]  # an arbitrary block in place of an election
             case "stale-fruit" | "fruit-again":
                 return [
                     FreshFruit(fruit)
@@ -384,12 +392,13 @@ class HybridAdversary(Adversary[Core]):
                 block = snail.block(snail.head.hash)
                 return [SnailBlocks((block,), more=False, proof=())] if block is not None and block.number else []
             case "stop-by-a-stranger" | "echo-entry" if isinstance(message, Signed):
+                # Sign the received entry, member or not; the first retort also marks it as the end of its day.
                 ends = name == "stop-by-a-stranger" or message.entry.ends
                 return [self._sign_entry(message.entry._replace(ends=ends))]
         inner = self._inner_adversary(message)
         try:
             return [] if inner is None else [self._wrapped(lie) for lie in inner.retorts(name, message.inner)]
-        except Misuse:
+        except Misuse:  # the inner engine cannot build or encode that message
             return []
 
     def forgeries(self, *, refused: bool) -> Sequence[str]:
@@ -410,12 +419,14 @@ class HybridAdversary(Adversary[Core]):
         schedule = engine.snail.chain.schedule()
         if name == "complaint-without-cause":
             return self._sign_complaint(schedule.day.snail_hash)
+        # Sign an invented entry of one of the two newest days, at or just above the final log block.
         day = schedule.find(schedule.day.number - random.below(2)) or schedule.day
         known = (engine.log.tip.hash, *(entry.block_hash for entry in self.entries), random.bytes(32))
         number = engine.log.final.number + random.between(0, 3)
         own = self._sign_entry(day.entry(number, random.choice(known), ends=random.chance(1, 2)))
         if name == "entry-out-of-thin-air":
             return own
+        # "entry-in-anothers-name": keep the signature, but name another member as its author.
         others = [node_id for node_id in engine.validators() if node_id != self.core.me]
         return Signed(own.entry, own.claim._replace(author=random.choice(others))) if others else None
 

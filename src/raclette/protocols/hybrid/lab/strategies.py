@@ -33,14 +33,17 @@ Replacements = Mapping[int, Sequence[PlannedMessage]]
 YEAR_S = 365 * 86_400
 # Sizes of a stock of sealed headers; the larger ones exceed what a node remembers.
 STOCKS = (10, 300, 300, 1_100)
-# A new genesis must survive an attacker with this share of the hash power, and any luck of that attacker that is more
-# likely than this chance per election.
+# A new genesis must survive an attacker with the share ATTACKER of the hash power, and any luck of that attacker whose
+# chance per election exceeds PROMISED.
 ATTACKER, PROMISED = Fraction(1, 10), Fraction(1, 10**8)
-_POLL = 50 * MILLISECOND
+_POLL = 50 * MILLISECOND  # how often `OverdueRun` checks whether its run is complete
 
 
 def _sealed(replica: Replica, header: Header, records: tuple[bytes, ...]) -> Block:
-    """Seal a snail block with these records; with fruits, search for a header that is also a block (HYB-40)."""
+    """Seal a snail block with these records (HYB-40).
+
+    With fruits, most sealed headers are only fruits, so `extra_data` is varied until one qualifies.
+    """
     world, header = replica.world, replace(header, transactions_root=body_root(records))
     tries = (world.seal.seal(replace(header, extra_data=b"%d" % number)) for number in count())
     return Block(next(sealed for sealed in tries if is_block(sealed, world.parameters.get("fruits") or 1)), records)
@@ -62,14 +65,15 @@ class Stockpile:
 
     def __init__(self, replica: Replica, random: Random) -> None:
         self._replica, self._random = replica, random
-        self._peer = random.choice((NON_VALIDATOR, replica.node_id))
+        self._peer = random.choice((NON_VALIDATOR, replica.node_id))  # the node id under which it sends
         self._size = random.choice(STOCKS)
+        # Two timestamps, of which each forged block gets one.
         self._dates = [replica.world.now // SECOND + ahead for ahead in random.sample((YEAR_S, 600, 0, -YEAR_S), 2)]
         self._interval_ns = random.choice((50, 200)) * MILLISECOND
         self._forged: list[Message] = []
         self._relayed: list[Message] = []
         self._send_count = 0
-        replica.world.at(self._interval_ns, self._send)
+        replica.world.at(self._interval_ns, self._send)  # `at` takes a delay
 
     def say(self, message: Message, receivers: Sequence[int]) -> Replacements:
         if isinstance(message, SnailBlock | FreshFruit):
@@ -77,6 +81,7 @@ class Stockpile:
         return {}
 
     def _send(self) -> None:
+        """Send the next block of the stock to all running honest replicas, and schedule the next call."""
         replica, world = self._replica, self._replica.world
         world.at(self._interval_ns, self._send)
         if not replica.up:
@@ -96,9 +101,8 @@ class Stockpile:
         random, head = self._random, self._replica.engine.snail.chain.head
         number = head.number + random.choice((1, 2, 10**6))
         header = Header(random.bytes(32), number, random.choice(self._dates), difficulty=head.difficulty)
-        return SnailBlock(
-            _sealed(self._replica, header, (MinerRecord(self._peer, head.hash, counter=0).encode(),)), proof=()
-        )
+        records = (MinerRecord(self._peer, head.hash, counter=0).encode(),)
+        return SnailBlock(_sealed(self._replica, header, records), proof=())  # `proof`: the records' signatures
 
 
 class FalseDates:
@@ -107,7 +111,7 @@ class FalseDates:
     def __init__(self, replica: Replica, random: Random) -> None:
         self._replica, self._random = replica, random
         limit = replica.engine.core.parameters.future_limit_s
-        self._shifts = random.sample((-60, -5, -1, limit, limit + 3, YEAR_S), random.between(1, 3))
+        self._shifts = random.sample((-60, -5, -1, limit, limit + 3, YEAR_S), random.between(1, 3))  # seconds
 
     def say(self, message: Message, receivers: Sequence[int]) -> Replacements:
         if not isinstance(message, SnailBlock) or not _is_own(self._replica, message):
@@ -127,9 +131,8 @@ class ManyNames:
 
     def say(self, message: Message, receivers: Sequence[int]) -> Replacements:
         # The chain calls `_make_records` for the records of each block to mine; they name `core.me` as the miner.
-        self._replica.engine.snail.chain._make_records = (
-            self._make_records
-        )  # each time, since a restart replaces the engine
+        # Patch it at each message, since a restart replaces the engine.
+        self._replica.engine.snail.chain._make_records = self._make_records
         return {}
 
     def _make_records(self, schedule: Schedule, parent: Header) -> tuple[bytes, ...]:
@@ -149,7 +152,7 @@ class LateProofs:
 
     def __init__(self, replica: Replica, random: Random) -> None:
         self._random = random
-        self._delay_ms = random.choice((0, 0, 2_000, 20_000))
+        self._delay_ms = random.choice((0, 0, 2_000, 20_000))  # 0: never send them
 
     def say(self, message: Message, receivers: Sequence[int]) -> Replacements:
         if not isinstance(message, Signed | Logged):
@@ -183,11 +186,12 @@ class OverdueRun:
 
     def __init__(self, replica: Replica, random: Random) -> None:
         self._replica = replica
-        self._reference = Reference()
+        self._reference = Reference()  # computes the days of a branch independently of the engine
         parameters = replica.engine.core.parameters
         longest = longest_run(parameters.stable_depth)
         self._length = random.between(longest - longest // 4, longest)
-        self._before_cut = random.choice((0, 1, parameters.patience))  # in snail blocks
+        # How many snail blocks before the cut the run begins. The end of a day is due `patience` blocks before its cut.
+        self._before_cut = random.choice((0, 1, parameters.patience))
         self._powers: list[int] = []  # every instance's hash power before the run
         # The height at which the run ends; 0 until it begins.
         self._end_height = 0
@@ -196,22 +200,22 @@ class OverdueRun:
         engine, world = self._replica.engine, self._replica.world
         # Make the engine find no proof to record, and no next committee to hand over to.
         engine.snail._proof_for = lambda schedule: None
-        if engine.run is not None:
+        if engine.run is not None:  # the node runs the current day's consensus
             engine.run.frame.stable_successor = lambda: None
-        head = self._reference.head_of(engine, world.parameters)
-        day = len(head.ends) + 1  # the oldest day that has not ended; it is cut only once its successor is elected
-        is_due = day < len(head.days) and head.number + 1 >= head.cut_height(day) - self._before_cut
+        branch = self._reference.head_of(engine, world.parameters)
+        day = len(branch.ends) + 1  # the oldest day that has not ended; it is cut only once its successor is elected
+        is_due = day < len(branch.days) and branch.number + 1 >= branch.cut_height(day) - self._before_cut
         # A voter without hash power shows that another liar's run is in progress.
         if is_due and not self._end_height and all(voter.power for voter in world.voters):
-            self._end_height, self._powers = (
-                head.number + self._length,
-                [instance.power for instance in world.instances],
-            )
+            self._end_height = branch.number + self._length
+            self._powers = [instance.power for instance in world.instances]
+            # Give this replica the hash power of the whole network.
             self._set_powers([sum(self._powers) * (instance is self._replica) for instance in world.instances])
             world.at(_POLL, self._end_run)
         return {}
 
     def _end_run(self) -> None:
+        """Restore the hash powers once the run is complete or the replica is down; until then, poll."""
         replica = self._replica
         if replica.up and replica.engine.snail.chain.head.number < self._end_height:
             replica.world.at(_POLL, self._end_run)

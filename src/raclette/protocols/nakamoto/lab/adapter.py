@@ -1,8 +1,8 @@
 """Adapter that describes proof of work to the hunt (randomised testing with faults): parameters and checkers.
 
 The base class documents the hooks, and spec/nakamoto.md the parameters. A *schedule* lists the faults of one run in a
-*world*, a simulated network of engines. The world is *healed* when they have ended, and must then *settle*: its running
-honest replicas (`alive`) agree on a head and have executed all transactions.
+*world*, a simulated network of engines. The world is *healed* when the faults have ended, and must then *settle*: its
+running honest replicas (`alive`) agree on a head and have executed all transactions.
 """
 
 from collections.abc import Mapping, Sequence
@@ -137,7 +137,7 @@ class Nakamoto(Adapter):
         return BlockAnnouncement(block.header, block)
 
     def unsettled(self, world: EngineWorld) -> str:
-        """Return why the world has not settled; empty if it has."""
+        """Return why the world has not settled; empty if it has. If heads differ, this may submit a transaction."""
         heads = {replica.chain.head.hash for replica in world.alive}
         if len(heads) > 1:
             self._submit_tie_breaker(world)
@@ -153,7 +153,7 @@ class Nakamoto(Adapter):
         Waiting until all miners are idle would grow the branches equally. Under the GHOST rule, where each side may
         count stale blocks that the other lacks, neither would then win.
         """
-        is_idle = any(world.have_all([replica]) for replica in world.alive)
+        is_idle = any(world.have_all([replica]) for replica in world.alive)  # its chain has all transactions
         if is_idle and not world.parameters.get("mine_empty", True):
             world.submit(b"nudge %d" % world.elapsed_ms)
 

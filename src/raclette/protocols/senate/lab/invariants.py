@@ -8,6 +8,8 @@ Voting *seats* are drawn by stake for each height. A *lot* is a verifiable rando
 announce lots (*tickets*) in *entries* during a time *window*, and the winner, the *director*, writes the block. A
 *lock* is a quorum's PREPAREs; its *rank* is its round plus 1, or 0 for none. A *justification* holds the TIMEOUTs that
 began a round, as *excuses*. `core.work` is the engine's state at its height. SENATE-n are rules of spec/senate.md.
+
+Each round also has a *leader*, which proposes a block for the vote. That role is separate from the director's.
 """
 
 from collections import Counter
@@ -43,7 +45,7 @@ _DEFAULTS: Mapping[str, Any] = {"seats": 100, "seat_draw": "multinomial", "leade
 
 
 def _extra_of(header: Header) -> Extra:
-    """Decode a header's extra data (SENATE-18)."""
+    """Decode a header's extra data: its director, seed, ticket, lot for the next seed, and senate hash (SENATE-18)."""
     return Extra(*map(rlp.as_bytes, rlp.decode_list(header.extra_data, 5)))
 
 
@@ -54,7 +56,7 @@ def true_seed(chain: LightChain, parent: Header) -> bytes:
     return sha256(Lot(b"", b"", _extra_of(parent).next_lot).output)  # the output depends on no other field of a `Lot`
 
 
-# The replicas of a world are judged by the same few senates.
+# All replicas of a world need the same few draws.
 @lru_cache(maxsize=16)
 def true_seats(members: tuple[Member, ...], seed: bytes, seats: int, draw: str = "multinomial") -> tuple[bytes, ...]:
     """Return the owner of each seat, in the order of the draw."""
@@ -63,7 +65,7 @@ def true_seats(members: tuple[Member, ...], seed: bytes, seats: int, draw: str =
 
 
 def _residual(stakes: dict[bytes, int], seed: bytes, seats: int) -> tuple[bytes, ...]:
-    """Allot whole shares, draw the remainders by lot, then order the seats by random keys (SENATE-62)."""
+    """Allot whole shares, draw the remainders at random, then order the seats by random keys (SENATE-62)."""
     total = sum(stakes.values())
     if not total:
         return ()
@@ -89,10 +91,10 @@ def _owner_of_point(lengths: dict[bytes, int], point: int) -> bytes:
 
 def _multinomial(stakes: dict[bytes, int], seed: bytes, seats: int) -> tuple[bytes, ...]:
     """Draw each seat independently by stake (SENATE-11, SENATE-12)."""
-    total, owners, q = sum(stakes.values()), list[bytes](), seed
+    total, owners, digest = sum(stakes.values()), list[bytes](), seed
     while total and len(owners) < seats:
-        q = sha256(q)
-        number = int.from_bytes(q, "big")
+        digest = sha256(digest)
+        number = int.from_bytes(digest, "big")
         if number >= (1 << 256) // total * total:  # avoid modulo bias
             continue
         owners.append(_owner_of_point(stakes, number % total))
@@ -105,7 +107,10 @@ def true_weights(members: tuple[Member, ...], seed: bytes, seats: int, draw: str
 
 
 def true_leader(seats: Sequence[bytes], seed: bytes, round_number: int, draw: str, order: str) -> bytes:
-    """Return the leader of a round (SENATE-20, SENATE-63, SENATE-64)."""
+    """Return the leader of a round (SENATE-20, SENATE-63, SENATE-64).
+
+    `seats` lists each seat's owner; `draw` and `order` are the parameters `seat_draw` and `leader_order`.
+    """
     if order == "draw":
         leaders = list(dict.fromkeys(seats)) if draw == "residual" else seats
         return leaders[round_number % len(leaders)]
@@ -113,7 +118,7 @@ def true_leader(seats: Sequence[bytes], seed: bytes, round_number: int, draw: st
 
 
 def true_turns(seats: Sequence[bytes], seed: bytes) -> Iterator[bytes]:
-    """Return the owner of each turn, one for each seat (SENATE-64)."""
+    """Return the order of leaders by stake: each owner has one turn per seat, spread evenly (SENATE-64)."""
 
     def turns(node: bytes, count: int) -> Iterator[tuple[int, bytes]]:
         """Yield (position, node) of the owner's evenly spaced turns, in ascending order."""
@@ -152,6 +157,7 @@ class Certificates(invariants.Certificates):
         self._weights: Counter[bytes] | None = None
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
+        # Unlike the base class, require a certificate for every block.
         self.check(replica, block.header, certificate)
 
     def weigh(self, replica: Replica, header: Header, certificate: bytes, signers: Set[bytes]) -> bool:
@@ -168,11 +174,13 @@ class Certificates(invariants.Certificates):
             self._block, self._weights = header.hash, None if seat_owners is None else Counter(seat_owners)
         if self._weights is None:
             return False
+        # `faults_of` is f, the most seats that may be Byzantine.
         seats, signed_seats = _parameters_of(replica)["seats"], weigh(self._weights, signers)
         require_weight(replica, f"final block {header.number}", signed_seats, seats, seats - faults_of(seats))
         return True
 
     def _check_lots(self, replica: Replica, header: Header, extra: Extra) -> None:
+        """Check that the director drew both lots of the header for this height and seed."""
         chain_id = replica.chain.chain_id
         inputs = (
             (extra.ticket, digest_of("raclette/senate/ticket", chain_id, header.number, extra.seed)),
@@ -205,10 +213,10 @@ class Honesty(Checker):
             self._record_signature(replica, message.kind, message.header.number, 0, message.header.hash)
         elif isinstance(message, Timeout):
             key = (replica.number, message.height)
-            round_number, rank = self.timeout_and_lock.get(key, (-1, 0))
+            timed_out, rank = self.timeout_and_lock.get(key, (-1, 0))
             if message.excuse.lock_rank < rank:
                 raise Violation("equivocation", f"{replica.name} forgot its lock of round {rank - 1}")
-            self.timeout_and_lock[key] = (max(round_number, message.round), message.excuse.lock_rank)
+            self.timeout_and_lock[key] = (max(timed_out, message.round), message.excuse.lock_rank)
 
     def _check_vote(self, replica: Replica, vote: Vote) -> None:
         key = (replica.number, vote.height)
@@ -249,6 +257,7 @@ class Rounds(Checker):
         self._in_entry_window: set[int] = set()
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        """Track the entry window and the proposals; check each new justification and each new PREPARE."""
         if not replica.honest:
             return
         if isinstance(event, TimerFired) and event.name == WINDOW:
@@ -275,7 +284,7 @@ class Rounds(Checker):
                 self._prepared.add(key)
 
     def said(self, replica: Replica, message: Message) -> None:
-        if isinstance(message, Proposal) and message is not self._last_sent:
+        if isinstance(message, Proposal) and message is not self._last_sent:  # check a repeated message once
             self._last_sent = message
             self._record_proposal(replica, message)
             self._require_one_valid(replica, [message])
@@ -286,12 +295,16 @@ class Rounds(Checker):
             self._proposals.setdefault(key, []).append(proposal)
 
     def _require_one_valid(self, replica: Replica, proposals: Sequence[Proposal]) -> None:
-        """Raise Violation if the replica made or prepared one of these proposals, and none of them is valid."""
+        """Raise the first violation if there are proposals and none is valid.
+
+        A PREPARE names only the block, so it may answer any of several proposals of that block.
+        """
         violations = [self._violation_of(replica, proposal) for proposal in proposals]
         if all(violations) and (violation := next(iter(violations), None)):
             raise violation
 
     def _check_window(self, replica: Replica, proposals: Sequence[Proposal]) -> None:
+        """Raise Violation if a replica prepares a block without a lock while its entry window is open."""
         is_locked = any(proposal.justification and proposal.justification.lock for proposal in proposals)
         if proposals and not is_locked and replica.place in self._in_entry_window:
             raise Violation("rules", f"{replica.name} prepared a new block during its entry window", replica.number)
@@ -300,16 +313,15 @@ class Rounds(Checker):
         """Return the violation in supporting this proposal; None if it is valid or its seats are unknown."""
         header, justification, parameters = proposal.header, proposal.justification, _parameters_of(replica)
         parent = replica.chain.header(header.parent_hash)
-        seats = _seats_above(replica, parent) if parent is not None else None
-        if parent is None or not seats:
+        seat_owners = _seats_above(replica, parent) if parent is not None else None
+        if parent is None or not seat_owners:
             return None
         what = f"{replica.name} supports a proposal of height {header.number}, round {proposal.round}"
         seed = true_seed(replica.chain, parent)
-        if proposal.sender != true_leader(
-            seats, seed, proposal.round, parameters["seat_draw"], parameters["leader_order"]
-        ):
+        leader = true_leader(seat_owners, seed, proposal.round, parameters["seat_draw"], parameters["leader_order"])
+        if proposal.sender != leader:
             return Violation("leaders", f"{what} that is not the leader's", replica.number)
-        if not proposal.round:
+        if not proposal.round:  # round 0 needs no justification
             return None
         if justification is None or justification.round != proposal.round:
             return Violation("view-quorum", f"{what} without a justification", replica.number)
@@ -338,10 +350,11 @@ class Memory(Checker):
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
+        work = replica.engine.core.work
         # The validator registry (`roll`) may list more holders than the world has replicas.
-        work, size = replica.engine.core.work, max(len(replica.world.ids), len(getattr(replica.chain, "roll", ())))
+        holder_count = max(len(replica.world.ids), len(getattr(replica.chain, "roll", ())))
         tables = (work.prepares, work.commits, work.timeouts, work.entries, work.candidates)
-        if any(len(table) > size for table in tables) or len(replica.engine.core.bodies) > 4 * size:
+        if any(len(table) > holder_count for table in tables) or len(replica.engine.core.bodies) > 4 * holder_count:
             raise Violation("memory", f"{replica.name} keeps too many messages or blocks per stakeholder")
 
 

@@ -20,7 +20,7 @@ from raclette.node.sync.queue import Wanted
 
 
 def must_have_body(peer: bytes, wanted: Wanted) -> bool:
-    """Return whether a peer is at fault if it lacks the body (REP-6)."""
+    """Return whether a peer is at fault if it lacks the body: it sent the header, or the block is final (REP-6)."""
     return wanted.source == peer or wanted.certificate != b"" or wanted.proven
 
 
@@ -31,13 +31,14 @@ class SyncingNode:
     sync: Sync
     chain: StoredBlocks
     rules: HeaderRules
-    # The height up to which the node had blocks at the start, perhaps without their certificates; 0 if mined.
+    # The height up to which the node had blocks at the start, perhaps without their certificates; 0 for a mined chain.
     bare: int
     now: int = 0
     timers: dict[str, int] = field(default_factory=dict)  # name -> time at which it fires
     # Requests minus answers, by peer.
     owed: Counter[bytes] = field(default_factory=Counter)
-    # Elapsed ticks of the deadline timer, by request number. The negated number has the ticks that were ignored.
+    # Ticks of the deadline timer that count against a request, by its id. The key -id has the ticks that were ignored
+    # because the peer's frames were waiting in the node's input queue.
     ticks: Counter[int] = field(default_factory=Counter)
     # The greatest height that an answer has proven final since the last reset.
     proven: int = 0
@@ -49,14 +50,16 @@ class SyncingNode:
 
     def claims_more(self, peer_state: SyncPeer) -> bool:
         """Return whether the peer claims blocks or certificates that the node lacks."""
-        chain, stored = self.chain, self.chain.header(peer_state.head_hash)
+        chain, stored_head = self.chain, self.chain.header(peer_state.head_hash)
+        # The node needs a certificate for blocks that it began with, or for the peer's head if that ends a term.
         lacks_proof = self.bare > chain.finalized.number or (
-            stored is not None and self.rules.is_unfinalised_term_end(stored)
+            stored_head is not None and self.rules.is_unfinalised_term_end(stored_head)
         )
         if lacks_proof and peer_state.final > chain.finalized.number:
             return True
-        if not peer_state.head_hash or stored is not None or peer_state.head_hash in self.sync._queue._wanted:
-            return False
+        if not peer_state.head_hash or stored_head is not None or peer_state.head_hash in self.sync._queue._wanted:
+            return False  # the peer has named no head, or one that is stored or queued
+        # Certified chains compare by height, mined ones by total work.
         return (
             peer_state.height > chain.head.number
             if self.rules.needs_certificate
@@ -64,7 +67,10 @@ class SyncingNode:
         )
 
     def peers_ahead(self) -> dict[bytes, int]:
-        """Return the peers that claim more and have not pruned the next block, each with its earliest download time."""
+        """Return the peers that claim more and have not pruned the next block, each with its earliest download time.
+
+        A peer's `first` is the lowest height that it has not pruned.
+        """
         return {
             peer: max(state.backoff_end, state.main_download_from)
             for peer, state in self.sync._peers.items()
@@ -113,7 +119,8 @@ class Turn:
     """One call of sync. Create it before the call, to copy the state, and pass the call's effects to `record_effects`.
 
     `event` names the event, such as "headers", "down" (a lost link) or "failed" (an import), or the timer that fired.
-    `backlogged_peers` are the peers whose frames wait in the node's input queue.
+    `backlogged_peers` are the peers whose frames wait in the node's input queue. `block_hash` names the block of a
+    "failed" or "fetch" event.
     """
 
     def __init__(
@@ -126,13 +133,8 @@ class Turn:
         block_hash: bytes = b"",
         backlogged_peers: Container[bytes] = (),
     ) -> None:
-        self.event, self.peer, self.answer, self.block_hash, self.backlogged_peers = (
-            event,
-            peer,
-            answer,
-            block_hash,
-            backlogged_peers,
-        )
+        self.event, self.peer, self.answer = event, peer, answer
+        self.block_hash, self.backlogged_peers = block_hash, backlogged_peers
         sync = node.sync
         # For every linked peer: its claim that sync disbelieves, or None.
         self.doubted_before = {key: state.doubted for key, state in sync._peers.items()}
@@ -145,8 +147,8 @@ class Turn:
         self.fetches_before, self.deferred_before = dict(sync._downloads.fetches), dict(sync._downloads.deferred)
         self.useful_answers_before = sync.useful_answers
         self.is_unasked = answer is not None and not node.owed[peer]  # the sender owed no answer
-        request_id = 0 if answer is None or self.is_unasked else answer.request
-        # The request that is answered, unless it has been withdrawn.
+        request_id = 0 if answer is None or self.is_unasked else answer.request  # 0 matches no request
+        # The request that is answered, in time or after its deadline (`_late`); None if it has been withdrawn.
         self.request = self.requests_before.get(request_id) or sync._requests._late.get(request_id)
         # A copy of the download that the answer continues. An answer after its deadline starts a new download, unless
         # sync has kept the old one among the `waiting` downloads.
@@ -174,13 +176,14 @@ class Turn:
         queue = node.sync._queue._wanted
         self.newly_queued = [wanted for block_hash, wanted in queue.items() if block_hash not in self.queue_before]
         if self.event != "reset":
-            removed = {
+            # An entry was given up if it left the queue without being stored, unless the event is about that block.
+            dequeued = {
                 block_hash: wanted for block_hash, wanted in self.queue_before.items() if block_hash not in queue
             }
-            removed = {
-                block_hash: wanted for block_hash, wanted in removed.items() if block_hash not in node.chain.blocks
+            dropped = {
+                block_hash: wanted for block_hash, wanted in dequeued.items() if block_hash not in node.chain.blocks
             }
-            roots = (wanted for wanted in removed.values() if wanted.header.parent_hash not in removed)
+            roots = (wanted for wanted in dropped.values() if wanted.header.parent_hash not in dropped)
             self.given_up = [wanted for wanted in roots if wanted.header.hash != self.block_hash]
 
     @property
@@ -188,7 +191,8 @@ class Turn:
         """Whether the call is about a peer or block that sync does not have, so that it need not act."""
         if self.event == "failed":
             return self.block_hash not in self.queue_before
-        return self.event in ("status", "down") and self.peer not in self.doubted_before
+        linked_before = self.doubted_before.keys()
+        return self.event in ("status", "down") and self.peer not in linked_before
 
     def penalty_reasons(self, peer: bytes) -> list[str]:
         """Return the reasons for which the peer was penalised."""

@@ -89,6 +89,7 @@ def _decode_any_prepared(self: Codec, items: list[Item]) -> ViewChange:
 
 
 def _choose_by_height(self: ViewChanging, message: NewView) -> Base:
+    """Choose the prepared block with the greatest (height, view), instead of (view, height)."""
     best: tuple[int, int, bytes, int] | None = None  # (height, view, block hash, sender)
     for change in message.view_changes:
         if change.prepared is not None:
@@ -107,7 +108,7 @@ def _on_new_view_again(self: ViewChanging, message: NewView) -> None:
     # Pretend that the replica still waits to enter this view.
     core.active = active and message.view != core.view
     _on_new_view(self, message)
-    core.active = core.active or active
+    core.active = core.active or active  # undo the pretence if the message was refused
 
 
 def _find_base_if_locked_on(self: Ordering, me: int) -> None:
@@ -117,6 +118,7 @@ def _find_base_if_locked_on(self: Ordering, me: int) -> None:
         ancestor: Header | None = core.chain.header(core.base_hash)
         while ancestor is not None and ancestor.number > core.prepared.height:
             ancestor = core.chain.header(ancestor.parent_hash)
+        # Refuse the base if the lock is not final yet and is not among the base's ancestors.
         if (
             core.prepared.height > core.final.number
             and ancestor is not None
@@ -154,6 +156,7 @@ def _never_shorten_timeout(self: Timers) -> None:
 
 
 def _uncapped_timeout_ms(self: Timers) -> int:
+    """Double the timeout for each view change that `patience` has counted, ignoring the configured cap."""
     return self.core.parameters.view_timeout_ms << min(self.patience.doublings, 32)
 
 
@@ -172,7 +175,7 @@ def _ignore_higher_views(self: ViewChanging) -> None:
 
 
 def _always_run_view_timer(self: Timers, *, view_needed: bool, batch_needed: bool, restart_view: bool) -> None:
-    """Run the view timer even when no block is due."""
+    """Run the view timer even when no block is due. `core.me` is None only for a node outside the committee."""
     _update(self, view_needed=self.core.me is not None, batch_needed=batch_needed, restart_view=restart_view)
 
 
