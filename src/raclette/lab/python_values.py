@@ -17,7 +17,8 @@ from raclette.lab.scenario.model import SEED_MAX, SEEDS_MAX
 from raclette.lab.sweep.axes import VALUES_MAX, Axis, parse_axis
 from raclette.primitives.errors import ConfigError
 
-# Maximum nesting depth of a value. The limit also stops the recursion into a value that contains itself.
+# Maximum nesting depth of a value, which also stops the recursion into a value that contains itself. It serves as the
+# limit on the length of a list of axes too.
 DEPTH_MAX = 16
 
 
@@ -55,9 +56,10 @@ def read_overrides(given: Any) -> dict[str, Any]:
 
 def read_axes(given: Any) -> list[Axis]:
     """Return the axes of a mapping from keys to values, or of texts in the syntax of `raclette sweep --over`."""
-    texts = (
-        [given] if isinstance(given, str) else _bounded_list("over", given, DEPTH_MAX) if _is_collection(given) else []
-    )
+    if isinstance(given, str):
+        texts = [given]
+    else:
+        texts = _bounded_list("over", given, count_max=DEPTH_MAX) if _is_collection(given) else []
     try:
         if isinstance(given, Mapping) and given:
             return [_make_axis(key, values) for key, values in _flatten("over", given, "").items()]
@@ -98,7 +100,7 @@ def _flatten(name: str, tree: Mapping[Any, Any], prefix: str) -> dict[Any, Any]:
     flat: dict[Any, Any] = {}
     for key, value in tree.items():
         path = f"{prefix}{key}" if prefix else key
-        # `seeds = {first, count}` is a single value, although it is written as a table.
+        # An empty table is a single value, and so is `seeds = {first, count}`.
         is_table = isinstance(value, Mapping) and value and path != "seeds"
         for leaf_path, leaf in (_flatten(name, value, f"{path}.") if is_table else {path: value}).items():
             if leaf_path in flat:
@@ -140,12 +142,13 @@ def _to_toml_types(name: str, value: Any, depth: int = 0) -> Any:
 
 
 def _is_collection(value: Any) -> bool:
+    """Return whether the value converts to a list. Text, mappings and numpy scalars do not."""
     is_scalar = isinstance(value, str | bytes | Mapping) or getattr(value, "shape", None) == ()
     return isinstance(value, Iterable) and not is_scalar
 
 
 def _bounded_list(name: str, given: Iterable[Any], count_max: int) -> list[Any]:
-    """Return at most `count_max` items as a list. A set is sorted, numbers first, so that the order is repeatable."""
+    """Return the items as a list; refuse more than `count_max`. A set is sorted, numbers first, to be repeatable."""
     items = list(islice(given, count_max + 1))
     if len(items) > count_max:
         raise ConfigError(f"{name}: {short(given)}; accepted are at most {count_max:,} values")

@@ -1,4 +1,4 @@
-"""Engine fidelity for proof of work: thousands of real engines over light chains, without gossip or store.
+"""Simulation of proof of work at *engine fidelity*: thousands of real engines, without gossip or store.
 
 A `RelayKernel` carries blocks (see `block_relay`). This module turns deliveries into events, and effects into timers,
 searches and announcements. At one instant deliveries come first, then timers, then finished searches. The run's digest
@@ -53,7 +53,7 @@ class Draws:
 
 def unit_exponential(draw: int) -> int:
     """Convert a uniform 64-bit number to an exponential one of mean 1, in units of 2**-48."""
-    return fixed_point.surprisal(draw) * fixed_point.LN2 >> fixed_point.FRACTION_BITS
+    return fixed_point.surprisal(draw) * fixed_point.LN2 >> fixed_point.FRACTION_BITS  # surprisal is -log2
 
 
 @lru_cache(maxsize=256)
@@ -102,8 +102,8 @@ class Relayed(ABC):
         # Sealing time and miner of each block, genesis first.
         self.sealed_at = [0]
         self.miners = [0]
-        self.register = register
-        self._fired = 0
+        self.register = register  # all blocks by slot, and the slots by hash
+        self._fired = 0  # the number of fired timers and finished searches
         self._seal = seal
         self._epoch = epoch
         self._hash_power = hash_power
@@ -142,7 +142,7 @@ class Relayed(ABC):
 
     @property
     def pruned(self) -> int:
-        """Announcements that were counted and not queued."""
+        """The number of block announcements that were redundant, and so were counted but not queued."""
         return self.wires.skipped
 
     @property
@@ -152,6 +152,7 @@ class Relayed(ABC):
 
     def _spread(self, slot: int) -> Spread:
         start = self.sealed_at[slot]
+        # A node that never got the block has the arrival time -1.
         return Spread(start, sorted(time - start for time in self.wires.arrivals(slot) if time >= 0))
 
     def common_head(self) -> Header:
@@ -173,7 +174,9 @@ class Relayed(ABC):
         self.sealed_at.append(time)
         self.miners.append(node)
         engine = self._engines[node]
-        return sealed, self.register.add(Block(engine.completed(sealed) if isinstance(engine, RuleEngine) else sealed))
+        # Under a custom mining rule, the full header also has references to stale blocks.
+        header = engine.completed(sealed) if isinstance(engine, RuleEngine) else sealed
+        return sealed, self.register.add(Block(header))
 
 
 class Relay(Relayed):
@@ -195,7 +198,7 @@ class Relay(Relayed):
         self._next_draw = draws.next
         self._timers = Timers(wires.nodes)
         self._searches = Searches(wires.nodes)
-        self._trace = Trace()
+        self._trace = Trace()  # the running hash behind `fired`
         # (time, code) of the timers and searches that fired in the current batch of deliveries.
         self._unhashed: list[tuple[int, int]] = []
         # The node that is handling a delivery gets no other before this time; 0 if that is not known.
@@ -206,12 +209,14 @@ class Relay(Relayed):
         with gc_disabled():
             for node in range(len(self._engines)):
                 self._handle(node, Started(self._epoch))
+            # Alternate between wires and engines until the end time, or until neither has an event queued. The wires
+            # run ahead as far as no engine can affect them, and return all deliveries before the time `limit`.
             while (due := self._next_due()) <= self._end_time() and (due < NEVER or self.wires.pending):
                 limit, deliveries = self.wires.run(due)
                 self._deliver(list(deliveries), limit)
                 self._fire_before(min(limit, self._end_time() + 1))
                 self._hash_fired()
-            self.wires.finish()
+            self.wires.finish()  # lets everything that is still under way arrive
 
     def fired(self) -> str:
         return self._trace.hexdigest()
@@ -224,24 +229,29 @@ class Relay(Relayed):
         return min(self._timers.first[0], self._searches.first[0])
 
     def _end_time(self) -> int:
-        """Return the end of the run, which does not depend on how far ahead the wires are."""
-        if len(self.sealed_at) <= self._blocks_wanted:
+        """Return when the run ends, or NEVER if that is not known yet.
+
+        No kernel runs more than `LOOKAHEAD_MAX_NS` ahead, so with this margin all kernels stop at the same event.
+        """
+        if len(self.sealed_at) <= self._blocks_wanted:  # blocks remain to be mined; the list includes genesis
             return NEVER
         if not self.wires.incomplete:  # every node has every block
             return self._last_block_event_at + LOOKAHEAD_MAX_NS
+        # Some node lacks a block. Once the wires have nothing queued, it will never get that block.
         return NEVER if self.wires.pending else self.wires.now + LOOKAHEAD_MAX_NS
 
     def _deliver(self, deliveries: Sequence[tuple[int, int, int, int]], limit: int) -> None:
         """Deliver all blocks due before `limit`, each after the timers and searches that precede it."""
         ids, blocks, epoch = self._ids, self.register.blocks, self._epoch
         timers, searches = self._timers, self._searches
+        # If no node occurs twice in this batch, none gets another block before `limit`.
         is_one_per_node = len({node for _, node, _, _ in deliveries}) == len(deliveries)
         for time, node, peer, slot in deliveries:
             if timers.first[0] < time or searches.first[0] < time:
                 self._fire_before(time)
             self.now = self._last_block_event_at = time
             self._undisturbed_until = limit if is_one_per_node else 0
-            self._handle(node, BlockReceived(epoch + time, ids[peer], blocks[slot], b""))
+            self._handle(node, BlockReceived(epoch + time, ids[peer], blocks[slot], certificate=b""))
             self._undisturbed_until = 0
 
     def _fire_before(self, limit: int) -> None:
@@ -262,7 +272,8 @@ class Relay(Relayed):
             if name:  # empty if the timer was cancelled or postponed
                 self.now = time
                 self._record_fired(time, code)
-                self._handle(code >> NODE_BITS & NODE_MASK, TimerFired(self._epoch + time, name))
+                node = code >> NODE_BITS & NODE_MASK
+                self._handle(node, TimerFired(self._epoch + time, name))
 
     def _record_fired(self, time: int, code: int) -> None:
         self._fired += 1
@@ -288,7 +299,7 @@ class Relay(Relayed):
                 if (
                     due < self._undisturbed_until
                     and self._is_next_event(due)
-                    and (imminent is None or imminent.name == effect.name)
+                    and (imminent is None or imminent.name == effect.name)  # only one timer can bypass the queue
                 ):
                     imminent = effect
                 else:
@@ -316,6 +327,7 @@ class Relay(Relayed):
         return due < self._timers.first[0] and due < self._searches.first[0]
 
     def _fire_now(self, node: int, timer: SetTimer) -> None:
+        """Advance the clock to an imminent timer and fire it, in place of any queued timer of the same name."""
         timers = self._timers
         timers.cancel(node, timer.name)
         self.now += timer.delay
@@ -335,10 +347,10 @@ class Relay(Relayed):
         self._record_fired(time, code)
         self._searches.stop(node)
         sealed, slot = self._make_block(time, node)
-        if slot != self.wires.add(time, node):
+        if slot != self.wires.add(time, node):  # gives the block to its miner, and returns the wires' slot for it
             raise Misuse("the block registry and the relay kernel number blocks differently")
         if len(self.sealed_at) > self._blocks_wanted:
-            self._searches.close()
+            self._searches.close()  # stops all mining for good
         self._handle(node, Sealed(self._epoch + time, sealed))
 
     def _publish(self, node: int, effect: Publish) -> None:

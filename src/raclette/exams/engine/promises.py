@@ -1,9 +1,11 @@
 """Engine exam (conformance test): a vote, and the lock that it implies, are persisted before the vote is sent.
 
 The check reads a recorded run (*world*). For each kind of signed message, in each *situation* (the causing event and
-the kinds of its effects), it restarts an engine from the *records* that were persisted before the message. If the
-protocol has a test `remembers`, that decides whether the engine is still bound by the message. Otherwise the engine
-must not need a later record of the same event in order to resend a *binding* message: one that it may not contradict.
+the kinds of its effects), it restarts an engine from the *records* that were persisted before the message.
+
+If the protocol supplies the predicate `remembers`, that decides whether the engine is still bound by the message.
+Otherwise only *binding* messages are tested: those that the engine may not contradict. If the engine resends one only
+when it also has the records that the same event wrote after the message, those records came too late.
 """
 
 from collections import Counter
@@ -30,7 +32,8 @@ CHECKED_OCCURRENCES = frozenset((0, 1, 4, 16))
 
 def check_promises(world: ExamWorld, remembers: Remembers | None) -> None:
     """Restart the engines of a finished world after their signed messages. Raises InvariantBroken."""
-    # The reader learns from the run which messages are binding; `read` returns None for the others.
+    # The reader learns from the run which messages are binding; `read` returns None for the others. It uses the engine
+    # of `world[0]`, the first replica.
     reader = StatementReader(world[0].engine, lambda block_hash: world.find_header(world[0], block_hash) is not None)
     reader.learn([message for _, message in world.sent])
     occurrences: Counter[Hashable] = Counter()
@@ -40,20 +43,21 @@ def check_promises(world: ExamWorld, remembers: Remembers | None) -> None:
         for event, effects in replica.history:
             for index, effect in enumerate(effects):
                 snapshot.add(event, [effect])
-                message = signatures.newly_signed(effect)
-                if message is None or isinstance(event, bytes):
+                message = signatures.newly_signed(effect)  # None unless it sends a new signature of the replica
+                if message is None or isinstance(event, bytes):  # bytes are a submitted transaction
                     continue
-                situation = message.kind, _cause(event), *dict.fromkeys(map(label_of, effects))
+                effect_kinds = dict.fromkeys(map(label_of, effects))  # in order, without repeats
+                situation = message.kind, _cause(event), *effect_kinds
                 occurrences[situation] += 1
                 if occurrences[situation] - 1 not in CHECKED_OCCURRENCES:
                     continue
                 if remembers is not None:
                     engine, _ = _restarted(snapshot, snapshot.disk.records, event.now)
                     is_remembered = remembers(engine, message)
+                elif reader.read(message) is None:
+                    continue  # not binding, so there is nothing to remember
                 else:
-                    is_remembered = reader.read(message) is None or not _needs_later_record(
-                        snapshot, effects[index:], message, event.now
-                    )
+                    is_remembered = not _needs_later_record(snapshot, effects[index:], message, event.now)
                 if not is_remembered:
                     fail(f"{message.kind}: a node that crashes right after sending it (on {_cause(event)}) forgets it")
 

@@ -107,10 +107,11 @@ class ReferenceChain:
             header = subject.chain.header(block_hash)
             if header is not None and header.number <= tested.chain.finalized.number:
                 subject.finalize(block_hash, certificate)
+        # A block may have a certificate without being final.
         for block in branch_of(tested.chain):
             if proof := tested.chain.certificate(block.hash):
                 subject.certify(block.hash, proof)
-        self.subject = make(subject.store)
+        self.subject = make(subject.store)  # the restart
 
 
 def branch_of(chain: Chain) -> list[Block]:
@@ -250,7 +251,7 @@ def compare_pools(tested: Subject, reference: Subject, transactions: Sequence[Tr
 def submit_for_outcome(subject: Subject, transaction: Transaction) -> str:
     """Submit a transaction and return the outcome. Raises Mismatch if a refusal changes the pool."""
     pool, chain = subject.pool, subject.chain
-    before = pool.version
+    before = pool.version  # a counter of changes
     try:
         replaced = pool.add(transaction, chain.state(chain.head.hash))
     except Refused as refused:
@@ -279,7 +280,8 @@ def _copy_pool(tested: Subject, reference: Subject) -> None:
                 raise Mismatch(
                     "pool", f"{_brief(tx_hash)} is still in the mempool, though it is invalid: {refused}"
                 ) from refused
-            # It is not executable now. Keep it in the tested pool only if the reference pool accepted it too.
+            # The transaction is not executable now. If the reference pool took it anyway, add it afresh to the tested
+            # pool too; otherwise drop it.
             tested.pool.discard(tx_hash)
             if tx_hash in reference.pool:
                 tested.pool.add(transaction, state, relayed=True)
@@ -314,6 +316,7 @@ def _require_equal_pools(tested: Subject, reference: Subject, when: str, *, by_s
     pools = tested.pool, reference.pool
     waiting = [[(transaction.hash, pending) for transaction, pending in pool.waiting()] for pool in pools]
     _require_equal("pool", f"what waits, {when}", *waiting)
+    # The sort is stable, so the constant key keeps the order in which the pool would propose them.
     orders = [sorted(pool.candidates(), key=lambda item: item.sender if by_sender else b"") for pool in pools]
     _require_equal("pool", f"the order of it, {when}", *([item.hash for item in order] for order in orders))
     counts = ("pending", "queued", "bytes", "senders")
@@ -376,6 +379,6 @@ def _rows(store: MemoryStore, table: Table) -> Iterable[tuple[bytes, Any]]:
                 if int.from_bytes(key[-NUMBER_BYTES:]) >= oldest:
                     yield key, value
             else:
-                yield key, decode_undo(value)
+                yield key, decode_undo(value)  # (reward, overwritten values by key), so their order is ignored
         elif not (key in _UNCOMPARED_KEYS or (table is Table.INDEX and key.startswith(MARK))):
             yield key, value

@@ -7,6 +7,11 @@ A *rule* is a variant of Bitcoin's fork choice and rewards. A *race* is a fork b
 miners, and the *depth* limits its branches' length. `share` is the attacker's fraction of the hash power, and `gamma`
 the fraction of honest miners that receive its competing block first. A rule's optional `summary` says which races may
 count as one state. *Among engines* means in a simulation of the real consensus code.
+
+The *model* (`Races`) applies the rule to simplified blocks. Its `detail` says which optional properties it records,
+such as timestamps; reading an omitted one raises `NeedsDetail`. `HashRaces` is the model for rules whose ties depend on
+hashes, and a state's *luck* is then the attacker's prospects in a tie. At the depth limit a race is *cut* off: the
+attacker must end it.
 """
 
 from collections.abc import Callable, Mapping
@@ -38,7 +43,7 @@ DEPTH_MAX = 200
 STATES_USUAL = 30_000  # limit on states if the search chooses the depth
 STATES_ADDED = 16_000  # further states for the longer races that it then adds
 STATES_MAX = 250_000  # limit on states if the user gives a depth
-# Longer races are added in at most this many rounds, and only after states that occur more often than this.
+# Longer races are added in at most `_ROUNDS_MAX` rounds, and only after states more frequent than `_FREQUENCY_MIN`.
 _ROUNDS_MAX, _FREQUENCY_MIN = 24, 1e-7
 # At a share of 1/3, a race of 40 blocks changes the threshold by less than the bisection's width.
 THRESHOLD_DEPTH = 40
@@ -115,6 +120,7 @@ class Search:
     def attack(self, share: float, depth: int | None = None, *, threshold: bool = True) -> Attack:
         """Solve for this share, in races of up to `depth` blocks; without it, in as many as the search can afford."""
         check_share(share)
+        # Under a custom rule, a fork longer than `RACE_MAX` is decided by work alone.
         depth_max = DEPTH_MAX if isinstance(self._races.rule, Bitcoin) else decisions.RACE_MAX
         if depth is not None and not DEPTHS[0] <= depth <= depth_max:
             raise ConfigError(f"depth: {depth}; accepted are {DEPTHS[0]} to {depth_max}")
@@ -135,6 +141,7 @@ class Search:
         if abs(earned - attack.revenue) <= tolerance:
             return attack
         difference = f"the policy earns {earned:.3f} among engines, and {attack.revenue:.3f} in the model"
+        # The model only approximates these three properties; `_notes` says how.
         if races.has_own_difficulty or races.detail.times or (races.detail.arrivals and races.gamma > 0):
             return replace(attack, notes=(f"The model does not fit this rule: {difference}.", *attack.notes))
         raise self._cannot_model_error(difference)
@@ -144,7 +151,7 @@ class Search:
         return self._retry_with_more_detail(lambda: least_share(self._solver_for_depth(depth).is_profitable))
 
     def chain_of(self, strategy: Strategy, depth: int, model: type[Races] = Races) -> Solver:
-        """Return the process of a stateless strategy in races of up to `depth` blocks."""
+        """Return a solver for the Markov chain of a stateless strategy, in races of up to `depth` blocks."""
 
         def build() -> Solver:
             races_type = HashRaces if isinstance(self._races, HashRaces) else model
@@ -161,18 +168,20 @@ class Search:
         # If the limit on states has cut the depth short, the enumeration is taken out of the cache and extended below.
         is_partial = requested_depth is None and depth < DEPTHS[-1]
         enumeration = self._enumerations.pop(depth) if is_partial else None
-        if needs_threshold:  # before races are added for `share`, so that the threshold does not depend on it
+        if needs_threshold:  # before races are added for `share`, so that the threshold is the same for any share
             self._progress("searching the threshold")
             threshold = least_share(self._solver_for_depth(min(depth, THRESHOLD_DEPTH)).is_profitable)
             if enumeration is not None and threshold is not None:
+                # Refine the threshold with the longer races that are likely at that share.
                 solver = self._extend_likely_races(enumeration, solver, threshold, len(enumeration) + STATES_ADDED // 2)
                 threshold = least_share(solver.is_profitable)
         if enumeration is not None:
             solver = self._extend_likely_races(enumeration, solver, share, len(enumeration) + STATES_ADDED)
-            del self._solvers[depth]  # its states have grown
+            del self._solvers[depth]  # its states have grown  # it no longer matches the extended enumeration
         process = solver.process
         self._progress(f"solving {len(process.states):,} states")
         policy, earned, bound = solver.best(share)
+        # Races beyond the search can be bounded only if the rule differs from Bitcoin's in nothing but ties.
         if covers_all := races.is_longest_chain():
             self._progress("bounding longer races")
             bound = max(bound, solver.bound(share, earned.revenue))
@@ -206,12 +215,11 @@ class Search:
     def _solver_for_depth(self, requested_depth: int | None) -> Solver:
         """Return the solver for all races of this depth, or of the greatest of `DEPTHS` that fits."""
         processes: list[Process] = []
-        for depth in (
-            (*(each for each in DEPTHS if each < requested_depth), requested_depth) if requested_depth else DEPTHS
-        ):
-            states_max = (
-                STATES_MAX if requested_depth else STATES_USUAL if depth >= THRESHOLD_DEPTH else STATES_USUAL * 2 // 5
-            )
+        # Go through the smaller depths first: their sizes predict whether a greater one fits.
+        depths = (*(each for each in DEPTHS if each < requested_depth), requested_depth) if requested_depth else DEPTHS
+        for depth in depths:
+            default_limit = STATES_USUAL if depth >= THRESHOLD_DEPTH else STATES_USUAL * 2 // 5
+            states_max = STATES_MAX if requested_depth else default_limit
             try:
                 if (predicted := _predict_state_count(processes, requested_depth or depth)) > states_max:
                     raise TooLarge(f"about {float(f'{predicted:.1g}'):,.0f} states or more")
@@ -233,12 +241,14 @@ class Search:
 
     def _extend_likely_races(self, enumeration: Enumeration, solver: Solver, share: float, states_max: int) -> Solver:
         """Repeatedly extend the races that the best policy most often has to cut off, up to `states_max` states."""
-        revenue = share
+        revenue = share  # a first guess: what honest mining earns
         for _ in range(_ROUNDS_MAX):
             earned, process = solver.rough_earnings(share, revenue), solver.process
             revenue = max(revenue, earned.revenue)
             # Columns 0 and 1 are the lengths of both branches.
             is_extendable = process.is_cut & (process.states[:, :2].max(axis=1) < DEPTHS[-1])
+            # The lookahead adds states that the attacker would reach by waiting a little longer while ahead. Choose the
+            # extendable states that occur more than a hundredth as often as the most frequent of them.
             frequencies = solver.lookahead_frequencies(share, earned.frequencies) * is_extendable
             chosen = np.flatnonzero(frequencies > max(frequencies.max() / 100, _FREQUENCY_MIN)).tolist()
             if not chosen or len(enumeration) >= states_max:
@@ -265,7 +275,8 @@ class Search:
                 return work()
             except NeedsDetail as need:
                 races = self._races
-                if need.args[0] == "hash" and not isinstance(races, HashRaces):
+                missing_property = need.args[0]
+                if missing_property == "hash" and not isinstance(races, HashRaces):
                     self._races = HashRaces(races.rule, races.gamma, detail=races.detail)
                 else:
                     self._races = races.with_detail(need)
@@ -280,6 +291,7 @@ class Search:
         while example := counterexample(self._races):
             races, name = self._races, type(self._races.rule).__name__
             start = races.start()
+            # A rule without a summary gives None for any race, so the initial race is enough to tell.
             if decisions.summary(races.rule, Race(start.base, start.ours, start.theirs)) is not None:
                 raise RuleError(f"{name}.summary is equal for two races with different futures: {example}")
             if races.detail.history == _HISTORY_MAX:
@@ -292,6 +304,7 @@ class Search:
     def _notes(self, depth: int = 0, is_partial: bool = False) -> tuple[str, ...]:
         """Return the caveats of the model that apply to this rule."""
         races = self._races
+        # A rule whose blocks refer to stale ones (uncles) looks `reference_depth` blocks further back.
         modelled_ancestors = _HISTORY_MAX + (races.rule.reference_depth if races.rule.references_max else 0)
         # Each note is mapped to the condition under which it applies.
         notes = {
@@ -346,8 +359,8 @@ def _policy_states(solver: Solver, policy: Array, earned: Earnings) -> tuple[Sta
     index_of = {state: number for number, state in enumerate(reached)}
     states = []
     for state in reached:
-        ours, theirs, is_fresh, is_split, _ = process.states[state].tolist()
-        _, show, adopt, stand = process.moves[policy[state]].tolist()
+        ours, theirs, is_last_honest, is_split, _ = process.states[state].tolist()  # ours: the attacker's blocks
+        _, show, adopt, stand = process.moves[policy[state]].tolist()  # show: how many blocks to make public
         # A stand is the position after the move. `weights[2]` is the share of honest miners on the attacker's branch.
         weights, following = process.weights[:, stand].tolist(), process.following[:, stand].tolist()
         has_won = process.move_paid[policy[state], 2] > 0  # the move adds blocks to the common chain
@@ -356,7 +369,7 @@ def _policy_states(solver: Solver, policy: Array, earned: Earnings) -> tuple[Sta
             State(
                 attacker=ours,
                 honest=theirs,
-                last="honest" if is_fresh else "attacker",
+                last="honest" if is_last_honest else "attacker",
                 split=bool(is_split),
                 action=action if show or adopt else "wait",  # type: ignore[arg-type]
                 publish=show,

@@ -41,7 +41,7 @@ CASES: Mapping[str, str] = {
     "liar": "node 0 equivocates (without an adversary for the protocol, it runs twice with one key)",
     "partition": "two halves do not hear each other for a third of the load",
 }
-_LEADER = 0
+_LEADER = 0  # the node that crashes or lies
 
 
 @dataclass(frozen=True)
@@ -139,7 +139,7 @@ def jobs_of(comparison: Comparison) -> Iterator[Job]:
 def case_of(comparison: Comparison, job: Job) -> Case:
     """Build a job's configuration. A crash or partition lasts for the middle third of the load."""
     third = comparison.seconds * SECOND // 3
-    start = SECOND
+    start = SECOND  # when the load begins
     faults: tuple[Fault, ...] = ()
     liars: dict[int, LiarSpec] = {}
     parameters = parameters_of(comparison, job.protocol)
@@ -164,7 +164,7 @@ def case_of(comparison: Comparison, job: Job) -> Case:
         duration=start + comparison.seconds * SECOND,
     )
     hash_power = [1] * comparison.nodes
-    return Case(config, too_many(job.protocol, liars, comparison.nodes, hash_power, parameters))
+    return Case(config, beyond=too_many(job.protocol, liars, comparison.nodes, hash_power, parameters))
 
 
 def block_time(protocol: str, parameters: Mapping[str, Any]) -> int:

@@ -13,7 +13,8 @@ among whole engines in a network of several hops, where views differ. There D is
 node, and the formulas are lower bounds.
 
 Lambda is the block rate (lambda_h that of the honest miners), D the network's delay, and the *load* their product. An
-*engine* is a node's real consensus state machine.
+*engine* is a node's real consensus state machine. *Growth* is the share of mined blocks that enter the main chain.
+`growth(load)` is its theoretical value for the longest chain, whose fork choice is called "heaviest".
 """
 
 from dataclasses import replace
@@ -172,6 +173,7 @@ def network_growth(seed: int, nodes: int, blocks: int, load: float, rule: str) -
     calibration = run_pow(
         wiring=wiring, interval_ms=_IDLE_INTERVAL_HOPS * _HOP_MS, blocks=10, seed=seed, parameters=parameters
     )
+    # A block's delays to the nodes are sorted, so the last is the longest.
     longest_ms = max(calibration.delays(block)[-1] for block in range(1, calibration.blocks + 1)) / MILLISECOND
     interval_ms = max(1, round(longest_ms / load))
     loaded = run_pow(wiring=wiring, interval_ms=interval_ms, blocks=blocks, seed=seed, parameters=parameters)

@@ -98,6 +98,7 @@ def run(settings: Settings, progress: Progress) -> Result:
     rows: list[Row] = []
     for gamma in gammas:
         for alpha in alphas:
+            # The progress is an estimate, which assumes two rows for each step.
             progress(len(rows) / (2 * steps), f"alpha = {alpha:g}, gamma = {gamma:g}")
             rows += _revenue_rows(settings, alpha, gamma)
     for number, gamma in enumerate(gammas):
@@ -111,14 +112,15 @@ def _revenue_rows(settings: Settings, alpha: float, gamma: float) -> list[Row]:
     from raclette.sim.attacks import Selfish, run_attack
 
     theory, point, seed = revenue(alpha, gamma), {"alpha": alpha, "gamma": gamma}, settings.seed
-    blocks, tree_blocks = settings.whole("blocks"), settings.whole("engine_blocks")
+    blocks, tree_blocks = settings.whole("blocks"), settings.whole("engine_blocks")  # integer parameters
     share, model_error, _, _ = simulate(seed, _STREAM_SM1, alpha, gamma, blocks)
     rows = [_row("revenue", point, share, model_error, theory, blocks, seed)]
     if tree_blocks:
         share, error = selfish_share(point_seed(seed, alpha, gamma), _STREAM_TREES, alpha, gamma, tree_blocks)
         rows.append(_row("revenue in the engine's trees", point, share, error, theory, tree_blocks, seed))
     world_blocks = settings.whole("world_blocks")
-    if world_blocks and alpha == max((a for a in settings.numbers("alpha") if a <= _ALPHA_OF_SHORT_RACES), default=0):
+    whole_engine_alpha = max((a for a in settings.numbers("alpha") if a <= _ALPHA_OF_SHORT_RACES), default=0)
+    if world_blocks and alpha == whole_engine_alpha:
         # The kernel "reference" runs the engines. One run gives no error, so the compiled model's is scaled to it.
         share = run_attack(
             Selfish(), alpha, gamma, world_blocks, point_seed(seed, alpha, gamma), kernel="reference"
@@ -163,7 +165,8 @@ def _threshold_row(settings: Settings, gamma: float) -> Row:
         point_seed(settings.seed, gamma), _STREAM_THRESHOLD, max(estimate, _BISECTION_WIDTH), gamma, blocks
     )
     tolerance = _BISECTION_WIDTH + _threshold_error(theory, gamma, sampling_tolerance(error))
-    half_width = _BISECTION_WIDTH / 2 + _threshold_error(theory, gamma, confidence_interval(0.0, error)[1])
+    _, profit_half_width = confidence_interval(0.0, error)
+    half_width = _BISECTION_WIDTH / 2 + _threshold_error(theory, gamma, profit_half_width)
     return compare(
         "threshold",
         {"gamma": gamma},
@@ -186,10 +189,10 @@ def _threshold_error(share: float, gamma: float, profit_error: float) -> float:
     """
     step = 1e-4
     profits = [revenue(share + i * step, gamma) - (share + i * step) for i in (0, 1, 2)]
-    first = (profits[1] - profits[0]) / step
-    second = (profits[2] - 2 * profits[1] + profits[0]) / step**2
-    linear = profit_error / first if first > 0 else 1.0
-    return min(linear, sqrt(2 * profit_error / second)) if second > 0 else linear
+    slope = (profits[1] - profits[0]) / step
+    curvature = (profits[2] - 2 * profits[1] + profits[0]) / step**2
+    linear = profit_error / slope if slope > 0 else 1.0
+    return min(linear, sqrt(2 * profit_error / curvature)) if curvature > 0 else linear
 
 
 def _figure(settings: Settings, rows: list[Row]) -> Figure:
@@ -216,6 +219,7 @@ EXPERIMENT = Experiment(
     claim="Withholding blocks earns more than its share above (1 - gamma) / (3 - 2 gamma) of the hash power.",
     papers=(EYAL_SIRER, THRESHOLD),
     parameters=(
+        # Name, meaning, default, minimum and maximum; `quick` replaces the default in quick runs.
         Parameter("alpha", "attacker's share", (0.1, 0.2, 0.25, 0.3, 0.35, 0.4, 0.45), 0.01, 0.495, quick=(0.2, 0.35)),
         Parameter(
             "gamma",

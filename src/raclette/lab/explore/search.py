@@ -3,12 +3,16 @@
 The last level costs most and can be split across processes, one part per replica at which the deviation happens. Parts
 start from the shared states and are independent, so their results are deterministic and can be merged.
 
-Most time goes into calm continuations, which usually soon resemble a known one. These are deferred until all others
-have started, so a time-limited search sees unusual states first, and an unlimited one sees all.
+Most time goes into fault-free continuations, which usually soon resemble a known state. Such continuations are
+deferred until all others have started, so a time-limited search sees unusual states first; an unlimited one sees all.
 
 *Calm* means fault-free, and a *deviation* (`Move`) is a delay or a fault in one round. *Level* n holds the states that
 need n deviations, where a fault counts twice. A *place* is a replica's index. `Broken` is the exception for a
 violated invariant, and a `Breach` describes the violation.
+
+The `Machine` is the network under test; in each *round* it delivers the messages of the round before. A *path*
+(`Continuation`) is the series of calm rounds after a deviation. A state's *key* is the hash that identifies it. States
+*resemble* each other if they share a *coarse hash*: of messages in flight, final blocks and next timers.
 """
 
 from array import array
@@ -68,7 +72,7 @@ class Part(NamedTuple):
 class Continuation:
     """A calm continuation after `move` at the state `origin`, with its current state and length in rounds."""
 
-    number: int
+    number: int  # identifies the path in `Search.seen`
     state: State | None  # None once all transactions are final
     origin: int  # an index into `Search._states`, or -1 for the start
     move: Move | None
@@ -93,7 +97,7 @@ class Search:
         # Known state keys in order of discovery, each with the number of the path that reached it.
         self.seen: dict[int, int] = {}
         self._path_count = 0
-        # For each path that merged into another: that path's number.
+        # The number of each path that ran into a known state -> the number of the path that it has merged into.
         self._merged_into: dict[int, int] = {}
         self._deferred: deque[Continuation] = deque()
         # Coarse hashes (`Machine.coarse_hash`) of the known states.
@@ -110,7 +114,7 @@ class Search:
         return len(self._states) - self._level_starts[-1]
 
     def begin(self) -> Iterator[Finding]:
-        """Explore the calm schedule."""
+        """Explore level 0: the run without any deviation."""
         try:
             state = self.machine.start()
         except Broken as broken:
@@ -132,11 +136,11 @@ class Search:
 
     def _next_origins(self) -> list[tuple[int, bool]]:
         """Return (state's index, needs a fault) for the origins of the next level; those that need a fault first."""
-        last, end = self._level_starts[-1], len(self._states)
-        before = self._level_starts[-2] if self.level else last
+        last_start, end = self._level_starts[-1], len(self._states)
+        previous_start = self._level_starts[-2] if self.level else last_start
         return [
-            *((index, True) for index in _scattered(before, last)),
-            *((index, False) for index in _scattered(last, end)),
+            *((index, True) for index in _scattered(previous_start, last_start)),
+            *((index, False) for index in _scattered(last_start, end)),
         ]
 
     def try_part(self, place: int, recurs: Callable[[Finding], bool]) -> Part:
@@ -145,8 +149,10 @@ class Search:
         `recurs` replays a finding and returns whether the violation recurs.
         """
         machine, findings, is_complete = self.machine, list[Finding](), True
+        # The tables are the lists and dicts of known values and cached steps. Note their sizes for the rollback below.
         tables = [(table, len(table)) for table in (*machine.tables(), *self._moves.tables(), self.seen)]
-        # Replicas in local states from `in_place_from` on are modified in place instead of being copied.
+        # `machine.locals` lists the states of single replicas. Those that this part adds are rarely needed twice, so
+        # their replicas are modified in place instead of being copied.
         machine.in_place_from = locals_before = len(machine.locals)
         states_before = len(self.seen)
         for batch in self._search_part(place):
@@ -163,18 +169,20 @@ class Search:
                     table.popitem()
                 else:
                     del table[size:]
-        machine.forget(locals_before)
+        machine.forget(locals_before)  # drops the replica objects that this part has cached
         machine.in_place_from = NEVER_IN_PLACE
         return part
 
     def _search_part(self, place: int) -> Iterator[list[Finding]]:
         """Yield a part's findings in small batches, expanding states with a new coarse hash first."""
         self._coarse_hashes = {self.machine.coarse_hash(state) for state in self._states}
+        # `distinct` gets the first candidate for each (coarse hash, needs a fault), and `alike` gets all others.
         distinct: dict[tuple[int, bool], tuple[int, bool]] = {}
         alike: list[tuple[int, bool]] = []
         for candidate in self._next_origins():
             origin, faults = candidate
-            if distinct.setdefault((self.machine.coarse_hash(self._states[origin]), faults), candidate) != candidate:
+            group = self.machine.coarse_hash(self._states[origin]), faults
+            if distinct.setdefault(group, candidate) != candidate:
                 alike.append(candidate)
         for origin, faults in (*distinct.values(), *alike):
             yield list(self._deviate(origin, place, faults=faults, keep=False))
@@ -182,7 +190,10 @@ class Search:
             yield list(self._follow(self._deferred.popleft(), keep=False))
 
     def _deviate(self, origin: int, place: int, *, faults: bool, keep: bool) -> Iterator[Finding]:
-        """Apply each delay (or fault) to a state and follow the results; `keep` stores their states for expansion."""
+        """Apply each delay (with `faults`: each fault) to the state `origin`, and follow the resulting paths.
+
+        With `keep`, their states are stored as origins for the next levels.
+        """
         successors = self._moves.after(self._states[origin], place, faults=faults)
         while True:
             try:
@@ -217,8 +228,8 @@ class Search:
                 if keep:
                     self._states.append(path.state)
                     self._origins.append((origin, move))
-                    origin, move = len(self._states) - 1, None
-                path.state = machine.calm(path.state)
+                    origin, move = len(self._states) - 1, None  # the next state follows this one by a calm round
+                path.state = machine.calm(path.state)  # one round; None if the run is complete
         except Broken as broken:
             yield from _finding_unless_omitted(broken, self._moves_to(path.origin, path.move))
 
@@ -245,6 +256,7 @@ class Search:
         while origin >= 0:
             origin, move = self._origins[origin]
             moves.append(move)
+        # Only calm rounds (None) advance the count: a deviation alters the state within a round.
         timed_moves, rounds = [], -1  # the first None is the start, not a round
         for move in reversed(moves):
             if move is None:
@@ -267,6 +279,7 @@ def _liveness_violation(path: Continuation) -> Broken:
 def _scattered(first: int, end: int) -> Iterator[int]:
     """Yield range(first, end) with a golden-ratio stride, so that an early stop still samples all of it."""
     count = end - first
+    # A stride that is coprime to the count visits each index exactly once.
     step = next((step for step in range(round(0.618 * count) + 1, 2 * count + 2) if gcd(step, count) == 1), 1)
     return (first + number * step % count for number in range(count))
 

@@ -1,4 +1,4 @@
-"""The tactics' shares of a hunt's work, and the order of turns that follows from them.
+"""The tactics' shares of the work of a *hunt* (a randomised test campaign), and the resulting order of turns.
 
 Work is counted in events, by the size of a typical run, and not by a clock. So a seed has the same tactic on every
 machine and with any number of processes.
@@ -79,12 +79,12 @@ TURNS, CUSTOM_TURNS, LEDGER_TURNS = _build_cycle("built_in"), _build_cycle("cust
 
 
 def yields_to_bursts(tactic: str, seed: int) -> bool:
-    """Return whether `tactic` gives this seed to `bursts`, if the protocol has it: about one seed in each cycle."""
+    """Return whether `tactic` gives this seed to `bursts`, where that tactic applies: about one seed in each cycle."""
     return tactic == "engines" and seed % 64 == 63
 
 
 def yields_to_probes(tactic: str, seed: int) -> bool:
-    """Return whether `tactic` gives this seed to `probes`, if the protocol has it: about half of all work."""
+    """Return whether `tactic` gives this seed to `probes`, where that tactic applies: about half of all work."""
     return (seed % 9 == 2 or seed in _EARLY_PROBE_SEEDS) and SHARES[tactic].events <= _SHORT_RUN_EVENTS
 
 

@@ -97,6 +97,7 @@ def difference(a_values: Sequence[float], b_values: Sequence[float], paired: boo
     if not variance:
         return Estimate(a - b, a - b, a - b)
     a_weight = a_variance / variance
+    # The degrees of freedom, by the Welch-Satterthwaite equation.
     degrees = 1 / (a_weight**2 / (len(a_values) - 1) + (1 - a_weight) ** 2 / (len(b_values) - 1))
     return _student_interval(a - b, sqrt(variance), degrees)
 
@@ -125,7 +126,7 @@ def share(hits: int, trials: int) -> Estimate:
     z2 = _Z95 * _Z95
     middle = (observed + z2 / (2 * trials)) / (1 + z2 / trials)
     half_width = _Z95 / (1 + z2 / trials) * sqrt(observed * (1 - observed) / trials + z2 / (4 * trials * trials))
-    few = min(_FEW_HITS, (trials + 1) // 2)
+    few = min(_FEW_HITS, (trials + 1) // 2)  # in a tiny sample, "few" is at most half, rounded up
     low = _clopper_pearson(observed, trials).low if hits <= few else middle - half_width
     high = _clopper_pearson(observed, trials).high if trials - hits <= few else middle + half_width
     return Estimate(observed, low, high)
@@ -166,9 +167,9 @@ def share_with_error(value: float, error: float, degrees: float, trials: float) 
     """
     if error > _NEGLIGIBLE and 0 < value < 1:
         trials = min(trials, value * (1 - value) / error**2)
-    return _hull(_student_interval(value, error, degrees), _clopper_pearson(value, min(trials, _TRIALS_MAX))).within(
-        0.0, 1.0
-    )
+    student_interval = _student_interval(value, error, degrees)
+    binomial_interval = _clopper_pearson(value, min(trials, _TRIALS_MAX))
+    return _hull(student_interval, binomial_interval).within(0.0, 1.0)
 
 
 def pooled_share(hits: Sequence[float], trials: Sequence[float], *, independent: bool = False) -> Estimate:
@@ -230,9 +231,8 @@ def mean_count(counts: Sequence[float]) -> Estimate:
     if not estimate.has_interval:
         return estimate
     trials = _POISSON_TRIALS * (fsum(counts) + 1)
-    return _hull(estimate, _clopper_pearson(fsum(counts) / trials, trials).scaled(trials / len(counts))).within(
-        0.0, inf
-    )
+    poisson_interval = _clopper_pearson(fsum(counts) / trials, trials).scaled(trials / len(counts))
+    return _hull(estimate, poisson_interval).within(0.0, inf)
 
 
 def median(values: Sequence[float]) -> Estimate:

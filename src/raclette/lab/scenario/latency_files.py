@@ -51,12 +51,13 @@ def with_latencies(raw: Mapping[str, Any], folder: Path) -> tuple[Mapping[str, A
         raise ScenarioError(_KEY, message)
     unused = [region for region in file_regions if region not in regions]
     matrix = [[f"{latencies_ns[source, target]}ns" for target in regions] for source in regions]
-    summary = reading.summary + [f"  not in network.regions, and not used: {listing(unused)}"] * bool(unused)
+    summary = reading.summary + ([f"  not in network.regions, and not used: {listing(unused)}"] if unused else [])
     return {**raw, "network": {**network, "regions": regions, "latencies": matrix}}, summary
 
 
 def latencies_in(text: str) -> Reading[Latency]:
     """Parse one-way latencies: a row for each ordered pair of regions, or a matrix. Raises TextError."""
+    # The two predicates tell a header row from a row of data.
     table = parse_table(text, is_header=_has_pair_columns, is_item=_is_time)
     entries = _from_pairs(table) if _has_pair_columns(table.names) else _from_matrix(table)
     # `collect` takes (line, key, item), and rejects a pair of regions that has two different latencies. The other
@@ -102,7 +103,7 @@ def _from_matrix(table: Table) -> Iterator[tuple[int, Latency]]:
     header = table.header
     if header is None or not all(header.cells[1:]):
         raise table.error("no header; use the header from,to,latency (ms), or a matrix with the regions' names")
-    corner = table.names[0].split()
+    corner = table.names[0].split()  # `names` are the header's cells, normalised
     if {"rtt", "ping", "round"} & set(corner):
         raise table.error(f"{quoted(header.cells[0])} means round-trip times; give one-way latencies instead")
     unit = next((word for word in corner if word in _UNITS), "")

@@ -3,7 +3,7 @@
 A `Resolved` is a scenario with the random choices of one seed made: hash power, stake, faults and *liars* (Byzantine
 nodes). Its `beyond` is not empty if the liars exceed what the protocol tolerates. The *fidelity* "full" simulates whole
 nodes, and "engine" only their consensus state machines. `folder` is the base of relative file names. `model.py`
-describes each setting.
+describes each setting. A section's `model_fields_set` (from pydantic) has the keys that the user gave explicitly.
 """
 
 from collections.abc import Mapping
@@ -54,7 +54,7 @@ def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
         parameters=scenario.protocol.parameters,
         accounts=max(scenario.workload.accounts, len(resolved.stake)),
         balances=in_wei(resolved.stake),
-        contracts=plan.creations,
+        contracts=plan.creations,  # each contract's creation code, with its constructor's arguments
         workload=with_calls(to_sim_workload(scenario.workload), plan),
         faults=tuple(planned.fault for planned in resolved.faults),
         liars=dict(resolved.liars),
@@ -222,7 +222,7 @@ def check_parameters(config: SimConfig) -> None:
     try:
         model.model_validate(dict(parameters))
     except ValidationError as error:
-        detail = error.errors()[0]
+        detail = error.errors()[0]  # `accepts` describes the values that would have been valid
         path = join_path("protocol", detail["loc"])
         if path == "protocol.validators":  # this list is generated from `nodes`, so that is the key to correct
             raise ScenarioError("nodes", f"{config.nodes - config.observers} voting nodes; {accepts(detail)}") from None

@@ -99,9 +99,10 @@ class RunObserver:
                 # The next head became final before this query, and its announcement may never arrive.
                 head = final
             new_head = await self._index_of(client, head["hash"], now)
-            old_head = next((change.block for change in reversed(self.record.heads) if change.node == node), 0)
+            old_head = self.head(node)
             if new_head != old_head:
                 self.record.heads.append(HeadChange(now, node, new_head, self._reorg_depth(old_head, new_head)))
+            # Stamp the head, and each ancestor that the node has not had on its branch before.
             cursor = new_head
             while cursor > 0 and self.record.reached[cursor][node] == NEVER:
                 self.record.reached[cursor][node] = now
@@ -133,7 +134,7 @@ class RunObserver:
             missing.append(block)
             block_hash = block["parentHash"]
         for block in reversed(missing):
-            if block["hash"] not in self._block_indexes:
+            if block["hash"] not in self._block_indexes:  # another node's task may have added it meanwhile
                 self._add(block, now)
         return self._block_indexes[missing[0]["hash"] if missing else block_hash]
 
@@ -204,7 +205,9 @@ async def count_frames(nodes: Sequence[LocalNode], record: RunRecord) -> None:
                 continue  # no answer; the liveness check reports that
             for family in text_string_to_metric_families(page):
                 counters = {"raclette_frames": record.sent, "raclette_frame_bytes": record.sent_bytes}.get(family.name)
-                for sample in family.samples if counters is not None else ():
-                    if sample.labels.get("direction") == "out" and counters is not None:
+                if counters is None:
+                    continue
+                for sample in family.samples:
+                    if sample.labels.get("direction") == "out":
                         row = counters.setdefault(sample.labels["kind"], [0] * record.nodes)
                         row[index] += int(sample.value)

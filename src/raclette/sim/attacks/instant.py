@@ -3,8 +3,8 @@
 Three real engines each stand for a group of miners: a pool with the share `alpha` of the hash power, and two honest
 groups. Blocks arrive at once; only their order is modelled. When the pool answers an honest block with its own, the
 first honest group (the share `gamma` of the honest power) receives the pool's block first and the second group the
-honest one. This is the gamma of Eyal and Sirer (FC 2014), set rather than measured. A block found in a group reaches
-the group's engine like any other, and may come second there.
+honest one. This is the gamma of Eyal and Sirer (FC 2014), set rather than measured. This order holds even in the group
+that found the honest block, since a group stands for many miners.
 
 Fork choice, header rules and difficulty are the protocol's, and the pool is that of `sim.liars`. Latency, gossip,
 transactions and stale blocks among honest miners are not modelled.
@@ -50,7 +50,7 @@ PARTS = 1_000_000_000
 # The default block interval is Bitcoin's. The initial difficulty, in expected hashes per block, leaves room to fall.
 INTERVAL_S = 600
 DIFFICULTY = 1 << 40
-EPOCH = 1_700_000_000 * SECOND
+EPOCH = 1_700_000_000 * SECOND  # the Unix time of genesis, in ns
 CHAIN_ID = 1
 # Most blocks by which a run is extended so that the last double-spend attempt can end.
 OVERTIME_MAX = 100_000
@@ -129,7 +129,7 @@ class _Group:
     ) -> None:
         self.number = number
         self.power = power
-        self.view = View(genesis, CHAIN_ID, lambda: pool.lowest)
+        self.view = View(genesis, CHAIN_ID, lambda: pool.lowest)  # the lowest height at which the pool may still fork
         self.beneficiary = sha256(b"raclette miners %d" % number)[:20]
         self.setup = EngineSetup(
             parameters=parameters,
@@ -170,11 +170,11 @@ class InstantWorld:
         watcher: Watcher | None = None,
         protocol: str = BUILT_IN,
     ) -> None:
-        """Apply the `parameters` of nakamoto or of a mining rule over fixed difficulty and 10-minute blocks.
+        """Set up the groups. `parameters` override the defaults here: a fixed difficulty and 10-minute blocks.
 
         Raises ConfigError.
         """
-        measured_code([protocol])
+        measured_code([protocol])  # loads and hashes the code of a custom rule
         powers = powers_of(alpha, gamma)
         settings = {
             "difficulty_rule": "fixed",
@@ -190,9 +190,10 @@ class InstantWorld:
             _Group(protocol, number, power, settings, genesis, self.pool) for number, power in enumerate(powers)
         ]
         attacker = self.groups[_POOL]
+        # The wrapper mines on the pool's private branch, and publishes blocks as the strategy says.
         attacker.engine = PoolMiner(attacker.engine, attacker.setup, self.pool, clock=clock)
         self.now = EPOCH
-        self.ledger = BlockFinders(genesis)
+        self.ledger = BlockFinders(genesis)  # records each block's finder and rewards; it has no accounts
         self.reorganisations: Counter[int] = Counter()
         self._watcher = watcher
         self._rule: DifficultyRule = (
@@ -210,7 +211,7 @@ class InstantWorld:
         """Mine the next block and deliver all blocks that become public."""
         group = self._draw()
         header = sealed = _SEAL.seal(self._candidate(group))
-        paid = None
+        paid = None  # under a mining rule: (group, amount in block rewards) for each payment of the block
         if self.mining_rule is not None:
             header = group.view.built.sealed_with(sealed.nonce)  # the full header, with its references to stale blocks
             owners = {each.beneficiary: each.number for each in self.groups}
@@ -240,12 +241,13 @@ class InstantWorld:
             parent = group.view.header(tip)
             if parent is None:
                 raise InvariantBroken(f"group {group.number} mines on a block that it does not have")
-            difficulties.append(self._rule.after(parent, group.view.header))
+            difficulties.append(self._rule.after(parent, group.view.header))  # the next block's difficulty
         # A group finds blocks at a rate of power / difficulty, in fixed point with `precision` binary places.
         precision = 64 + max(0, max(self._scale, *difficulties).bit_length() - _DIFFICULTY_BITS)
         rates = [(group.power << precision) // each for group, each in zip(self.groups, difficulties, strict=True)]
         total = sum(rates)
-        mean_ns = self.parameters.block_interval_s * SECOND * ((PARTS << precision) // self._scale) // total
+        nominal_rate = (PARTS << precision) // self._scale  # gives one block per interval
+        mean_ns = self.parameters.block_interval_s * SECOND * nominal_rate // total
         self.now += 1 + fixed_point.exponential(mean_ns, self._random.next64())
         pick = self._random.below(total)
         for group, rate in zip(self.groups, rates, strict=True):
@@ -256,6 +258,7 @@ class InstantWorld:
 
     def _candidate(self, group: _Group) -> Header:
         """Build the header that the group mines. Mining is memoryless, so it is built only once the group has won."""
+        # The timer MINE makes the engine build a header, and ask for it to be sealed.
         for effect in group.engine.handle(TimerFired(self.now, MINE)):
             if isinstance(effect, Seal):
                 return effect.header
@@ -300,6 +303,7 @@ class InstantWorld:
         """
         strategy = self.pool.strategy
         for _ in range(limit):
+            # `PrivateChain` is the double-spend strategy, and `paying` means that an attempt is under way.
             if not (isinstance(strategy, PrivateChain) and strategy.paying):
                 return
             self.step()
@@ -307,7 +311,7 @@ class InstantWorld:
     def report(self, seed: int, alpha: float, gamma: float) -> AttackReport:
         """Return the report for the branch of `head`."""
         head = self.head
-        owners = self.ledger.owners_of_branch(head.hash)
+        owners = self.ledger.owners_of_branch(head.hash)  # the group that found each block
         pool_blocks = self.ledger.found_by(_POOL)
         pool_main = sum(1 for owner in owners if owner == _POOL)
         strategy = self.pool.strategy
@@ -360,11 +364,13 @@ def run_attack(
     With the default rule, parameters and clock, the strategies of this package run in machine code, with the same
     results. `kernel="reference"` runs the engines instead; `"fast"` fails if there is no compiler.
     """
+    # The compiled loop reads moves from a table. `horizon_of` is None for a strategy that cannot be tabulated.
     is_compilable = rule == "heaviest" and not parameters and clock is true_clock and horizon_of(strategy) is not None
     if choose_kernel(kernel) == "fast" and is_compilable and protocol == BUILT_IN:
         from raclette.sim.attacks.compiled_race import race
 
-        return race(strategy, alpha, gamma, blocks, seed)[0]
+        report, _ = race(strategy, alpha, gamma, blocks, seed)
+        return report
     settings = {"fork_choice": rule} | dict(parameters or {})
     world = InstantWorld(strategy, alpha, gamma, seed, parameters=settings, clock=clock, protocol=protocol)
     world.run(blocks)

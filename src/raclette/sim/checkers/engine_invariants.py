@@ -6,6 +6,11 @@ only where a run names the checker `invariants`, because they inspect every even
 Invariants are written for `sim.harness`, which runs engines without nodes, so `_Replica` and `_World` present a node in
 that form; a replica's `place` is the node's index. A node runs one *bare* engine, the protocol's own, for each *term*
 (period of one validator set), and each term is a `_World` of its own. *Records* are what an engine persists.
+
+The simulator calls a *checker*: `booted` when a node starts, `look` periodically, and `finish` at the end. `Subject`
+describes the run, `World` is the whole simulation, and a `Host` is a node's machine. The checker in turn calls the
+*hooks* of its *invariants* (of the class `Checker`): `after` for each event, `said` for each sent message, `finalized`
+for each final block, and `sample` once a virtual second.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -39,7 +44,8 @@ class _Disk(Disk):
 
     # The host's count of disk syncs at the engine's last write.
     written_at: int = -1
-    # The value of `written_at` at the last send. While the host's count equals it, that message has not left the node.
+    # The value of `written_at` at the last send. A node holds a message back until earlier writes are synced, so while
+    # the host's count equals this value, that message has not left the node.
     held_at: int = -1
 
 
@@ -58,7 +64,7 @@ class _Replica(NodeReplica):
 
     @property
     def skew(self) -> int:
-        return self.host.skew
+        return self.host.skew  # the offset of the node's clock
 
 
 class _World(NodeWorld):
@@ -68,7 +74,7 @@ class _World(NodeWorld):
         super().__init__(
             genesis_of(subject.genesis, term), [host.node_id for host in world.hosts], excused, world.verifier
         )
-        self.seal = world.ideal_seal
+        self.seal = world.ideal_seal  # the simulated proof of work
         self.instances = world.hosts
 
     @property
@@ -81,7 +87,7 @@ class _World(NodeWorld):
 
 
 class OnReplicas(Base):
-    """Base class of checkers that run invariants. `replicas` holds each watched node's last engine, by index."""
+    """Base class of checkers that run invariants. `replicas` holds each watched node's latest `_Replica`, by index."""
 
     def __init__(self, subject: Subject, excused: Iterable[int] = ()) -> None:
         """Watch all nodes except the Byzantine ones and the `excused` ones."""
@@ -100,7 +106,7 @@ class OnReplicas(Base):
                 self._watch(world, replica, node)
                 self.replicas[host.index] = replica
 
-            follow_engines(node, on_new_engine)
+            follow_engines(node, on_new_engine)  # calls back with the current engine, and with each later one
 
     def _world_of(self, world: World, term: Term | None) -> _World:
         label = b"" if term is None else term.label
@@ -123,7 +129,7 @@ class _AroundEngines(OnReplicas):
 
     def look(self, world: World) -> None:
         if world.kernel.now >= self._sampled_at + SECOND:
-            self.finish(world)
+            self.finish(world)  # only samples; it ends nothing
 
     def finish(self, world: World) -> None:
         """Call the hook `sample` for each running node."""
@@ -144,23 +150,23 @@ class _AroundEngines(OnReplicas):
     def _report_once(self, world: World, replica: _Replica, violation: Violation) -> None:
         if replica.host.honest and (replica.place, violation.checker) not in self._reported:
             self._reported.add((replica.place, violation.checker))
-            self.report(
-                world, replica.place, str(violation) if self.name == EngineInvariants.name else violation.detail
-            )
+            # The checker `invariants` runs many, so it reports `str(violation)`, which names the broken one.
+            detail = str(violation) if self.name == EngineInvariants.name else violation.detail
+            self.report(world, replica.place, detail)
 
 
 class Invariant(_AroundEngines):
     """Checker `name` with one invariant for all honest nodes of a term; it calls the hooks `after` and `sample`."""
 
     def __init__(self, subject: Subject, name: str, invariant: Checker) -> None:
-        """Raise ConfigError if the invariant has another hook. Later terms get copies of its initial state."""
+        """Raise ConfigError if the invariant overrides `said` or `finalized`. Later terms get fresh copies of it."""
         super().__init__(subject)
         for hook in ("said", "finalized"):
             if _hooks([invariant], hook):
                 raise ConfigError(f"ON_NODES: invariant {name!r} has the hook {hook}; expected only after and sample")
         self.name = name
         self.invariant = invariant
-        invariant.sampled = True
+        invariant.sampled = True  # tells the invariant that its hook `sample` will be called
         self._initial = deepcopy(invariant)
         self._invariant_by_term: dict[NodeWorld, Checker] = {}
 
@@ -178,7 +184,7 @@ class Invariant(_AroundEngines):
                 self._report_once(world, replica, violation)
             return effects
 
-        replica.bare.wrap(check_effects)
+        replica.bare.wrap(check_effects)  # runs after each event, before the node carries out the effects
 
 
 class EngineInvariants(_AroundEngines):
@@ -192,7 +198,7 @@ class EngineInvariants(_AroundEngines):
     name = "invariants"
 
     def __init__(self, subject: Subject) -> None:
-        super().__init__(subject, subject.forgetful)
+        super().__init__(subject, excused=subject.forgetful)  # these nodes sign without all their stored votes
         self.events = 0
         # Term -> the first invariants made for it. An invariant marked `shared` has one instance for all nodes, which
         # is taken from here.
@@ -208,6 +214,7 @@ class EngineInvariants(_AroundEngines):
         declared = find_adapter(self._subject.config.protocol).checkers()
         created = [invariant for invariant in declared if not isinstance(invariant, _CHECKED_ON_NODES)]
         firsts = self._first_invariants.setdefault(term, created)
+        # Map each new instance of a shared invariant to the instance that replaces it.
         shared = {id(new): first for new, first in zip(created, firsts, strict=True) if first.shared}
         for invariant in created:
             invariant.sampled = True
@@ -222,9 +229,7 @@ class EngineInvariants(_AroundEngines):
         if previous_disk is None or previous_disk.held_at == host.syncs:
             invariants = self._make_invariants(replica.world)
         self._invariants[host.index], self._latest_start[key] = invariants, (disk, invariants)
-        after, on_sent, on_final = (
-            _hooks(self._invariants[host.index], name) for name in ("after", "said", "finalized")
-        )
+        after, on_sent, on_final = (_hooks(invariants, name) for name in ("after", "said", "finalized"))
         disk.records.update(records_of(node))
 
         def check_effects(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
@@ -248,6 +253,7 @@ class EngineInvariants(_AroundEngines):
 def records_of(node: Node) -> dict[bytes, bytes]:
     """Return the stored records of the node's bare engine, under that engine's keys."""
     records = dict(node.store.scan(Table.CONSENSUS))
+    # A `TermsEngine` wraps the bare engine. `_own` selects the current term's records, and strips their key prefix.
     instance = node.engine.instance if isinstance(node.engine, TermsEngine) else None
     return records if instance is None else instance._own(records)
 

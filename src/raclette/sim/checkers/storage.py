@@ -7,6 +7,10 @@ Pruning deletes old blocks in *steps*, one per timer; a *round* of steps begins 
 *target* is the height of the first block that must stay. `Marks` are the heights that a database records, such as its
 first block. The *archive* is the checkers' own copy of all blocks, which is never pruned. A call of `view_of` whose
 result is unused brings the archive up to date.
+
+Among the marks, `first` is the lowest block after genesis with a body, and `header` the one from which all headers are
+kept. A node's `keep_blocks` is how many final blocks it keeps (0: all), and its `history` how many blocks back its
+states can be queried. An *audit* (`StoredRows`) compares a database's rows with those that it should have.
 """
 
 from collections.abc import Iterable, Iterator
@@ -41,13 +45,14 @@ _TOKEN_HOLDER_KEY = ROW[HAS_HAD] + bytes(40)
 
 
 class Storage(Base):
-    """Checker for runs in which a node prunes or joins. It reports the first problem of each node."""
+    """Checker for runs in which a node prunes or joins from a snapshot. It reports the first problem of each node."""
 
     name = "storage"
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
         self._subject = subject
+        # `_installed` has, by node, the heights of the snapshot that it was set up from.
         self._archive, self._installed = subject.archive, subject.upkeep.installed
         # By node, since its start: the target at each height of its head, and the final blocks seen with a certificate.
         self._targets: dict[int, dict[int, int]] = {}
@@ -56,10 +61,11 @@ class Storage(Base):
     def booted(self, world: World, host: Host) -> None:
         """Audit a node that starts again."""
         self._targets[host.index], self._certified[host.index] = {}, set()
-        if host.honest and host.crashes and isinstance(host.node, Node):
+        if host.honest and host.crashes and isinstance(host.node, Node):  # `crashes` is 0 at the first start
             self._report_first(world, host, self._audit(host, host.node).problems())
 
     def look(self, world: World) -> None:
+        """Note each pruning node's current target and certified final block, for `_check_progress`."""
         for host, node in running_nodes(world):
             targets, head = self._targets.setdefault(host.index, {}), node.chain.head.number
             if node.config.keep_blocks and head not in targets:
@@ -69,6 +75,7 @@ class Storage(Base):
                     self._certified.setdefault(host.index, set()).add(node.chain.finalized.hash)
 
     def finish(self, world: World) -> None:
+        """Audit the nodes that prune or have a snapshot. If none has a problem, test pruning on a copy."""
         nodes = list(running_nodes(world))
         for host, node in nodes:
             if node.config.keep_blocks or host.index in self._installed:
@@ -81,7 +88,7 @@ class Storage(Base):
             host, node = max(nodes, key=lambda pair: pair[1].chain.head.number - pair[1].chain.first)
             self.view_of(host)
             keep = max(min(keep_settings), node.config.history, node.config.limits.retention.keep_min)
-            config = replace(node.config, active=False, keep_blocks=keep)
+            config = replace(node.config, active=False, keep_blocks=keep)  # the copy neither proposes nor votes
             self._report_first(world, host, _check_bad_settings(config))
             self._report_first(world, host, self._prune_copy(world, host, config))
 
@@ -101,6 +108,7 @@ class Storage(Base):
             (target for head, target in self._targets.get(host.index, {}).items() if head <= head_a_round_ago),
             default=1,
         )
+        # A round that is still under way may yet reach the target.
         if marks.first < target and not node._pruning._is_running and not _may_need_old_blocks(node):
             yield f"the first block is {marks.first} at head {marks.head}; expected at least {target}"
         certified = [self._archive.blocks[key].header for key in sorted(self._certified.get(host.index, ()))]
@@ -118,7 +126,7 @@ class Storage(Base):
         while index.turn():  # completes the address index
             pass
         effects = node.handle(NodeStarted(host.now))
-        if node.chain.head.hash not in self._archive.blocks:  # it has adopted a side branch
+        if node.chain.head.hash not in self._archive.blocks:  # the copy has adopted a side branch that is not archived
             return
         store.sync()
         start = before = read_marks(store, self._archive)
@@ -126,26 +134,27 @@ class Storage(Base):
         # This bounds the number of steps: each one finalises or deletes a block, or examines a row of the index.
         for _ in range((start.head + 2) * (index_rows + 2)):
             if not any(isinstance(effect, SetTimer) and effect.name == _STEP_TIMER for effect in effects):
-                break
-            effects = node.handle(Fired(host.now, _STEP_TIMER, frozenset()))
+                break  # no further step is scheduled
+            effects = node.handle(Fired(host.now, _STEP_TIMER, unheard=frozenset()))
             after = read_marks(store, self._archive)
             yield from self._check_step(node, before, after)
             before = after
         else:
             yield "pruning does not come to rest"
         audit = self._audit(host, node)
-        yield from audit.problems_of_copy(world.verifier)
+        yield from audit.problems_of_copy(world.verifier)  # also tries peers' requests and `raclette db check`
         yield from audit.check_address_index()
         yield from _check_pruned(node, store, start, audit.marks)
-        yield from self._audit(host, Node(config, store.crash(Random(world.seed, _STREAM)))).problems()
+        crashed_store = store.crash(Random(world.seed, _STREAM))  # keeps a random prefix of the writes since the sync
+        yield from self._audit(host, Node(config, crashed_store)).problems()
 
     def _check_step(self, node: Node, before: Marks, after: Marks) -> Iterator[str]:
         """Check that a step has deleted as many blocks as its limits allow."""
         retention, target = node.config.limits.retention, after.target(node.config.keep_blocks)
         blocks = [block for block in self._archive.branch(node.chain.head) if before.first <= block.number < target]
-        deleted: list[bytes] = []
+        deleted: list[bytes] = []  # the transactions of the blocks that the step should delete
         expected = before.first
-        for block in blocks[::-1][: retention.step_blocks]:
+        for block in blocks[::-1][: retention.step_blocks]:  # oldest first
             if len(deleted) < retention.step_transactions and sum(map(len, deleted)) < retention.step_bytes:
                 deleted += block.transactions
                 expected += 1
@@ -183,5 +192,6 @@ def _check_bad_settings(config: NodeConfig) -> Iterator[str]:
     least = config.limits.retention.keep_min
     for keep, history in ((least - 1, 0), (least, least + 1)):
         with suppress(ConfigError):
+            # A `keep` of 0 is valid: it turns pruning off. Otherwise the constructor must raise.
             if keep and Node(replace(config, keep_blocks=keep, history=history), MemoryStore()):
                 yield f"a node starts with keep_blocks {keep} and history {history}; expected a refusal"

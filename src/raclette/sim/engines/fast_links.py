@@ -20,7 +20,8 @@ IntArray = npt.NDArray[Any]
 
 # Edges that each receiving port's calendar holds at first; it doubles when it is full.
 INITIAL_EDGES = 32
-# Indices of the result of `compiled.launch`: the position reached among the receivers, and why it stopped early.
+# Indices of the result of `compiled.launch`: the position reached among the receivers and, only if it stopped early,
+# the reason. A complete result has the number of arrivals there instead.
 _POSITION, _STOP_REASON = range(2)
 
 
@@ -34,27 +35,31 @@ class FastLinkModel:
         self.model = model
         self.nodes = nodes
         self.fates = np.zeros((3, nodes), dtype=np.int64)
-        state = np.zeros((nodes * nodes, 4), dtype=np.int64)
+        state = np.zeros((nodes * nodes, 4), dtype=np.int64)  # a row for each link; `compiled` names the columns
         state[:, compiled.RATE] = _link_rates(model, nodes)
         keys = np.zeros(nodes * nodes, dtype=np.uint64)
-        compiled.link_keys(np.uint64(network_key(seed)), nodes, keys)
+        compiled.link_keys(np.uint64(network_key(seed)), nodes, keys)  # fills in each link's random key
         delay_parameters, quantiles, node_regions = _delay_arrays(model, nodes)
-        is_blocked = np.zeros((len(plan.shut), nodes if plan.shut else 1, nodes if plan.shut else 1), dtype=np.bool_)
+        # `plan.shut` lists the periods in which links are blocked. Each gets a matrix of senders and receivers.
+        matrix_size = nodes if plan.shut else 1
+        is_blocked = np.zeros((len(plan.shut), matrix_size, matrix_size), dtype=np.bool_)
         for index, blocked in enumerate(plan.shut):
             for sender, receiver in blocked.pairs:
                 is_blocked[index, sender, receiver] = True
         self._arrays = compiled.LinkArrays(
             state=state,
             keys=keys,
-            free=np.zeros(nodes, dtype=np.int64),
+            free=np.zeros(nodes, dtype=np.int64),  # when each node's uplink is next idle
             figures=np.append(delay_parameters, delay_period(model)),
             quantiles=quantiles,
             places=node_regions,
+            # Rows of (begin, end, and the chances per million of loss, duplication and reordering).
             noise=np.array(plan.noise, dtype=np.int64).reshape(-1, 5),
             spans=np.array([(blocked.begin, blocked.end) for blocked in plan.shut], dtype=np.int64).reshape(-1, 2),
             pairs=is_blocked,
             down=np.array([(d.node, d.begin, d.end) for d in plan.down], dtype=np.int64).reshape(-1, 3),
             fates=self.fates,
+            # Rows of (upload rate, download rate, calendar edges in use).
             ports=np.array([(*port_rates(model, node), 0) for node in range(nodes)], dtype=np.int64),
             edges=np.zeros((nodes, INITIAL_EDGES), dtype=np.int64),
         )
@@ -64,7 +69,7 @@ class FastLinkModel:
 
         Returns (receivers, arrivals, lost to noise, to blocked links, to crashes, last arrival time, duplicates).
         """
-        position = delay_ns = 0
+        position = delay_ns = 0  # a delay of 0 tells the loop that none is supplied
         # The compiled loop stops when it needs a larger calendar or a delay from the model, and is then resumed.
         while True:
             summary = compiled.launch(self._arrays, now, sender, position, delay_ns, size * BITS_TO_NS, receivers)
@@ -76,6 +81,7 @@ class FastLinkModel:
                 self._arrays = self._arrays._replace(edges=np.concatenate((edges, np.zeros_like(edges)), axis=1))
                 delay_ns = 0
                 continue
+            # The loop needs this receiver's delay. The model computes it from the link's random draw.
             receiver = int(receivers[position])
             link = sender * self.nodes + receiver
             uniform = int(compiled.delay_draw(self._arrays, link, int(self._arrays.free[sender])))
@@ -110,7 +116,8 @@ def _delay_arrays(model: NetworkModel, nodes: int) -> tuple[IntArray, IntArray, 
 def _pack_delay_parameters(law: int, base: int = 0, *, jitter: int = 0, has_tail: bool = False) -> IntArray:
     """Pack constants as arguments, so that cached compiled code never holds a stale value.
 
-    Their order is that of `compiled.LAW` to `compiled.QUANTILE_SHIFT`. The constructor appends the delay period.
+    Their order is that of `compiled.LAW` to `compiled.QUANTILE_SHIFT`. `FastLinkModel` appends the delay period.
+    `base` is a delay's constant part. With `has_tail`, the model computes the delays of the tail's quantile exactly.
     """
     return np.array([law, base, jitter, has_tail, LATE_NS, 64 - QUANTILE_BITS], dtype=np.int64)
 

@@ -6,6 +6,8 @@ each block the pool makes a *move*: it waits, *shows* (publishes) withheld block
 
 The loop knows no strategy. Moves come from a table that `sim.attacks.compiled_race` fills: `run` returns when it needs
 one that is missing.
+
+`Words` is a numpy array of integers. The functions that a `@compiled` one calls are compiled with it.
 """
 
 from typing import NamedTuple
@@ -21,7 +23,7 @@ from raclette.sim.fixed_point import LN2
 # - FOUND: the latest block. SECONDS, NANOSECONDS: the clock. MOVE_PENDING: 1 until the pool has reacted to it.
 # - TIP: the block on which the pool mines. THEIRS: the public branch's tip. HEADS + g: the head of honest group g.
 # - FORK: the height of both tips' common ancestor. PUBLIC: the height up to which the pool's chain is published.
-# - COUNTS: the first of three counters of double spends.
+# - COUNTS: the first of three counters: the pool's attempted, successful and failed double spends.
 FOUND, SECONDS, NANOSECONDS, TIP, THEIRS, FORK, PUBLIC, MOVE_PENDING, COUNTS = range(9)
 HEADS = COUNTS + 3
 PLACES = HEADS + 3
@@ -39,7 +41,7 @@ CASES = 8
 class Race(NamedTuple):
     """The arrays of a race. Blocks are numbered in the order in which they are found; genesis is 0."""
 
-    at: Words
+    at: Words  # the scalar variables, at the indices above
     parents: Words  # by block
     heights: Words  # by block
     finders: Words  # by block: the group that mined it
@@ -47,7 +49,7 @@ class Race(NamedTuple):
     depths: Words  # by depth: the number of honest groups' reorganisations
     rates: Words  # by group: the cumulative mining rate, so the last is the total
     moves: Words  # the table; row 0 holds a move that is used once, for lengths beyond the table
-    logarithms: Words
+    logarithms: Words  # the lookup table of `surprisal`
 
 
 @compiled
@@ -74,7 +76,7 @@ def run(
         # After row 0, the table is a flattened array [public length][lead + width][case].
         if clips or (public_length <= width and -width <= lead <= width):
             row = 1 + (min(public_length, width) * (2 * width + 1) + width + max(-width, min(lead, width))) * CASES
-            row += 1 if race.finders[state[FOUND]] else 0
+            row += 1 if race.finders[state[FOUND]] else 0  # the three bits of `CASES`
             row += 2 if 0 < public_length <= state[PUBLIC] - state[FORK] else 0
             row += 4 if is_double_spending else 0
         if race.moves[row, MOVE_KIND] == UNKNOWN:
@@ -92,7 +94,7 @@ def _mine_block(race: Race, key: Number, mean_ns: Number) -> None:
     # Each block takes two draws: an exponential waiting time, and a uniform pick below the total rate.
     # `product3(a, b, c, s)` is a * b * c >> s, and `surprisal` is -log2 of a draw, in fixed point.
     elapsed_ns = product3(mean_ns, surprisal(draw(key, np.uint64(2 * block - 1)), race.logarithms), LN2, 2 * FRACTION)
-    elapsed_ns += state[NANOSECONDS] + 1
+    elapsed_ns += state[NANOSECONDS] + 1  # blocks are at least 1 ns apart
     state[SECONDS] += elapsed_ns // SECOND
     state[NANOSECONDS] = elapsed_ns % SECOND
     pick = product3(draw(key, np.uint64(2 * block)), race.rates[2], 1, 64)
@@ -108,6 +110,7 @@ def _mine_block(race: Race, key: Number, mean_ns: Number) -> None:
         race.chain[race.heights[block]] = block
         return
     if parent != state[THEIRS]:  # the public tip changes branch, so find the new fork
+        # Walk back to the first ancestor that is on the pool's chain.
         while race.heights[parent] > race.heights[state[TIP]] or race.chain[race.heights[parent]] != parent:
             parent = race.parents[parent]
         state[FORK] = race.heights[parent]
@@ -120,7 +123,7 @@ def _play_move(race: Race, move: Words) -> None:
     for count in range(3):
         state[COUNTS + count] += move[MOVE_COUNTS + count]
     public_height = race.heights[state[THEIRS]]
-    if move[MOVE_KIND] == ADOPT:
+    if move[MOVE_KIND] == ADOPT:  # the public branch replaces the pool's above the fork
         block = state[THEIRS]
         while race.heights[block] > state[FORK]:
             race.chain[race.heights[block]] = block
@@ -141,7 +144,7 @@ def _play_move(race: Race, move: Words) -> None:
         state[PUBLIC] = published_height
         _deliver(race, 1, race.chain[published_height])
         _deliver(race, 2, race.chain[published_height])
-        if published_height > public_height:
+        if published_height > public_height:  # the pool's branch wins, and becomes the public one
             state[THEIRS] = race.chain[published_height]
             state[FORK] = published_height
     _deliver(race, 1, honest_block)
@@ -150,12 +153,13 @@ def _play_move(race: Race, move: Words) -> None:
 def _deliver(race: Race, group: Number, block: Number) -> None:
     """Make the block the group's head if it is higher, and count the reorganisation. Skip a group that cannot mine."""
     old_head = race.at[HEADS + group]
+    # The rates are cumulative, so a group without hash power has the same entry as the group before it.
     if race.rates[group] == race.rates[group - 1] or race.heights[block] <= race.heights[old_head]:
         return
     race.at[HEADS + group] = block
     while race.heights[block] > race.heights[old_head]:
         block = race.parents[block]
-    depth = 0
+    depth = 0  # the blocks that the group abandons
     while block != old_head:
         block = race.parents[block]
         old_head = race.parents[old_head]

@@ -4,6 +4,9 @@ It learns the protocol's timeouts and message kinds from a short fault-free run.
 that belongs to a round. A protocol *seals* if it mines blocks, and is *clocked* if its rounds follow the clock
 (`slots`). The *kit* is the set of base classes for users' own protocols. There, a `Word` is a signed message, a `Note`
 an unsigned one, and a `Speaker` an engine that declares both.
+
+A *world* is a simulated network of engines, and `world[0]` its first replica. An adapter's `_entry` is its protocol's
+entry in the registry of protocols. The argument `drawn` has a run's randomly drawn parameters.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -44,16 +47,18 @@ CLOCK_SKEW_MS = 30_000
 class OneWord(Checker):
     """Invariant: an honest replica never signs two statements for one position, even across a crash.
 
-    The position is the one that the engine's `ballot` names, or on the kit the message's kind and round.
+    For an engine that counts votes, its method `ballot` gives a vote's position. On the kit, the position of a word
+    that may be signed only `once` is its kind and round.
     """
 
     def __init__(self) -> None:
         # (replica number, position) -> the first statement that the replica signed there.
         self.words: dict[tuple[int, Any], bytes] = {}
-        # The last message that carried each block, for replicas that lack it.
+        # The last message that carried each block, which `Plain.greeting` offers to replicas that lack the block.
         self.blocks: dict[bytes, Message] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
+        """Check a message that an honest replica sends."""
         if carries_block(message) and message.block is not None:
             self.blocks[message.header.hash] = message
         engine = replica.engine
@@ -69,16 +74,17 @@ class OneWord(Checker):
 
 
 class _WithAncestors(Checker):
-    """A mixin that first checks the ancestors which a `Finalize` implies, since an engine need not name each."""
+    """A mixin that also checks the ancestors of a finalised block, since an engine need not finalise each by name."""
 
     def __init__(self) -> None:
         super().__init__()
         self._heights: dict[int, int] = {}  # replica's index -> height of its last final block
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        checked_height, self._heights[replica.place] = self._heights.get(replica.place, 0), block.number
+        checked_height = self._heights.get(replica.place, 0)
+        self._heights[replica.place] = block.number
         for ancestor in blocks_between(replica.chain, checked_height, block.number):
-            super().finalized(replica, ancestor, b"")
+            super().finalized(replica, ancestor, b"")  # without a certificate
         super().finalized(replica, block, certificate)
 
 
@@ -113,15 +119,16 @@ class Profile(NamedTuple):
 def profile_of(protocol: Protocol) -> Profile:
     """Measure a protocol in a short run, once per process."""
     adapter = Plain(protocol.name)
-    ids = [bytes((0xA0, number)) * 16 for number in range(NODES)]
+    ids = [bytes((0xA0, number)) * 16 for number in range(NODES)]  # arbitrary 32-byte node ids
     world = EngineWorld(adapter.factory(), adapter.parameters({}, ids), ids)
     world.wire, world.trace = False, []  # skip encoding, and record (replica, event, effects) of every event
-    slots = slots_of(protocol.name)
+    slots = slots_of(protocol.name)  # None unless the protocol is clocked
     unit_ms = slots.unit_ms if slots else 0
     try:
         world.start()
         for number in range(3):
             world.submit(b"calm %d" % number)
+            # A clocked protocol may need `UNITS_OF_LATENCY` units of time to execute the transaction.
             world.run_for(max(PROFILE_RUN_MS // 3, UNITS_OF_LATENCY * unit_ms))
     except Exception:
         # An engine that declares its messages can be profiled anyway. The tests will hit this error and report it.
@@ -157,13 +164,13 @@ class Plain(Adapter):
         self.seals = self._entry.seals
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
-        # If the protocol has a validator registry, each replica gets a stake of one coin in it.
+        # If the protocol has a validator registry (`enrolls`), each replica gets a stake of one coin in it (`_roll`).
         self._roll = tuple(sorted(Member(node, node[:20], 10**18) for node in ids)) if self._entry.enrolls else ()
         return super().parameters(drawn, ids)
 
     @property
     def kinds(self) -> Sequence[str]:
-        return (*profile_of(self._entry).kinds, "sync")
+        return (*profile_of(self._entry).kinds, "sync")  # "sync" is the harness's own block sync
 
     @property
     def phases(self) -> Sequence[str]:
@@ -179,6 +186,7 @@ class Plain(Adapter):
         return [max(1, (profile_of(self._entry).work or nodes) // nodes)] * nodes if self.seals else ()
 
     def with_one_liar(self, parameters: Mapping[str, Any], nodes: int) -> Mapping[str, Any] | None:
+        """Return parameters with which one replica may be Byzantine, or None if there are none."""
         # The fault tolerance that the protocol declares must allow one Byzantine replica among equal weights.
         # `check` takes the Byzantine replicas' numbers, and returns a complaint if they are too many.
         tolerance = self._entry.declared.claim
@@ -190,6 +198,7 @@ class Plain(Adapter):
 
         It does not use `phases`, since the fault-free run needs default parameters and may miss the message's kind.
         """
+        # `claims()` are the signatures. An unsigned message counts as a phase if it carries a block.
         is_phase = self.round_of(message) is not None if message.claims() else carries_block(message)
         # A lie is a named way to falsify messages. One that lists no kinds applies to every phase.
         return [name for name, kinds in self.adversary.LIES.items() if (message.kind in kinds if kinds else is_phase)]
@@ -206,11 +215,12 @@ class Plain(Adapter):
         return None
 
     def greeting(self, replica: Replica) -> Message | None:
-        """Return the last message that carried the replica's head."""
+        """Return the last message that carried the replica's head. It is resent periodically, in place of sync."""
         recorder = next((checker for checker in replica.world.checkers if isinstance(checker, OneWord)), None)
         return recorder.blocks.get(replica.chain.head.hash) if recorder is not None else None
 
     def unsettled(self, world: EngineWorld) -> str:
+        """Return "" once all voters have executed all transactions and miners share one head; else what is missing."""
         voters = world.voters
         if not world.have_all(voters):
             return self._missing(world, voters)
@@ -218,9 +228,11 @@ class Plain(Adapter):
         return f"{len(heads)} different heads" if self.seals and len(heads) > 1 else ""
 
     def patience_ms(self, world: EngineWorld) -> int:
+        """Return the time in which a world must settle after its faults. `Profile.patience_ms` is one unit of it."""
         return UNITS_TO_SETTLE * self.unit_ms({}) + (CLOCK_SKEW_MS if slots_of(self.protocol) else 2_000)
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
+        """Count what happened in the run."""
         return {
             "blocks": max((replica.chain.head.number for replica in world.replicas), default=0),
             "accusations": len(world.accusations),

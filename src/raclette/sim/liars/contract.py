@@ -51,7 +51,7 @@ class LiarContext:
     accomplices: tuple[int, ...] = ()
     shared: dict[str, Any] = field(default_factory=dict)
     parameters: Mapping[str, Any] = field(default_factory=dict)
-    verifier: Verifier | None = None
+    verifier: Verifier | None = None  # checks signatures
     terms: Sequence[Collection[int]] = ()
 
     @property

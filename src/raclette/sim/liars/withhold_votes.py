@@ -43,6 +43,7 @@ class WithholdCertificates(WithholdVotes):
 
     def _reveals_vote(self, effect: HostEffect) -> bool:
         adversary = self._frames.adversary
+        # The base class has dropped the withheld votes; those of other phases may pass.
         if not isinstance(effect, Transmit) or effect.kind in (*adversary.votes, *adversary.mined):
             return False
         try:
@@ -73,7 +74,7 @@ class WithholdCertificates(WithholdVotes):
 def _make(context: LiarContext) -> HostedNode:
     frames = make_frames(context)
     votes, phase = frames.adversary.votes, context.parameters["phase"]
-    kinds = votes if phase == 0 or not votes else (votes[(phase - 1) % len(votes)],)
+    kinds = votes if phase == 0 or not votes else (votes[(phase - 1) % len(votes)],)  # phase 0 means all
     return WithholdCertificates(frames, kinds)
 
 

@@ -58,10 +58,10 @@ def with_usage(genesis: Genesis, usage: Usage, unfunded: Iterable[bytes]) -> Gen
     }
     parameters = dict(genesis.ledger_parameters)
     if usage.election:
-        parameters |= {"secretBallots": True, "corrections": True}
+        parameters |= {"secretBallots": True, "corrections": True}  # the ledger's optional election features
     if not usage.deadline_blocks:
         parameters.pop("deadlineBlocks", None)
-    if usage.restricted:
+    if usage.restricted:  # the names of the permissions that genesis restricts
         unfunded_hex = list(map(_address_hex, unfunded))
         # The shorthand "alloc" covers only funded accounts, so unfunded ones need explicit lists.
         parameters[PERMISSIONS] = _permission_lists(

@@ -83,12 +83,13 @@ def _corrupt_last_value(rows: Rows, random: Random) -> Rows:
 ROW_CORRUPTIONS: Mapping[str, Callable[[Rows, Random], Rows]] = {
     "empty": lambda rows, _: [],
     "cut": lambda rows, _: rows[: len(rows) // 2],
-    "holed": lambda rows, _: rows[1:] or rows,
+    "holed": lambda rows, _: rows[1:] or rows,  # drops the first row, unless it is the only one
     "reversed": lambda rows, _: rows[::-1],
     "repeated": lambda rows, _: [*rows, rows[-1]],
     "crossed": _rotate_last_column,
     "renamed": _corrupt_last_key,
     "changed": _corrupt_last_value,
+    # Empty the last column, or set it to 0 if it holds numbers.
     "blank": lambda rows, _: [(*row[:-1], row[-1][:0] if isinstance(row[-1], bytes) else 0) for row in rows],
 }
 

@@ -88,7 +88,7 @@ class LateNetwork:
             self.submit_burst()
 
     def _restart_from_outdated_disk(self) -> None:
-        # `crash` returns a new store with the synced contents, so the copy can be used again.
+        # `crash` returns a new store with the synced contents and `keep` unsynced batches, so the copy can be reused.
         self.world.hosts[LATE_NODE].store = self._outdated_disk.crash(keep=0)
         self.world.restart(LATE_NODE)
 
@@ -123,7 +123,7 @@ class LateNetwork:
         for other in map(self.node, ONLINE_NODES):
             late.penalties.pardon(other.node_id)
             other.penalties.pardon(late.node_id)
-        self.world.pardon(LATE_NODE)
+        self.world.pardon(LATE_NODE)  # the simulated network keeps its own list of bans
         self.advance(SETTLE_NS)
 
     def finish(self) -> SimReport:

@@ -60,8 +60,9 @@ class ReachedSituations(Checker):
         height = height_of(message)
         if height is None:
             header = replica.chain.header(block_hash)
-            height = header.number if header is not None else -1
-        vote = _Vote(next((getattr(message, name) for name in _ROUND_FIELDS if hasattr(message, name)), 0), block_hash)
+            height = header.number if header is not None else -1  # all unknown blocks count as one height
+        round_number = next((getattr(message, name) for name in _ROUND_FIELDS if hasattr(message, name)), 0)
+        vote = _Vote(round_number, block_hash)
         earlier = self._votes.setdefault((message.kind, height), {})
         senders = earlier.get(vote, {})
         if senders.get(replica.number) == replica.boots:
@@ -71,7 +72,7 @@ class ReachedSituations(Checker):
 
 
 def _patterns(replica: Replica, vote: _Vote, earlier: dict[_Vote, dict[int, int]]) -> Iterable[str]:
-    """Yield the situations that a new vote forms with the earlier votes at its height."""
+    """Yield the situations that a new vote forms with the `earlier` ones (vote -> sender -> boot count)."""
     number, boots = replica.number, replica.boots
     for other, senders in earlier.items():
         if other == vote:

@@ -43,11 +43,11 @@ class Liar:
     def echo(self, word: Word) -> Word:
         """Return an honest replica's word with the liar's signature."""
         echo = self._sign(word)
-        self.knowledge.count_signature(echo)
+        self.knowledge.count_signature(echo)  # the liar's signature may complete a quorum
         return echo
 
     def forge(self, step: Say) -> Word | Note:
-        """Return the message of this step. Raises CannotForge."""
+        """Return the message of this step, whose `phase` names the message's kind. Raises CannotForge."""
         try:
             message: Word | Note = self._build(self.message_classes[step.phase], step.fields, step.round)
             self.replica.engine.encode(message)  # refuses a tuple that is too long
@@ -77,10 +77,10 @@ class Liar:
         return self._sign(kind(**values)) if issubclass(kind, Word) else kind(**values)
 
     def _find_or_build_block(self, name: str, round: int) -> Block:
-        """Return a known block, or build a new child of one."""
+        """Return the known block `name`. If the name has the prefix `CHILD_OF`, build a new child of that block."""
         chain, header = self.replica.chain, _look_up(self.knowledge.blocks, name.removeprefix(CHILD_OF))
         if not name.startswith(CHILD_OF):
-            return chain.block(header.hash) or Block(header, ())
+            return chain.block(header.hash) or Block(header, ())  # no body if the liar knows only the header
         # A new beneficiary each time gives each block another hash, even on the same parent.
         beneficiary = len(self.own_block_hashes).to_bytes(20)
         draft = Draft(header.timestamp, beneficiary, extra_data=extra_data(self.replica.node_id, round))

@@ -30,7 +30,7 @@ class BlockTrial:
 
     def __init__(self, random: Random, require: Require) -> None:
         self._random, self._require = random, require
-        # Seed 0 selects the ledgers of ordinary hunts.
+        # A fixture is a ledger's genesis with client transactions. Seed 0 selects the ledgers of ordinary test runs.
         narrow_gas_limit, moving_base_fee = False, True
         self._fixture = fixture_of(random.choice(ledgers_for(0, BUILT_IN)), narrow_gas_limit, moving_base_fee)
         # Without a reward, an empty block may leave the state unchanged.
@@ -42,12 +42,10 @@ class BlockTrial:
         Chains whose limit is one transaction or byte lower must refuse it. An empty block is forged too, since a chain
         may take a shortcut for it.
         """
-        genesis_block, offered = (
-            self._fixture.first,
-            self._fixture.clients[: self._random.between(_OFFERED_MIN, _OFFERED_MAX)],
-        )
+        genesis_block = self._fixture.first
+        offered = self._fixture.clients[: self._random.between(_OFFERED_MIN, _OFFERED_MAX)]
         builder = builder_of(self._fixture, ChainLimits(), pays=self._pays_reward)
-        plan = Plan(genesis_block.header.timestamp + 1, b"")
+        plan = Plan(genesis_block.header.timestamp + 1, extra_data=b"")  # the header fields that a proposer chooses
         block, empty = builder.build(genesis_block, plan, offered), builder.build(genesis_block, plan, ())
         count, size = len(block.transactions), sum(map(len, block.transactions))
         chain = self._chain_with_limits(count, size)

@@ -1,8 +1,8 @@
 """Registry and runner of *trials*: seeded random tests of single components, such as the mempool or peer bans.
 
-They are part of each run of the tactic `ledger` (see `schedule`). A trial's class takes a random generator and an
-assertion function (`Require`), and has a method `step`. The first failed assertion becomes a `Breach`, the report of a
-violation, which names the invariant as its *checker*.
+They are part of each run of the tactic (kind of randomised test) `ledger`; see `schedule`. A trial's class takes a
+random generator and an assertion function (`Require`), and has a method `step`. The first failed assertion becomes a
+`Breach`, the report of a violation, which names the invariant as its *checker*.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -53,7 +53,7 @@ class Trial:
     steps: int = 0
 
     def simpler(self) -> Iterator["Trial"]:
-        """Yield copies with fewer steps."""
+        """Yield copies with fewer steps, for shrinking a failure."""
         return (replace(self, steps=steps) for steps in (self.steps // 2, self.steps - 1) if steps > 0)
 
     def describe(self) -> str:

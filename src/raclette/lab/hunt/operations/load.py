@@ -2,7 +2,8 @@
 
 A *use* adds one activity to the config of a randomised simulation (`use.py`). *Batching* is a node's wait for more
 transactions before it proposes a block. A `Setting` overrides a field of the nodes' config: `limits.*` bound a block,
-and `mempool.*` the pool of pending transactions. Times are virtual nanoseconds.
+and `mempool.*` the pool of pending transactions. `config.usage` describes the clients besides the regular workload.
+Times are virtual nanoseconds.
 """
 
 from dataclasses import replace
@@ -37,9 +38,9 @@ def _draw_limits(config: SimConfig, random: Random) -> dict[str, int]:
         "limits.transactions_max": random.between(2, 5),
         "mempool.count_max": random.between(4, 8),
         "mempool.sender_count_max": random.between(2, 4),
-        "mempool.gap_max": random.between(1, 3),
+        "mempool.gap_max": random.between(1, 3),  # how far a nonce may be ahead of the first missing one
         "mempool.price_bump": random.choice((0, 50, 100)),
-        "mempool.held_max": random.between(1, 4),
+        "mempool.held_max": random.between(1, 4),  # "held" transactions wait for a dependency
         "mempool.held_sender_max": random.between(1, 3),
     }
     has_small_transactions = _has_account_ledger(config) and not config.usage.election
@@ -67,6 +68,7 @@ def draw_burst(config: SimConfig, random: Random, payer: int, start: int) -> lis
         fee, padding = random.choice((0, 2, 2, 4)), random.choice((0, 0, 40, 100))
         payments.append(Payment(start + index * interval, random.choice(nodes), payer, nonce, fee, padding))
         if random.chance(1, 4):
+            # The extra padding makes the rival a different transaction even at the same fee.
             payments.append(replace(payments[-1], fee=random.choice((fee, fee + 1, 2 * fee)), padding=padding + 1))
     return payments
 
@@ -92,7 +94,7 @@ def _add_batching(config: SimConfig, random: Random) -> SimConfig:
     Some gaps in the stream exceed the interval at which a waiting node polls its mempool. Nodes may be slow enough to
     lag.
     """
-    if not on_nodes(config.protocol).batches:
+    if not on_nodes(config.protocol).batches:  # this protocol's nodes do not delay blocks under load
         return config
     # A node waits after a block with `many` transactions, until `enough` are pending. `gather` bounds that wait.
     batching_threshold = random.between(1, 3)
@@ -121,5 +123,5 @@ def _add_batching(config: SimConfig, random: Random) -> SimConfig:
     )
 
 
-LOAD = Use("load", _add_load, one_in=3)
+LOAD = Use("load", _add_load, one_in=3)  # applied to one run in three
 BATCHING = Use("batching", _add_batching)

@@ -5,6 +5,9 @@
 - A *word* is a signed message, a *note* an unsigned one, and a *kind* a message class. A `BlockWord` proposes a block.
 - A *scalar* field is a number, hash or header. All other fields, such as quorums, count as *proofs*.
 - An *origin* is a guess at where a scalar comes from, such as "the round of the enclosed quorum, plus one".
+
+`fields` are a message's values by field name. A `Replica` is a consensus engine, and its `final` the header of its last
+final block. A *follower* is a replica that does not lead the round. `ODDS` has the forger's tuning constants.
 """
 
 from collections import Counter, defaultdict
@@ -56,7 +59,7 @@ class ProtocolModel:
         return issubclass(kind, Word) and kind not in self.follower_kinds
 
     def observe(self, kind: Kind, name: str, fields: Fields, origins: Origins, value: object) -> None:
-        """Count, for each origin, how many of its candidates equal the `value` that an honest replica has sent."""
+        """Count, for each origin, how many candidates equal the `value` that an honest replica put in field `name`."""
         key = _statistics_key(kind, name, fields)
         for origin, values in origins.items():
             self._candidate_counts[key][origin] += len(values)
@@ -67,25 +70,26 @@ class ProtocolModel:
         key = _statistics_key(kind, name, fields)
         matches, candidate_counts = self._matches[key], self._candidate_counts[key]
         # Add half a match and one candidate, so that an origin without statistics has a match rate of one half.
-        scale = ODDS.origin_scale
+        scale = ODDS.origin_scale  # the rates are integers, in units of 1 / scale
         match_rates = ((scale * matches[origin] + scale // 2) // (candidate_counts[origin] + 1) for origin in origins)
         return [1 + rate**ODDS.origin_exponent for rate in match_rates]
 
 
 def _statistics_key(kind: Kind, name: str, fields: Fields) -> Hashable:
     """Return the key of a field's statistics. It says which proofs are present, since the value may depend on that."""
-    return kind, name, *(bool(fields[other]) for other in shapes_of(kind) if other not in scalar_names(kind))
+    proof_names = (other for other in shapes_of(kind) if other not in scalar_names(kind))
+    return kind, name, *(bool(fields[proof]) for proof in proof_names)
 
 
 class Knowledge:
     """The words, notes and blocks that were sent in a walk, oldest first."""
 
     def __init__(self, blocks: LightChain, model: ProtocolModel) -> None:
-        self.blocks, self.model = blocks, model
+        self.blocks, self.model = blocks, model  # `blocks` stores the valid proposals
         self.proposed = [Block(blocks.genesis)]
         self.words: defaultdict[Kind, dict[int, list[Word]]] = defaultdict(dict)  # by kind and round
         self.notes: defaultdict[Kind, list[Note]] = defaultdict(list)
-        self._known_signatures: set[Claim] = set()
+        self._known_signatures: set[Claim] = set()  # a word's `claim` is its signature with its author
 
     def record(self, value: object, sender: Replica | None = None) -> None:
         """Record a message and all that it holds. If an engine `sender` has just sent it, also train the model."""
@@ -93,11 +97,12 @@ class Knowledge:
             for item in value:
                 self.record(item, sender)
         elif isinstance(value, Quorum):
-            self.record(
-                tuple(replace(value.word, claim=vote) for vote in value.votes if vote not in self._known_signatures)
-            )
+            # A quorum is one word with many signatures. Record it as each signer's own word, without training.
+            new_votes = (vote for vote in value.votes if vote not in self._known_signatures)
+            self.record(tuple(replace(value.word, claim=vote) for vote in new_votes))
         elif isinstance(value, Word | Note) and self._add(value):
             self.record(tuple(fields_of(value).values()), sender)
+            # The sender's state explains only its own messages, not the words of others that it passes on.
             if sender is not None and (isinstance(value, Note) or value.sender == sender.node_id):
                 self._learn_from(value, sender)
 
@@ -114,11 +119,12 @@ class Knowledge:
         self.words[type(message)].setdefault(message.round, []).append(message)
         if isinstance(message, BlockWord) and message.block is not None:
             with suppress(PeerFault):  # nobody builds on an invalid block
-                self.blocks.check(message.block)
+                self.blocks.check(message.block)  # validates and stores the block
                 self.proposed.append(message.block)
         return True
 
     def _learn_from(self, message: Word | Note, sender: Replica) -> None:
+        """Train the model with a message that the engine `sender` has just made."""
         kind, fields, model = type(message), fields_of(message), self.model
         if isinstance(message, BlockWord):
             model.is_chained |= message.header.number > sender.final.number + 1
@@ -141,7 +147,8 @@ class Knowledge:
 
     def origins(self, kind: Kind, name: str, fields: Fields, engine: Replica) -> Origins:
         """Return the candidates for the scalar field `name`, given the other `fields` and a replica's state."""
-        shape, round = shapes_of(kind)[name], fields.get("round") or engine.round
+        shape = shapes_of(kind)[name]  # the field's declared type
+        round = fields.get("round") or engine.round
         # A `path` names a field, perhaps a nested one. The origins' labels serve only as keys of the statistics.
         scalars = [scalar for other, value in fields.items() for scalar in scalars_in(value, other)]
         headers = [(path, self.blocks.header(value)) for path, value in scalars if isinstance(value, bytes)]
@@ -149,14 +156,14 @@ class Knowledge:
         if shape.base is int:
             numbers = [(path, value) for path, value in scalars if isinstance(value, int)]
             for path, header in headers:
-                if header is not None and path in fields:
+                if header is not None and path in fields:  # a known block in a top-level field
                     parent = self.blocks.header(header.parent_hash) or header
                     candidates += [(f"height of {path}", header.number), (f"round of {path}", engine.round_of(header))]
                     candidates.append((f"round below {path}", engine.round_of(parent)))
             for path, number in (*numbers, ("final", engine.final.number), ("nothing", 0)):
                 candidates += [(path, number), (f"after {path}", number + 1)]
             candidates += [("current", engine.round), ("previous", max(0, round - 1))]
-        else:
+        else:  # a hash or a header
             candidates += [(path, header.hash) for path, header in headers if header]
             candidates += [(f"parent of {path}", header.parent_hash) for path, header in headers if header]
             for block in self.proposed[-_RECENT_BLOCKS:]:

@@ -6,6 +6,9 @@ schedule has several phases, each with one change, general faults and faults at 
 *Seats* are a tuple of each node's voting weight, 0 for a non-validator. A *liar* is a Byzantine node. A *place* is the
 index of a running engine: one for each node, and one more for each *twin*, a second engine with a liar's key. Times are
 virtual milliseconds.
+
+A change needs the signed *approvals* of the current validators. Headers mark which block is a border, and a `Marking`
+is a period in which a liar sets such marks falsely. The *deaf* places of a loss are those that miss the messages.
 """
 
 from dataclasses import replace
@@ -63,7 +66,8 @@ class _Builder(SwarmBuilder):
     """Builder of one schedule.
 
     From its base class, `now` is the start of the phase being drawn, and `steps` has the general faults and
-    transactions. `draw_subset()` draws any subset of places, and `draw_all_but_few()` all but at most two.
+    transactions. `draw_subset()` draws any subset of places, and `draw_all_but_few()` all but at most two. `features`
+    names what this seed enables, `unit` is the protocol's unit of time, and `submitted` counts the transactions.
     """
 
     def __init__(self, adapter: Adapter, seed: int) -> None:
@@ -73,11 +77,11 @@ class _Builder(SwarmBuilder):
         self.nodes, self.observers = random.choice(NODES), 0
         self.liars = sorted(random.sample(range(self.nodes), random.between(0, min(2, adapter.liars_max(self.nodes)))))
         self.twins = [liar for liar in self.liars if "twins" in self.features and random.chance(1, 2)]
-        # With all of the swarm's faults, few changes would complete before the network heals.
+        # Drop about half of the base class's faults; with all of them, few changes would complete before the healing.
         self.features = [name for name in self.features if name == "lies" or random.chance(1, 2)]
         self.features += [name for name in FEATURES if random.chance(2, 3)]
-        self.changes: list[TermStep] = []
-        # A node that is away until the network heals, and so joins no set.
+        self.changes: list[TermStep] = []  # the proposals, and the faults that concern their borders
+        # A node that is away until the network heals, and so joins no validator set; -1 for none.
         self.absent_node = -1
 
     def draws_feature(self, feature: str, one_in: int = 1) -> bool:
@@ -92,10 +96,12 @@ class _Builder(SwarmBuilder):
         ]
         if direction := random.choice((-1, 0, 1)):  # -1 prefers the current validators, and 1 the other nodes
             honest.sort(key=lambda node: direction * bool(before[node]))
-        members = honest[: max(1, random.choice(VALIDATORS) - with_liars * len(self.liars))]
-        weights = (1, 1, 2, 3) if self.draws_feature("weights", 2) else (1,)
+        liar_count = len(self.liars) if with_liars else 0
+        members = honest[: max(1, random.choice(VALIDATORS) - liar_count)]
+        weights = (1, 1, 2, 3) if self.draws_feature("weights", one_in=2) else (1,)
         seats = [random.choice(weights) if node in members else 0 for node in range(self.nodes)]
         for liar in self.liars if with_liars else ():
+            # `liars_max` is the Byzantine weight that a total weight tolerates; the total includes the new seat.
             if sum(seats[other] for other in self.liars) < self.adapter.liars_max(sum(seats) + 1):
                 seats[liar] = 1
         return tuple(seats)
@@ -104,8 +110,8 @@ class _Builder(SwarmBuilder):
         """Draw a change from the seats `before`, in the first quarter of the phase."""
         random = self.random
         approvers = random.sample(range(self.nodes), self.nodes - random.choice((0, 0, 0, 0, 0, 1)))
-        parameters = self.adapter.draw_parameters(random) if self.draws_feature("parameters", 2) else {}
-        at, gap = self.now + random.below(phase_ms // 4), random.choice((0, 0, 3, 20))
+        parameters = self.adapter.draw_parameters(random) if self.draws_feature("parameters", one_in=2) else {}
+        at, gap = self.now + random.below(phase_ms // 4), random.choice((0, 0, 3, 20))  # gap: between two approvals
         shown = random.choice((tuple(range(self.places)), self.draw_subset()))  # the receivers of the liars' approvals
         return Change(at, self.draw_seats(before), tuple(approvers), parameters, shown, gap)
 
@@ -116,10 +122,11 @@ class _Builder(SwarmBuilder):
         """
         random, change = self.random, self.draw_change(before, PHASE_MS)
         few_approvers = change.approvers[: random.between(1, self.nodes)]
-        flawed = replace(change, approvers=few_approvers), replace(change, absent=True), replace(change, foreign=True)
+        unapproved = replace(change, approvers=few_approvers)
+        flawed = unapproved, replace(change, absent=True), replace(change, foreign=True)
         # A leader proposes a border only if its approvals last another 20 s (TERM-20).
         expiring = replace(change, lifetime_s=random.choice((1, 1, 20, 21)), gap=random.choice((0, 150, 500)))
-        change = random.choice((*flawed, flawed[0], expiring, expiring, replace(change, parameters={"unknown": 1})))
+        change = random.choice((*flawed, unapproved, expiring, expiring, replace(change, parameters={"unknown": 1})))
         self.changes.append(change)
         self.now += PHASE_MS + change.gap * self.nodes
         return replace(change, lifetime_s=LIFETIME_S, gap=0) if change is expiring else None
@@ -131,6 +138,7 @@ class _Builder(SwarmBuilder):
         # `gap` is the time between two approvals, and `regret` the time from an approval to its withdrawal.
         gap, regret = random.choice(((0, 5), (0, 50), (50, 10), (50, 100)))
         self.changes.append(replace(change, gap=gap, withdrawers=withdrawers, regret=regret))
+        # Leave time for all approvals, the withdrawals, and a replay of the approvals after another `regret`.
         self.now = change.at + gap * self.nodes + 2 * regret + PHASE_MS
         if random.chance(1, 2):
             self.steps.append(Crash(self.now - PHASE_MS // 2, lasting=PHASE_MS // 4, place=withdrawers[0]))
@@ -139,35 +147,33 @@ class _Builder(SwarmBuilder):
     def add_border_faults(self, term: int, change: Change, phase_ms: int) -> None:
         """Add message losses, crashes and forgeries around the border that ends `term`."""
         random = self.random
-        if self.draws_feature("late-border", 2):
-            # Delay the border by losing one phase of its votes: mostly the last phase, which usually decides.
+        if self.draws_feature("late-border", one_in=2):
+            # Delay the border by losing one kind of its votes: mostly the protocol's last, which usually decides.
             kind = random.choice((self.adapter.phases[-1], random.choice(self.adapter.phases)))
             deaf = random.choice((tuple(range(self.places)), self.draw_all_but_few()))
-            self.changes.append(BorderLoss(change.at, 1 + random.below(phase_ms), (kind,), deaf))
+            self.changes.append(BorderLoss(change.at, lasting=1 + random.below(phase_ms), kinds=(kind,), deaf=deaf))
             # Let liars build false blocks above the border. They seldom get to lead there unless the border is delayed.
             self.changes += [Marking(change.at, phase_ms, place, ABOVE_BORDER) for place in self.lying_places()]
-        if self.draws_feature("hush", 2):  # lose approvals, or the announcements of a final border
-            self.steps.append(
-                KindLoss(change.at, 1 + random.below(phase_ms), (random.choice(KINDS),), self.draw_all_but_few())
-            )
+        if self.draws_feature("hush", one_in=2):  # lose approvals, or the announcements of a final border
+            lasting = 1 + random.below(phase_ms)
+            self.steps.append(KindLoss(change.at, lasting, (random.choice(KINDS),), deaf=self.draw_all_but_few()))
         if self.draws_feature("border-faults"):
             # The fault strikes when a replica sends complete approvals (APPROVED) or adopts the border (ENDS). The
             # place FIRST stands for the first honest replica that does so.
             moment, fault = random.choice((APPROVED, ENDS, ENDS)), random.choice((CRASH, CRASH, ISOLATE))
-            everywhere = tuple(range(self.places)) if fault == CRASH else (FIRST,)
+            everywhere = tuple(range(self.places)) if fault == CRASH else (FIRST,)  # only a crash gets this choice
             for place in random.choice(((FIRST,), self.draw_subset(), everywhere)):
                 effects_until_crash = random.between(1, random.choice((4, 40)))
-                writes_kept = random.choice((0, 1, 2, 3, ALL_WRITES))
-                self.changes.append(
-                    BorderFault(
-                        term, moment, fault, place, 1 + random.below(phase_ms), effects_until_crash, writes_kept
-                    )
-                )
+                writes_kept = random.choice((0, 1, 2, 3, ALL_WRITES))  # unsynced writes that survive the crash
+                lasting = 1 + random.below(phase_ms)
+                self.changes.append(BorderFault(term, moment, fault, place, lasting, effects_until_crash, writes_kept))
+        # A `Forgery` is a false message that a non-validator sends `after` the border has become final.
         for name in random.sample(list(FORGERIES), 2) if self.draws_feature("forgeries") else ():
             self.changes.append(Forgery(term, name, after=random.choice((0, 0, 10, 50))))
         for place in self.lying_places():
             if random.chance(1, 2):
-                self.changes.append(Marking(*self.draw_window(phase_ms), place, random.choice(MARKINGS)))
+                at, lasting = self.draw_window(phase_ms)
+                self.changes.append(Marking(at, lasting, place, random.choice(MARKINGS)))
 
     def add_lost_seals(self, before: tuple[int, ...], change: Change) -> None:
         """Let one validator finalise a block and the border above it without certificates (TERM-28)."""
@@ -181,21 +187,22 @@ class _Builder(SwarmBuilder):
         """Draw the seats of genesis, perhaps an absent node, and then each phase with its proposals and faults."""
         random = self.random
         seats = founders = self.draw_seats((0,) * self.nodes)
-        if self.nodes > 2 and self.draws_feature("sleeper", 2):
+        if self.nodes > 2 and self.draws_feature("sleeper", one_in=2):
             sleeper = self.absent_node = random.below(self.nodes)
-            alone = tuple(int(place == sleeper) for place in range(self.places))
+            alone = tuple(int(place == sleeper) for place in range(self.places))  # each place's side of a partition
             # A duration of 0 lasts until the network heals.
             absences: tuple[Step, ...] = Crash(at=1, lasting=0, place=sleeper), Cut(at=1, lasting=0, groups=alone)
             self.steps.append(random.choice(absences))
         for term in range(random.between(1, CHANGES_MAX)):
-            expired = self.add_refused(seats) if self.draws_feature("refused", 2) else None
-            withdrawn = self.add_withdrawn(seats) if self.draws_feature("withdrawals", 3) else None
+            expired = self.add_refused(seats) if self.draws_feature("refused", one_in=2) else None
+            withdrawn = self.add_withdrawn(seats) if self.draws_feature("withdrawals", one_in=3) else None
             phase_ms = PHASE_MS + self.unit * random.choice((1, 2, 3))
             change = self.draw_change(seats, phase_ms)
+            # Often propose again the change that has just expired or been withdrawn.
             if (repeated := expired or withdrawn) is not None and random.chance(2, 3):
                 change = replace(repeated, at=change.at)
             self.changes.append(change)
-            if self.draws_feature("rivals", 3):  # a competing proposal for the same term
+            if self.draws_feature("rivals", one_in=3):  # a competing proposal for the same term
                 self.changes.append(replace(self.draw_change(seats, phase_ms), at=change.at + random.below(20)))
             self.add_faults(phase_ms)
             self.add_border_faults(term, change, phase_ms)
@@ -206,19 +213,19 @@ class _Builder(SwarmBuilder):
                     self.steps.append(Submit(change.at + random.below(100), self.submitted, tuple(range(self.places))))
                     self.submitted += 1
             seats, self.now = change.seats, self.now + phase_ms
-        self.absent_node = -1
+        self.absent_node = -1  # the absent node is back, and may join the last set
         return TermSchedule(
             self.adapter.protocol,
             seed,
             self.nodes,
-            self.now,
+            self.now,  # when the network heals
             self.parameters,
             tuple(self.liars),
             tuple(self.twins),
             silent_end=random.chance(1, 2),  # whether the liars fall silent at the healing
             steps=tuple(self.steps),
             founders=founders,
-            last=self.draw_seats(seats, with_liars=False),
+            last=self.draw_seats(seats, with_liars=False),  # a final change, approved after the healing
             changes=tuple(self.changes),
         )
 

@@ -33,7 +33,7 @@ _MISSPELLINGS: tuple[Callable[[bytes], bytes], ...] = (
     lambda line: line.replace(b" ", b"  ", 1),
     lambda line: line.replace(b" ", b" 0", 1),
     lambda line: line.replace(b" ", b" -", 1),
-    lambda line: line.replace(b"1", "\u0661".encode(), 1),
+    lambda line: line.replace(b"1", "\u0661".encode(), 1),  # the Arabic-Indic digit one
     lambda line: b"",
 )
 
@@ -45,7 +45,7 @@ class TreasuryModel(TreasuryRules):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        self._planned: list[Order] = []
+        self._planned: list[Order] = []  # the rest of the current plan, taken from the end
 
     @classmethod
     def draw_setting(cls, random: Random) -> Setting:
@@ -60,7 +60,7 @@ class TreasuryModel(TreasuryRules):
         for index in (3, 4):
             alloc[text_of(index)] |= {"name": NAMES[index - 1], "publicKey": "0x" + sample_key(index).public_key.hex()}
         alloc[checksum_address(RESERVE)] = {"balance": unit * random.choice((0, 7, 100, 100, 10**30))}
-        senders = random.choice(("alloc", [text_of(2), text_of(3), text_of(5)]))
+        senders = random.choice(("alloc", [text_of(2), text_of(3), text_of(5)]))  # "alloc": all funded accounts
         roles = {"admin": [text_of(0), text_of(1)], "send": senders, "issue": [text_of(2)]}
         if random.chance(1, 2):
             roles["organise"] = some(random, [text_of(3)])
@@ -78,6 +78,7 @@ class TreasuryModel(TreasuryRules):
         if random.chance(1, 8):
             section, key, value = random.choice(edge_cases)
             section[key] = value
+        # Sometimes limit the daily gas to about one or two plain transfers, which cost `TRANSFER` each.
         limit = {"gasPerDay": near(random, TRANSFER, 2 * TRANSFER)} if random.chance(1, 3) else {}
         return Setting(parameters={"treasury": treasury, "permissions": roles, **limit}, alloc=alloc)
 
@@ -99,7 +100,8 @@ class TreasuryModel(TreasuryRules):
             order = replace(order, data=random.choice(_MISSPELLINGS)(order.payload).hex())
         # Intrinsic gas, plus enough for the most expensive kind of order that is drawn here.
         order = replace(order, nonce=self.nonces[order.sender], gas=intrinsic_gas_of(order) + GAS_STAMP)
-        # Rarely, offer a fee (a tip is invalid here), or move another field to a boundary value.
+        # Rarely, offer a maximum fee (`cap`), perhaps with a tip, which is invalid here. Or move another field to a
+        # boundary value.
         if random.chance(1, 40):
             return replace(order, cap=1, tip=random.below(2))
         return draw_edge_case(random, order, self) if random.chance(1, 30) else order
@@ -121,7 +123,7 @@ class _Planner:
         # A scene that is listed several times is drawn more often.
         scenes = [self._payment, self._issue, self._permission, self._invitation, self._recovery, self._recovery]
         scenes += [self._join] * (5 if self._usable_tickets() else 1)
-        scenes += [self._claim] * 3 + [self._refusal] if self._model.recoveries else [self._claim]
+        scenes += ([self._claim] * 3 + [self._refusal]) if self._model.recoveries else [self._claim]
         # Sometimes send a due claim without a rival, since rivals would otherwise end nearly every recovery.
         if self._random.chance(1, 8) and self._due_accounts():
             return self._claim()[:1]
@@ -130,17 +132,15 @@ class _Planner:
         return self._random.choice(([order], [order], [rival], [order, rival], [rival, order]))
 
     def _payment(self) -> list[Order]:
-        payer, payee = (
-            self._draw_account(self._model.listed),
-            self._draw_account([*self._model.listed, *self._model.successors]),
-        )
+        payer = self._draw_account(self._model.listed)
+        payee = self._draw_account([*self._model.listed, *self._model.successors])
         registration = self._public_key(payer) + self._random.choice(NAMES).encode()
         return [
             self._transfer(payer, payee),
-            self._order(payer, DIRECTORY, registration),
-            self._order(payer, self._draw_account(self._model.successors)),
+            self._order(payer, DIRECTORY, registration),  # registers a name
+            self._order(payer, self._draw_account(self._model.successors)),  # goes to a retired account
             self._transfer(payer, RESERVE),
-            self._order(payer, NOTARY, FILES[0]),
+            self._order(payer, NOTARY, FILES[0]),  # timestamps a file's hash
             self._role_change("revoke", "send", payee),
         ]
 
@@ -195,14 +195,14 @@ class _Planner:
     def _recovery(self) -> list[Order]:
         model, admin, new = self._model, self._draw_holder("admin"), self._draw_new_address()
         old = self._draw_account(account for account in model.listed if not model.has("issue", account))
-        recover = self._action_order(
-            admin, "recover", old, new, *([self._draw_time()] if self._random.chance(1, 3) else [])
-        )
+        not_before = [self._draw_time()] if self._random.chance(1, 3) else []  # an optional argument
+        recover = self._action_order(admin, "recover", old, new, *not_before)
         return [recover, self._transfer(old, admin), self._random.choice(self._invalidating_orders(admin, new))]
 
     def _claim(self) -> list[Order]:
         old, admin = self._draw_account(self._due_accounts() or self._model.recoveries), self._draw_holder("admin")
         recovery = self._model.recoveries.get(old)
+        # A draw from one account usually gives that account, but sometimes a wrong one. A draw from none gives any.
         proposer, new = (
             (recovery.proposer, self._draw_account([recovery.new])) if recovery else (admin, self._draw_account([]))
         )
@@ -224,7 +224,7 @@ class _Planner:
         return [self._action_order(old, "refuse"), *cancels, self._role_change("revoke", "send", old)]
 
     def _usable_tickets(self) -> list[bytes]:
-        """Return the open tickets that expire now or later."""
+        """Return the tickets that are open (neither used nor withdrawn), and expire now or later."""
         model = self._model
         return [
             key

@@ -2,10 +2,12 @@
 
 A *mutant* is the real code with one bug, which shows whether the simulator's checkers notice such a bug. Each
 `Swap(owner, attribute, value)` monkey-patches one function, and one of the checkers in `invariants` must then fire.
-`source` says where the bug or its rule is described. BAL-n are rules of spec/ballot.md.
+`source` says where the bug or its rule is described: in `lab.mutants.catalogue`, or as BAL-n in spec/ballot.md.
 
 The replacements keep the engine's signatures: `register` has the voters' weights, and `fault_bound`
-is the tolerated Byzantine share. A *candidate* is a block that stands for election.
+is the tolerated Byzantine share. A *candidate* is a block that stands for election. A node *admits* only a limited
+number of candidates; votes can admit more, at the cost of their voters' weight. A *confirmation* is a vote in the
+second phase of a two-phase election.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -35,6 +37,7 @@ def _tally_ignoring_weights(votes: Votes, register: Register, quorum: Fraction) 
     if not quorum.is_exceeded(sum(counts.values()), register.size):
         return None
     elected = min(counts, key=lambda block_hash: (-counts[block_hash], block_hash))
+    # With a quorum of one half or more, the winner alone must exceed the quorum too.
     if quorum.is_at_least(1, 2) and not quorum.is_exceeded(counts[elected], register.size):
         return None
     weight = sum(register.weights[voter_id] for voter_id, vote in votes.items() if vote.block_hash == elected)

@@ -7,6 +7,11 @@ The proof-of-work *snail chain* gives its miners the *seats* (votes) of a commit
 transactions for one *day*. An *entry* names a log block, and needs signatures of a third of the seats (the
 *threshold*). A *complaint* says that a committee has stalled. HYB-n are rules of spec/hybrid.md.
 
+A snail block's body consists of *records*: its miner, complaints, and a `Proof`, which is a signed entry. *Fruits*
+(lesser proofs of work) are turned off here. A day is identified by the snail block that elected its committee. Once it
+has a successor, it ends by an entry marked `ends`, or *by force* after a wait of `patience` snail blocks. A snail block
+is *stable* at `stable_depth`. The model's `Branch` is a snail block with all `days` and their `ends` up to that block.
+
 The hunt (randomised testing) calls `ask` with a `Case`, which describes one chain; `case.read` has its parsed
 parameters. Each `_check_*` function tests some rules by `expect(description, actual, expected)`.
 """
@@ -70,7 +75,8 @@ def ask(case: Case) -> None:
     engine, _ = case.engine(random.below(case.nodes + 1))  # the highest number gives a non-member
     status = engine.status()
     expect("validators", list(engine.validators()), case.ids)
-    expect("seats and threshold", (status["seats"], status["threshold"]), (case.nodes, -(-case.nodes // 3)))
+    threshold = -(-case.nodes // 3)  # a third, rounded up
+    expect("seats and threshold", (status["seats"], status["threshold"]), (case.nodes, threshold))
     expect("rewards", [engine.reward(number) for number in (0, 1, 1 << 40)], [0, settings.reward, settings.reward])
     _check_headers(engine, settings, random)
     _check_age(engine, settings)
@@ -85,12 +91,13 @@ def _check_headers(engine: Any, settings: Any, random: Random) -> None:
     """Check the timestamps of log headers, and their days, which are in the field `nonce` (HYB-29)."""
     limit, parent_time, day = settings.future_limit_s, EPOCH_S, random.between(1, 3)
     parent = Header(bytes(32), number=5, timestamp=parent_time, nonce=day.to_bytes(8, "big"))
+    # The clock may lag so far that the parent is future-dated. Even then, a child may repeat its parent's timestamp.
     now = parent_time + random.choice((0, 3)) - random.choice((0, limit, limit + 2))
 
     def verdict_on(time: int, child_day: int) -> str:
         """Return the engine's verdict on a child header: TAKEN (valid), REFUSED (invalid) or EARLY (future-dated)."""
         header = Header(parent.hash, number=6, timestamp=time, nonce=child_day.to_bytes(8, "big"))
-        return verdict(engine, header, parent, lambda block_hash: None, now * SECOND)
+        return verdict(engine, header, parent, lookup=lambda block_hash: None, now=now * SECOND)
 
     for time in {parent_time - 1, parent_time, parent_time + 1, now + limit, now + limit + 1}:
         expected = REFUSED if time < parent_time else TAKEN if time == parent_time or time <= now + limit else EARLY
@@ -117,11 +124,9 @@ class SnailBuilder:
     """Builder of a snail chain with given records."""
 
     def __init__(self, case: Case, settings: Any) -> None:
-        genesis = snail_genesis(GENESIS, settings.initial_difficulty)
-        rules, fruit_rules = (
-            Rules(settings, GENESIS.hash),
-            FruitRules(expected=0, freshness=settings.freshness, seal=SEAL),
-        )
+        genesis = snail_genesis(GENESIS, settings.initial_difficulty)  # GENESIS is that of the log
+        rules = Rules(settings, GENESIS.hash)
+        fruit_rules = FruitRules(expected=0, freshness=settings.freshness, seal=SEAL)
         self.records: tuple[bytes, ...] = ()
         self.chain = SnailChain(CHAIN_ID, genesis, rules, fruit_rules, self._make_records)
         self._counter, self._difficulty = 0, settings.initial_difficulty
@@ -132,10 +137,10 @@ class SnailBuilder:
 
     def try_append(self, miner: bytes, proof: Proof | None, complaints: Sequence[Complaint]) -> bool:
         """Append a block with these records; return False if the chain refuses it."""
-        self._counter += 1
+        self._counter += 1  # makes each miner record, and so each block, different
         self.records = encode_records(MinerRecord(miner, self.chain.head.hash, self._counter), proof, complaints, ())
         built = self.chain.build(self.chain.head, Draft(self.chain.head.timestamp + 1, difficulty=self._difficulty))
-        block = Block(SEAL.seal(built.header), built.transactions)
+        block = Block(SEAL.seal(built.header), built.transactions)  # a simulated proof of work
         try:
             self.chain.check(block)
         except InvalidBlock:
@@ -180,10 +185,12 @@ def _check_recorded_proof(case: Case, random: Random) -> None:
     engine, chain = case.engine(case.nodes)  # a non-member, and its log
     head = reference.branch(builder.chain.head.hash, builder.chain.block, CHAIN_ID, parameters)
     day = head.days[0]
+    # A log block names its day in these two header fields.
     block = chain.build(GENESIS, Draft(EPOCH_S, mix_hash=day.snail_hash, nonce=nonce_of(day.number)))
-    chain.check(block)
+    chain.check(block)  # also stores the block
     feed(engine, chain, Started(EPOCH_S * SECOND))
-    proof = Proof(Entry(day.number, 1, block.hash, ends=False, election=day.snail_hash), _signers(day, random)[0])
+    enough, _ = _signers(day, random)
+    proof = Proof(Entry(day.number, 1, block.hash, ends=False, election=day.snail_hash), enough)
     # Record the proof in snail block 1, and mine on until the day is closed by force and that closing is stable.
     while head.stable.end_of(day.number) is None:
         builder.try_append(case.ids[0], None if head.number else proof, ())
@@ -199,10 +206,10 @@ def _check_deep_branch(random: Random) -> None:
     for number in range(1, random.between(2, 10)):
         blocks.append(Block(Header(blocks[-1].hash, number, EPOCH_S, difficulty=1), _LARGE_BODY))
     length, peer = len(blocks) - 1, bytes(32)
-    head_work, taken = length - random.below(2), list[Block]()
+    head_work, taken = length - random.below(2), list[Block]()  # the branch ties with the head, or wins by 1
     branches, branch = deep_branches.Branches(), deep_branches.Branch(GENESIS, work=0)
     # A long branch is fed twice: once to sum its work, and again after `take` has moved its tip back to the fork.
-    # `take` returns the blocks that may enter the tree of the fork choice.
+    # `take` returns the blocks that may enter the tree of the fork choice. `add` returns None if it evicts the branch.
     for _ in range(2 * length):
         if branch.tip.number == length or branches.add(peer, blocks[branch.tip.number + 1], branch) is None:
             break
@@ -223,8 +230,8 @@ def _signers(day: Committee, random: Random) -> tuple[tuple[tuple[bytes, bytes],
         if 3 * sum(seat in chosen for seat in day.seats) >= len(day.seats):
             break
         chosen.append(member)
-    signed = [tuple((node, bytes(SIGNATURE_BYTES)) for node in sorted(some)) for some in (chosen, chosen[:-1])]
-    return signed[0], signed[1]
+    enough, too_few = (tuple((node, bytes(SIGNATURE_BYTES)) for node in sorted(some)) for some in (chosen, chosen[:-1]))
+    return enough, too_few
 
 
 def _compare(schedule: Schedule, head: Branch) -> None:

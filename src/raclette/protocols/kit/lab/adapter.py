@@ -25,13 +25,14 @@ class Kit(Plain):
 
     adversary = KitAdversary
     quorums: type[Quorums] = Quorums
-    # Extra time for recovery after an outage, in multiples of its length. The cap of the kit's adaptive timeout doubles
-    # for each f+1 rounds that live leaders lose, so a round may then last for 1/(f+1) of the outage. Recovery takes the
-    # round under way and those of f absent leaders.
+    # Extra time for recovery after an outage, in multiples of the outage's length. The cap of the kit's adaptive
+    # timeout doubles for each f+1 rounds that fail under live leaders, so after an outage one round may last 1/(f+1) of
+    # it. Recovery takes f+1 such rounds: the one under way, and those of f absent leaders.
     recovery_outages = 2
 
     def checkers(self) -> list[Checker]:
-        # `OneWord` forbids equivocation. Lemmas are checks that the protocol's author derives from its safety proof.
+        # `OneWord` forbids equivocation, and `Evidence` false accusations. Lemmas are checks that the protocol's author
+        # derives from its safety proof.
         general = [Agreement(), FinalityKept(), Validity(), OneWord(), self.quorums(), Evidence()]
         return [*general, *lemma_checkers(self.protocol)]
 
@@ -41,6 +42,7 @@ class Kit(Plain):
         if has_running_liar:
             # `excuse` records for the hunt's report why a check is skipped.
             world.excuse("livelock: rounds without payments are not counted beside liars")
+        # With an idle interval, replicas are meant to make blocks without transactions.
         if has_running_liar or world.parameters.get("idle_interval_ms"):
             return
         # From now on, `signed.first` gets a key for each round in which a replica signs a message.
@@ -53,7 +55,8 @@ class Kit(Plain):
         start_round = _highest_round(world)
         world.run_for(IDLE_UNITS * self.unit_ms(world.parameters))
         rounds_passed = _highest_round(world) - start_round
-        if rounds_passed > IDLE_ROUNDS and max(signed.first, default=start_round) > start_round:
+        has_signed_in_new_round = max(signed.first, default=start_round) > start_round
+        if rounds_passed > IDLE_ROUNDS and has_signed_in_new_round:
             raise Violation("livelock", f"{rounds_passed} rounds pass though all transactions are final and none waits")
 
 
@@ -68,7 +71,7 @@ def _check_idle_slots(world: EngineWorld, slots: Slots, signed: SignedRounds) ->
         world.excuse("livelock: the protocol signs messages in idle slots without faults too")
     else:
         world.run_for(ms)
-        if slots.keeps_signing(len(signed.first)):
+        if slots.keeps_signing(len(signed.first)):  # in more than half of the idle slots
             detail = f"replicas sign messages in {len(signed.first)} slots though every transaction is final"
             raise Violation("livelock", f"{detail}; without faults they become quiet")
 

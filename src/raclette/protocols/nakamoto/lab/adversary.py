@@ -24,12 +24,12 @@ DEPTH_MAX = 4
 
 
 class NakamotoAdversary(Adversary[None]):
-    """Adversary of a miner. It needs no memory, since the chain stores the blocks."""
+    """Adversary of a miner. Its type of memory is None, since the chain stores the blocks."""
 
     # Each lie's name, with the kinds of messages that it can replace. The base class has "false-root" and "withheld".
     LIES = dict.fromkeys((*_FALSE_HEADERS, "unsealed", "false-root", "withheld", "header-only", "twice"), ("block",))
     RETORTS = ("rival", "cheap-branch", "old-branch")
-    # The lies and retorts that need a free seal.
+    # The lies and retorts that need a free seal. Simulations of whole nodes leave them out.
     SEALING: ClassVar[Sequence[str]] = (*_FALSE_HEADERS, "false-root", *RETORTS)
     PROPOSALS = (BlockAnnouncement,)
 
@@ -91,7 +91,7 @@ class NakamotoAdversary(Adversary[None]):
             parent = self.replica.chain.header(message.header.parent_hash)
             return self._build_branch(parent, count=1, step_s=1) if parent is not None else []
         depth = self.random.between(1, DEPTH_MAX)
-        start = below(self.replica.chain, self.replica.chain.head, depth)
+        start = below(self.replica.chain, self.replica.chain.head, depth)  # the head's ancestor at that depth
         if name == "old-branch":
             return self._build_branch(start, depth, step_s=1)
         # "cheap-branch": late timestamps can lower the difficulty, so the branch may be longer without more work.
@@ -109,7 +109,7 @@ class NakamotoAdversary(Adversary[None]):
         announcements: list[Message] = []
         for _ in range(count):
             time = min(max(parent.timestamp + step_s, self._earliest_child_time(parent)), latest)
-            difficulty = rule.after(parent, chain.header)
+            difficulty = rule.after(parent, chain.header)  # what the difficulty rule requires of a child
             spare_work -= difficulty
             if spare_work < 0 or time < self._earliest_child_time(parent):
                 break

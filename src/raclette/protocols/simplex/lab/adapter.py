@@ -29,7 +29,7 @@ ODD_VALUES: Mapping[str, Sequence[Any]] = {
     **COMMITTEE_VALUES,
     "delta_ms": (70, 111, 333),
     "delta_cap_ms": (1_000, 1_777),
-    "window": (4, 5, 7, 33),
+    "window": (4, 5, 7, 33),  # iterations around the current one whose votes are kept
 }
 
 
@@ -68,6 +68,7 @@ class Simplex(LeaderTurns):
         return TIMEOUT_DELTAS * int(drawn["delta_ms"])
 
     def checkers(self) -> list[Checker]:
+        # `Honesty` limits what a replica signs, `Leaders` who proposes, and `Patience` when a replica times out.
         safety = [Agreement(), FinalityKept(), Validity(), SignedBlock("finalize"), Certificates(), Honesty()]
         return [*safety, Evidence(), Leaders(), Patience(), Memory(sizes)]
 
@@ -81,7 +82,8 @@ class Simplex(LeaderTurns):
     def patience_ms(self, world: EngineWorld) -> int:
         """Derive the time to settle from the cap of Delta and the number of tolerated faults."""
         cap: int = world.parameters["delta_cap_ms"]
-        return (faults_of(sum(weights_of(world))) + ROUNDS_TO_SETTLE) * (TIMEOUT_DELTAS + 1) * cap + 2_000
+        iterations = faults_of(sum(weights_of(world))) + ROUNDS_TO_SETTLE
+        return iterations * (TIMEOUT_DELTAS + 1) * cap + 2_000  # with a margin of two seconds
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
         """Count what happened in the run, for the hunt's coverage."""
@@ -89,6 +91,7 @@ class Simplex(LeaderTurns):
         return super().tally(world) | {
             "iterations": max((replica.engine.core.iteration for replica in world.replicas), default=0),
             "dummy-votes": world.messages["dummy"],
+            # The second offence is to sign both a dummy vote and a finalize vote in one iteration.
             "evidence": sum(reason.startswith(("equivocation", "dummy-and")) for reason in reasons),
             "state-transfers": world.messages["finalized"],
         }

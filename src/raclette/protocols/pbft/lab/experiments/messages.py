@@ -70,9 +70,8 @@ def _measure_committee(settings: Settings, n: int) -> list[Row]:
     decisions = len(report.decisions)
     if not report.complete or decisions == 0:
         raise InvariantBroken(f"{n} replicas decided {decisions} of {settings.whole('decisions')} blocks")
-    sent = sum(report.sent.get(kind, 0) for kind in COSTS.kinds)
+    sent = sum(report.sent.get(kind, 0) for kind in COSTS.kinds)  # only the kinds that are part of a decision
     latencies_in_delays = [decision.latency / delay_ns for decision in report.decisions]
-    shared = {"trials": decisions, "seed": settings.seed}
     rows = []
     for quantity, value, theory in (
         ("messages a decision", sent / decisions, float(COSTS.messages(n))),
@@ -88,8 +87,8 @@ def _measure_committee(settings: Settings, n: int) -> list[Row]:
                 closed_form=theory,
                 tolerance=0.0,
                 grounds="exact",
-                trials=shared["trials"],
-                seed=shared["seed"],
+                trials=decisions,
+                seed=settings.seed,
                 source=str(CASTRO_LISKOV),
             )
         )
@@ -140,6 +139,7 @@ EXPERIMENT = Experiment(
         Parameter("delay_ms", "delay of every message (ms)", 10, 1, 1_000, whole=True),
     ),
     run=run,
-    departures=", ".join(f"{key} = {value:,}" for key, value in _PARAMETERS.items()),  # from a new network's
+    # The parameters in which these runs differ from a new network; the result's notes quote them.
+    departures=", ".join(f"{key} = {value:,}" for key, value in _PARAMETERS.items()),
     follows="hybrid-fraction",  # the experiment after which this one is listed
 )
