@@ -41,8 +41,8 @@ def respelled(data: Mapping[str, Any], keys: Collection[str]) -> dict[str, Any]:
     result = {}
     for key, value in data.items():
         proper = by_lower_case.get(key.lower(), key)
-        is_unique = value is not None and key not in keys and proper not in data and spellings[key.lower()] == 1
-        result[proper if is_unique else key] = value
+        may_respell = value is not None and key not in keys and proper not in data and spellings[key.lower()] == 1
+        result[proper if may_respell else key] = value
     return result
 
 
@@ -65,6 +65,7 @@ def strip_ignored_keys(
             # A likely misspelling of a known key stays, so that the parser reports it instead of ignoring it.
             known = [key for key in cleaned["config"] if key in config_keys or did_you_mean(key, config_keys)]
             cleaned["config"] = {key: config[key] for key in known}
+        # The fork settings have moved into the ledger's section, so they are not reported as ignored.
         used = {**cleaned["config"], **ledger.get("fork", {})}
         unused = [f"config.{key}" for key in config if key not in used] + unused
         if ledger:
@@ -73,7 +74,10 @@ def strip_ignored_keys(
 
 
 def _ledger_with_forks(config: Mapping[str, Any]) -> dict[str, Any]:
-    """Return `config.ledger` plus the fork settings of `config`; {} unless that ledger takes forks and has none."""
+    """Return `config.ledger` with the fork settings of `config` added as "fork".
+
+    Return {} if there is nothing to add: the ledger takes no forks or has its own "fork", or `config` names none.
+    """
     ledger = config.get("ledger")
     section = {"name": ledger} if isinstance(ledger, str) else ledger
     if not isinstance(section, Mapping) or section.get("name") not in _LEDGERS_WITH_FORKS or "fork" in section:
@@ -85,7 +89,7 @@ def _ledger_with_forks(config: Mapping[str, Any]) -> dict[str, Any]:
 def _is_ignorable(key: str, value: Any) -> bool:
     """Return whether a top-level key can be dropped, because it is null or has its standard value for block 0."""
     if key not in _ZERO_FIELDS:
-        return value is None and key != "alloc"
+        return value is None and key != "alloc"  # a null `alloc` is left for the parser to judge
     if key.lower() == "mixhash":  # mixHash is computed, so only the standard values are ignored
         return value in ("0x" + "0" * _HASH_DIGITS, _BFT_MIX_HASH)
     return value in (None, 0) or (isinstance(value, str) and re.fullmatch("0x0*|0", value) is not None)

@@ -21,8 +21,8 @@ class Message(Protocol):
     """An immutable consensus message. `kind` names it in statistics, logs and diagrams ("pre-prepare").
 
     A message with a single author also has a `sender`, and its first claim is that node's (`author_of`). A
-    message may declare the traits `counts_as_vote`, `only_decides_block` and `proposes` as `ClassVar[bool]`; `place_of`
-    names the attributes that give its view, height and block.
+    message may set `counts_as_vote`, `only_decides_block` and `proposes` as `ClassVar[bool]`, to override the functions
+    of those names below. `place_of` names the attributes that give its view, height and block.
     """
 
     kind: ClassVar[str]
@@ -85,7 +85,7 @@ def proposes(message: Message) -> bool:
 def is_closed(message: Message) -> bool:
     """Return whether the message is for an inner engine that was not running when it was decoded.
 
-    Such a message has no claims, has no effect, and encodes to the same bytes.
+    Such a message stays opaque: it has no claims and no effect, and encodes to the bytes that were received.
     """
     return bool(getattr(message, "closed", False))
 

@@ -47,7 +47,7 @@ def coerce_value(value: Any, target_type: Any, base: Path) -> Any:
         raise ValueError("this number is too large; if it is an address or a key, put it in quotes")
     if get_origin(target_type) is tuple:
         return _to_entries(value)
-    if isinstance(value, (list, tuple)) and len(value) == 1:
+    if isinstance(value, (list, tuple)) and len(value) == 1:  # a single value is wanted, so `[x]` means `x`
         value = value[0]
     if isinstance(value, str):
         value = _unquoted(value)
@@ -66,7 +66,7 @@ def coerce_value(value: Any, target_type: Any, base: Path) -> Any:
         if not math.isfinite(value):
             raise ValueError("accepted: a finite number, or text in quotes")
         value = format(Decimal(repr(value)), "f")
-    # `parse_path` expands `~` and the like. A relative path stays relative.
+    # `parse_path` expands `~` and the like. It looks for existing files in `base`, but does not prepend that folder.
     return parse_path(value, base) if target_type is Path and isinstance(value, str) else value
 
 

@@ -213,10 +213,10 @@ _TABLE_SIZES = (
 
 def _table_metrics(tables: Sequence[Mapping[str, Any]]) -> Iterator[Metric]:
     """Yield the metrics of each database table; an in-memory store has none."""
-    kinds = ((CounterMetricFamily, _TABLE_COUNTERS), (GaugeMetricFamily, _TABLE_SIZES))
-    for kind, rows in kinds if tables else ():
-        for key, name, help_text in rows:
-            family = kind(f"raclette_table_{name}", help_text, labels=["table"])
+    groups = ((CounterMetricFamily, _TABLE_COUNTERS), (GaugeMetricFamily, _TABLE_SIZES))
+    for family_class, definitions in groups if tables else ():
+        for key, name, help_text in definitions:
+            family = family_class(f"raclette_table_{name}", help_text, labels=["table"])
             for table in tables:
                 if table[key] is not None:
                     family.add_metric([table["table"]], table[key])
@@ -266,7 +266,7 @@ class MetricsServer:
         return cls(lambda: generate_latest(collector), lambda: (False, "failed") if host.failure else (True, LEVEL))
 
     async def start(self, host: str, port: int, *, awaits_address: bool = False) -> None:
-        """Start listening. Raises ConfigError if the port cannot be bound.
+        """Listen at the network address `host`. Raises ConfigError if the port cannot be bound.
 
         `awaits_address` allows an IP address that the machine does not have yet.
         """
@@ -300,11 +300,13 @@ class MetricsServer:
         self._open[writer] = network_of(address[0]) if address else ""
         if len(self._open) > CONNECTIONS_MAX:
             counts = Counter(self._open.values())
+            # Among equals, `max` returns the first, which is the oldest.
             oldest = max(self._open, key=lambda connection: counts[self._open[connection]])
             del self._open[oldest]
             oldest.transport.abort()
 
     def _answer(self, head: bytes) -> bytes:
+        """Return the HTTP response to a request, whose `head` begins with `METHOD PATH[?QUERY] VERSION`."""
         method, _, rest = head.partition(b" ")
         status, content_type, body = self._page(rest.partition(b" ")[0].partition(b"?")[0], method)
         lines = (f"HTTP/1.1 {status}", f"Content-Type: {content_type}", f"Content-Length: {len(body)}")

@@ -52,7 +52,7 @@ def fit_to_file_limit(config: F, files: int) -> F:
     if isinstance(config, NodeConfigFile):
         sections["rpc"] = {"max_connections": config.rpc.max_connections}
         sections["network"] = {"max_peers": config.network.max_peers}
-        if config.rpc.files:
+        if config.rpc.files:  # the node offers files for download
             sections["rpc"]["max_downloads"] = config.rpc.max_downloads
     free = max(1, files - RESERVED_FILES - open_files_max())  # `open_files_max` is the database's share
     needed = sum(sum(values.values()) for values in sections.values())
@@ -68,6 +68,7 @@ def fit_to_file_limit(config: F, files: int) -> F:
             # Assigning `max_connections` its own value marks it as explicitly set, which turns that default off.
             rpc = config.rpc.model_copy(update={"max_connections": config.rpc.max_connections})
             config = config.model_copy(update={"rpc": rpc})
+        # If the higher default is still on, the test above has shown that it fits, so the lower limit can stand in.
         needed += pages * config.rpc.max_connections
     if needed <= free:
         return config

@@ -27,6 +27,7 @@ from raclette.protocols.terms import Terms
 from raclette.store.contract import Reader, Store, Table
 from raclette.store.row_file import Row
 
+# The file's type and format version, as its manifest states them.
 KIND, FORMAT = "snapshot", 1
 
 
@@ -38,6 +39,7 @@ class Moment:
 
     def __init__(self, chain: Chain, store: Store, terms: Terms) -> None:
         """Choose the block. Raises StoreRefused if no block whose state is kept has a certificate."""
+        # Search down from the last final block, through those whose state and body are not pruned, excluding genesis.
         numbers = range(chain.finalized.number, max(chain.oldest_state, chain.first, 1) - 1, -1)
         header = next((one for one in map(chain.canonical, numbers) if one and chain.certificate(one.hash)), None)
         if header is None:
@@ -45,7 +47,9 @@ class Moment:
         # `kept` has the numbers of the lowest unpruned block and header. `retention` has the snapshot's size limits.
         self.header, self._kept, self._retention = header, chain.kept, chain.retention
         self.borders = [border for border in terms.borders if border.header.number <= header.number]
+        # Both read from point-in-time views of the database. `_state` iterates over the state's (key, value) pairs.
         self._reader, self._state = store.snapshot(), chain.entries(header)
+        # The metadata that accompanies the rows.
         self.manifest: dict[str, Any] = {
             "kind": KIND,
             "snapshot_format": FORMAT,
@@ -58,27 +62,31 @@ class Moment:
     def rows(self) -> Iterator[Row]:
         """Yield the snapshot's rows, once. Raises StoreDamaged."""
         for border in self.borders:
+            # A border's `record` describes the term that follows it.
             yield Table.CONSENSUS, border.record.number.to_bytes(4), border.encode()
         top = self.header.number
+        # The certified header and up to `snapshot_headers` ancestors, without pruned ones and genesis.
         numbers = range(top, max(top - self._retention.snapshot_headers, self._kept.header, 1) - 1, -1)
         hashes = [_read(self._reader, Table.CANONICAL, number_key(number)) for number in numbers]
-        yield from ((Table.HEADERS, key, _read(self._reader, Table.HEADERS, key)) for key in hashes)
+        yield from ((Table.HEADERS, hash_, _read(self._reader, Table.HEADERS, hash_)) for hash_ in hashes)
+        # Only the newest `snapshot_blocks` of these come with their bodies, as far as those are not pruned.
         recent = list(self._recent_blocks(hashes[: min(self._retention.snapshot_blocks, top - self._kept.block + 1)]))
-        for key, _, _ in recent:
-            if certificate := self._reader.get(Table.CERTIFICATES, key):
-                yield Table.CERTIFICATES, key, certificate
-        yield from ((Table.BODIES, key, body) for key, body, _ in recent)
-        yield from ((Table.RECEIPTS, key, receipts) for key, _, receipts in recent)
+        for block_hash, _, _ in recent:
+            if certificate := self._reader.get(Table.CERTIFICATES, block_hash):
+                yield Table.CERTIFICATES, block_hash, certificate
+        yield from ((Table.BODIES, block_hash, body) for block_hash, body, _ in recent)
+        yield from ((Table.RECEIPTS, block_hash, receipts) for block_hash, _, receipts in recent)
         yield from ((Table.STATE, key, value) for key, value in self._state)
 
     def _recent_blocks(self, hashes: Sequence[bytes]) -> Iterator[tuple[bytes, bytes, bytes]]:
         """Yield (hash, body, receipts) of the recent blocks, newest first, until the size limit is reached.
 
-        The encoded receipts lack their `moves` (internal transfers), which no root proves. So the first block that has
-        any is the last one yielded.
+        The encoded receipts lack their `moves` (internal transfers), which no header proves. So the first block that
+        has any is the last one yielded.
         """
         size = 0
         for key in hashes:
+            # Receipts are stored in another encoding than the consensus one, so they are converted.
             receipts = records.decode_receipts(_read(self._reader, Table.RECEIPTS, key))
             body, encoded = _read(self._reader, Table.BODIES, key), rlp.encode([one.encode() for one in receipts])
             size += len(body) + len(encoded)
@@ -88,6 +96,7 @@ class Moment:
 
 
 def _read(reader: Reader, table: Table, key: bytes) -> bytes:
+    """Return a row that must exist. Raises StoreDamaged."""
     value = reader.get(table, key)
     if value is None:
         raise records.damaged(table, key, "missing")

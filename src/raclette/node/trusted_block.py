@@ -1,8 +1,9 @@
 """The operator's trusted block, and the proof of the past below it.
 
-Removed validators can sign another past, and its certificates are valid. So before a node imports anything, it follows
-one peer's headers from its last final block to the trusted one, by their hashes alone, and notes each hash (32 bytes a
-block). Sync then imports only these. The requests are ordinary ones, so peers of any version can answer.
+Removed validators can sign another past with valid certificates (a long-range attack). So before a node imports
+anything, it checks that one peer's headers form a hash chain from its own last final block to the trusted one. That is
+the *proof*. The node notes each hash (32 bytes a block), and up to the trusted block, sync imports only those blocks.
+The requests are ordinary ones, so peers of any version can answer.
 
 The operator names the trusted block in the node's configuration, and `sync_handler.py` runs the proof. It applies only
 to protocols with *terms*, in which the validators change their own set by signed *approvals*. Times are in nanoseconds.
@@ -61,12 +62,12 @@ class TrustedBlock(NamedTuple):
         """Return whether the block is final in `chain`. Raises StoreRefused if another one is."""
         if chain.finalized.number < self.number:
             return False
-        ours = chain.canonical(self.number)
+        ours = chain.canonical(self.number)  # None if pruned, which leaves nothing to compare
         if ours is not None and ours.hash != self.hash:
-            past = f"the node has followed a false past: {GIVE_UP_DATABASE}; the node then fetches the chain again"
+            advice = f"the node has followed a false past: {GIVE_UP_DATABASE}; the node then fetches the chain again"
             raise StoreRefused(
                 f"this node's block {self.number} is 0x{ours.hash.hex()}, not the trusted {self}; if the trusted block "
-                f"is right, {past if self.number else 'the genesis file is of another chain'}"
+                f"is right, {advice if self.number else 'the genesis file is of another chain'}"
             )
         return True
 
@@ -89,7 +90,10 @@ def check_applies(protocol: str) -> None:
 
 
 class PastProof:
-    """Proof of the blocks up to `trusted`, from one peer after another. `on_proven` is called once."""
+    """Proof of the blocks up to `trusted`, from one peer after another. `on_proven` is called once.
+
+    `out` sends messages and sets timers, and `links` holds the connected peers.
+    """
 
     def __init__(
         self, trusted: TrustedBlock, chain: Chain, out: Outbound, links: Links, on_proven: Callable[[], None]
@@ -105,17 +109,18 @@ class PastProof:
         self._is_paused = False
         # Peer -> when it was last chosen.
         self._last_tried_at: dict[bytes, int] = {}
-        # The peers with an unanswered request.
+        # The peers with an unanswered request, also of an attempt that timed out. Only `sync_handler.py` consults this.
         self.owing: set[bytes] = set()
 
     def allows(self, header: Header) -> bool:
-        """Return whether the block may be imported: it is proven, or lies above the trusted one."""
+        """Return whether the block may be imported: the proof is complete, and contains it or ends below it."""
         start = (header.number - self._base.number) * HASH_BYTES
         is_above = header.number > self.trusted.number
         return self.is_proven and (is_above or self._hashes[start : start + HASH_BYTES] == header.hash)
 
     def look(self) -> None:
         """Start an attempt unless one is running, with the least recently tried peer that claims the needed blocks."""
+        # An attempt whose peer has disconnected no longer counts as running.
         if self.is_proven or self._is_paused or self._peer in self._links.all():
             return
         self._last_tried_at = {peer: at for peer, at in self._last_tried_at.items() if peer in self._links}
@@ -132,18 +137,19 @@ class PastProof:
             self._request_headers(self._peer)
 
     def _request_headers(self, peer: bytes) -> None:
+        """Send the next request, and extend the attempt's deadline for the headers received so far."""
         self._request += 1
         self.owing.add(peer)
-        # Request the headers that follow the last hash so far, on the branch that leads to the trusted block.
-        ask = GetHeaders(
-            self._request, (bytes(self._hashes[-HASH_BYTES:]),), HEADERS_PER_REQUEST_MAX, self.trusted.hash
+        # Request the headers that follow the last hash so far (the locator), on the branch of the trusted block.
+        request = GetHeaders(
+            self._request, (bytes(self._hashes[-HASH_BYTES:]),), count=HEADERS_PER_REQUEST_MAX, target=self.trusted.hash
         )
-        self._out.transmit((peer,), Lane.BLOCKS, wire.encode_get_headers(ask), "get-headers")
+        self._out.transmit((peer,), Lane.BLOCKS, wire.encode_get_headers(request), "get-headers")
         timeout = (TIMEOUT + TIMEOUT_PER_HEADER * (len(self._hashes) // HASH_BYTES)) << self._doublings
         self._out.set_timer(OWNER, "next", max(0, self._began + timeout - self._out.now))
 
     def answered(self, peer: bytes, answer: Headers) -> None:
-        """Take a peer's headers.
+        """Extend the hash chain by a peer's headers; then request more, complete the proof, or give up on the peer.
 
         A peer on another chain is not penalised: it may have been deceived itself, or the operator's block may be
         wrong.
@@ -151,14 +157,15 @@ class PastProof:
         if peer != self._peer or answer.request != self._request:
             return
         self.owing.discard(peer)
-        before = len(self._hashes)
-        for header, _ in answer.items[: self._count_missing()]:
+        length_before = len(self._hashes)
+        for header, _certificate in answer.items[: self._count_missing()]:
             if header.parent_hash != self._hashes[-HASH_BYTES:]:
                 break
             self._hashes += header.hash
-        if self._count_missing() and len(self._hashes) > before:
+        if self._count_missing() and len(self._hashes) > length_before:
             self._request_headers(peer)
             return
+        # The attempt is over: it has reached the trusted height, or the answer added nothing.
         self._peer = None
         self.is_proven = not self._count_missing() and self._hashes.endswith(self.trusted.hash)
         if self.is_proven:
@@ -174,7 +181,7 @@ class PastProof:
         return self.trusted.number - self._base.number + 1 - len(self._hashes) // HASH_BYTES
 
     def fired(self, _: str) -> None:
-        """Turn to the next peer, after a pause or a timeout."""
+        """Turn to the next peer. The one timer, "next", ends either a pause or the current peer's time."""
         if self._peer is not None:
             mark("past-proof-timed-out")
             self._doublings = min(self._doublings + 1, DOUBLINGS_MAX)

@@ -172,7 +172,8 @@ def _decode_at(data: bytes, start: int, end: int, depth_left: int) -> tuple[Item
             items.append(data[offset + 1 : offset + prefix - 0x7F])
             offset += prefix - 0x7F
         elif prefix == 0xB8 and offset + 1 < stop and 56 <= (length := data[offset + 1]) <= stop - offset - 2:
-            offset += 2 + length  # 56 to 255 bytes, such as a signature
+            # One length byte follows 0xB8. The test above ensures that it exists, is canonical, and fits the list.
+            offset += 2 + length
             items.append(data[offset - length : offset])
         else:
             item, offset = _decode_at(data, offset, stop, depth_left - 1)

@@ -40,6 +40,7 @@ def path_of(key: bytes) -> bytes:
 
 def encode_path(path: bytes) -> bytes:
     """Hex-prefix encode a path; a leaf's path ends with the terminator. Yellow Paper, appendix C."""
+    # The first nibble is 2 for a leaf, else 0, plus 1 if the length is odd. An even length gets a padding nibble 0.
     if path and path[-1] == TERMINATOR:
         nibbles = path[:-1].translate(_TO_HEX)
         return unhexlify((b"20" if len(nibbles) % 2 == 0 else b"3") + nibbles)
@@ -94,6 +95,7 @@ def refs_in(branch: bytes) -> list[bytes]:
 
 def item_end(encoded: bytes, position: int) -> int:
     """Return the end of the RLP item at `position`, which may exceed the data. Raises DecodeError."""
+    # Hashes and empty strings take a shortcut. For other items, `header_at` returns the end as its third value.
     prefix = encoded[position]
     if prefix == 0xA0:
         return position + 33
@@ -196,7 +198,7 @@ def decode_node(data: bytes) -> Node:
 
 def _decode_branch(data: bytes, refs: list[bytes]) -> Branch:
     for child_ref in refs[:TERMINATOR]:
-        if len(child_ref) != 33 or child_ref[0] != 0xA0:
+        if len(child_ref) != 33 or child_ref[0] != 0xA0:  # saves the call for a hash
             _check_child(child_ref)
     children: list[Subtree | None] = [None] * WIDTH
     if refs[TERMINATOR] != EMPTY_REF:

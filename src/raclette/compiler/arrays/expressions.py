@@ -27,9 +27,10 @@ class Scalar(Enum):
 
 
 class Array(NamedTuple):
-    """An array type. `format` is that of its buffer. Rows are contiguous, but may be slices of longer ones.
+    """An array type. Rows are contiguous, but may be slices of longer ones.
 
-    `item` is the LLVM type of an element, such as "i32" or "double".
+    `item` is the LLVM type of an element, such as "i32" or "double", and `format` its `struct` code in Python's buffer
+    protocol.
     """
 
     item: str
@@ -43,7 +44,7 @@ class Array(NamedTuple):
 
 
 class Record(NamedTuple):
-    """A named tuple: names and kinds of its fields, whose parts lie one after the other, 8 bytes each."""
+    """A named tuple's type: (name, kind) of each field. Its value points to the fields' parts, of 8 bytes each."""
 
     fields: tuple[tuple[str, Any], ...]
 
@@ -75,6 +76,7 @@ _PREDICATES = {ast.Eq: "eq", ast.NotEq: "ne", ast.Lt: "lt", ast.LtE: "le", ast.G
 def llvm_types(kind: Kind) -> list[str]:
     """Return the LLVM types of a value's parts."""
     if isinstance(kind, Array):
+        # The address, n lengths and n - 1 strides.
         return ["ptr", *["i64"] * max(2 * kind.dimensions - 1, 0)]
     return ["ptr"] if isinstance(kind, Record) else [{Scalar.TRUTH: "i1", Scalar.FLOAT: "double"}.get(kind, "i64")]
 
@@ -150,7 +152,7 @@ class Expressions(Flow[Value]):
         return self._emit_named(f"sitofp i64 {text} to double") if kind is Scalar.FLOAT else text
 
     def _common_type(self, *values: Value) -> Scalar:
-        """Return the common type of the operands."""
+        """Return the type in which to combine the operands: FLOAT or UNSIGNED if one of them is, else SIGNED."""
         kinds = {self._variable_type(value) for value in values if value.kind not in (Scalar.NUMBER, Scalar.TRUTH)}
         if Scalar.UNSIGNED in kinds and len(kinds) > 1:
             self._fail("signed and unsigned numbers never mix: convert one with np.int64(…) or np.uint64(…)")
@@ -163,6 +165,7 @@ class Expressions(Flow[Value]):
         return self._call(node) if isinstance(node, ast.Call) else [self._value(node)]
 
     def _value(self, node: ast.expr) -> Value:
+        """Translate an expression with a single value. Numbers known at compile time become IR constants."""
         constant = self._resolve(node)
         if isinstance(constant, float):
             # The IR takes an exact double as its bit pattern in hexadecimal.
@@ -209,6 +212,7 @@ class Expressions(Flow[Value]):
         parts = []
         for index, type_ in enumerate(llvm_types(field_kind), first_slot):
             address = self._emit_named(f"getelementptr inbounds i64, ptr {owner.parts[0]}, i64 {index}")
+            # `!0` is the empty metadata node that `arrays.entry` defines.
             parts.append(self._emit_named(f"load {type_}, ptr {address}, align 8, !invariant.load !0"))
         return Value(field_kind, tuple(parts))
 
@@ -227,8 +231,9 @@ class Expressions(Flow[Value]):
             self._fail(f"{ast.unparse(node)!r} has no such item")
         rank, indexed = array.kind.dimensions, len(indexes)
         address, lengths, strides = array.parts[0], array.parts[1 : rank + 1], array.parts[rank + 1 :]
-        for part, stride in zip(indexes, (*strides, str(array.kind.item_bytes)), strict=False):
-            index = self._value(part)
+        # The last dimension has no stored stride, since its elements are adjacent.
+        for index_node, stride in zip(indexes, (*strides, str(array.kind.item_bytes)), strict=False):
+            index = self._value(index_node)
             offset = self._emit_named(f"mul nsw i64 {self._coerce(index, self._common_type(index))}, {stride}")
             address = self._emit_named(f"getelementptr inbounds i8, ptr {address}, i64 {offset}")
         remaining = array.kind._replace(dimensions=rank - indexed)
@@ -275,7 +280,7 @@ class Expressions(Flow[Value]):
             return Value(kind, (self._emit_named(f"{_FLOAT_OPCODES[type(operator)]} double {a}, {b}"),))
         if kind is not Scalar.FLOAT and isinstance(operator, (ast.FloorDiv, ast.Mod)):
             return Value(kind, (self._divide(a, b, kind, is_modulo=isinstance(operator, ast.Mod)),))
-        opcode = ARITHMETIC.get(type(operator))
+        opcode = ARITHMETIC.get(type(operator))  # the integer instructions that do not depend on signedness
         if isinstance(operator, ast.RShift):
             opcode = "lshr" if kind is Scalar.UNSIGNED else "ashr"
         if opcode is None or kind is Scalar.FLOAT:
@@ -317,11 +322,13 @@ class Expressions(Flow[Value]):
     # Booleans
 
     def _truth(self, node: ast.expr) -> str:
+        """Translate an expression that is used as a condition; return an `i1` operand."""
         if isinstance(node, ast.BoolOp):
             return self._short_circuit(map(self._truth, node.values), stop_at=isinstance(node.op, ast.Or))
         return self._is_true(self._value(node))
 
     def _is_true(self, value: Value) -> str:
+        """Return an `i1` operand that tells whether a translated value is non-zero."""
         if value.kind is Scalar.NUMBER:
             return str(int(value.parts[0] != "0"))
         return (
@@ -345,6 +352,7 @@ class Expressions(Flow[Value]):
         return Value(Scalar.TRUTH, (self._all_of(self._comparisons(node), len(node.ops)),))
 
     def _comparisons(self, node: ast.Compare) -> Iterator[str]:
+        """Yield each link of a chain such as `a < b < c`. Its code is emitted only when the caller asks for it."""
         left = self._value(node.left)
         for operator, comparator in zip(node.ops, node.comparators, strict=True):
             right = self._value(comparator)
@@ -372,6 +380,7 @@ class Expressions(Flow[Value]):
             self._begin_block(label)
             values.append(self._value(side))
             kind = self._common_type(*values)
+            # The first side is already stored when the second is translated, too late to convert it to a float.
             if kind is Scalar.FLOAT and values[0].kind is not kind:
                 self._fail("one branch is an integer, the other a float")
             self._emit_line(f"store {llvm_types(kind)[0]} {self._coerce(values[-1], kind)}, ptr {slot}")
@@ -411,6 +420,7 @@ class Expressions(Flow[Value]):
         return best
 
     def _call_function(self, function: Callable[..., Any], arguments: list[Value]) -> list[Value]:
+        """Emit a call of the function, translated for these arguments' types, and return its results."""
         kinds: list[Kind] = []
         operands: list[str] = []
         for value in arguments:

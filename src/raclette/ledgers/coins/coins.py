@@ -49,7 +49,7 @@ from raclette.primitives.spelling import parse_hex, quoted
 
 # Recommended parameters of a new genesis.
 RECOMMENDED_PARAMETERS: Mapping[str, Any] = MappingProxyType({"names": True, "indexBySize": True})
-_PARAMETERS = ("names", "indexBySize", "rollByStake")
+_PARAMETERS = ("names", "indexBySize", "rollByStake")  # `Coins.__init__` unpacks them in this order
 _ACCOUNT_KEYS = ("balance", "name", "publicKey", "node")
 
 
@@ -100,7 +100,7 @@ class Coins:
                 # The balance is output 0 of a pseudo transaction. `lock_to` gives a script that needs the owner's
                 # signature.
                 coins.append(Coin(genesis_hash(owner), 0, Output(balance, lock_to(owner))))
-            directory.publish_genesis(owner, entry, path, state)
+            directory.publish_genesis(owner, entry, path, state)  # adds the name and public key, if any, to `state`
         if sum(coin.output.amount for coin in coins) > AMOUNT_MAX:
             raise ConfigError(f"alloc holds more than {AMOUNT_MAX} together")
         writer = DictState(state)
@@ -153,15 +153,15 @@ class Coins:
         if obstacle is not None:
             missing = dict.fromkeys(coin.hash for coin in spend.coins if read_output(coin.outpoint, state) is None)
             raise Early(*obstacle, tuple(missing)) if missing else Refused(*obstacle)
-        # There is no nonce, and the inputs are both the sender's funds and the transaction's cost.
+        # There is no nonce. The sum of the inputs (`spent`) is both the sender's funds and the transaction's cost.
         return Standing(next_nonce=None, funds=spend.spent, cost=spend.spent)
 
     def check_after(self, transaction: Transaction, earlier: Sequence[Transaction], state: StateReader) -> None:
         """Raise Refused if the transaction stays invalid after `earlier`, the pending ones for which it waits."""
         spend: Spend = transaction.detail
         outputs_by_hash = {parent.hash: parent.detail.outputs for parent in earlier}
-        # An input that equals the output at its index in an `earlier` transaction is valid; the others must be in the
-        # state. The slices give that one output, or none if the index is out of range.
+        # An input that an `earlier` transaction creates is valid; the others must be in the state. `[coin.place :][:1]`
+        # holds the output that the input names, or nothing if its index is out of range.
         unmatched = tuple(
             coin for coin in spend.coins if coin.output not in outputs_by_hash.get(coin.hash, ())[coin.place :][:1]
         )
@@ -177,9 +177,9 @@ class Coins:
         The coinbase is the output that pays fees and reward. `strict` means validating a block; without it, invalid
         transactions are left out.
         """
-        block = BlockExecutor(context, state, by_size=self._by_size, roll_by_stake=self._roll_by_stake)
-        result = run_in_order(context, transactions, block.attempt, strict=strict)
-        block.finish()
+        executor = BlockExecutor(context, state, by_size=self._by_size, roll_by_stake=self._roll_by_stake)
+        result = run_in_order(context, transactions, executor.attempt, strict=strict)
+        executor.finish()
         return result
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:

@@ -18,7 +18,7 @@ _PUSH1, _PUSH32, _INVALID = 0x60, 0x7F, 0xFE
 _PLACEHOLDER = re.compile(r"__.{36}__")
 _UNLINKED = b"<address of library>"
 # A PUSH32 (0x7f) or PUSH20 (0x73) whose operand is a gap. The alternatives are an immutable, a library's own address
-# (only at the start of the code), and another library's address.
+# (which the lookbehind allows only at the start of the code), and another library's address.
 _GAP = re.compile(rb"\x7f\0{32}|\x73(?<=\A.)\0{20}|\x73" + _UNLINKED)
 # The end of solc's metadata, which ends each runtime code: the compiler's version, and the metadata's length.
 _SOLC_END = re.compile(rb"\x64solc\x43...\0.", re.DOTALL)
@@ -109,5 +109,8 @@ def _constructor_end(creation: bytes) -> int:
 def _vyper_runtime(creation: bytes) -> bytes:
     """Return the runtime code, which precedes the metadata; empty if the metadata does not give its length."""
     metadata_bytes = int.from_bytes(creation[-2:])  # the metadata ends with its own length
-    length = _VYPER_RUNTIME_LENGTH.match(creation[-metadata_bytes:])
-    return creation[:-metadata_bytes][-int.from_bytes(length[1] or length[2]) :] if length else b""
+    match = _VYPER_RUNTIME_LENGTH.match(creation[-metadata_bytes:])
+    if not match:
+        return b""
+    runtime_bytes = int.from_bytes(match[1] or match[2])  # the one-byte or the two-byte form
+    return creation[:-metadata_bytes][-runtime_bytes:]

@@ -68,7 +68,7 @@ def read_elections(parameters: Mapping[str, Any]) -> list[tuple[Election, tuple[
 
 
 def _election(entry: Any, path: str, every_script: bool, rules: int) -> tuple[Election, tuple[bytes, ...] | None]:
-    """Parse one election and its voters. Without `every_script`, its texts must pass `str.isprintable`."""
+    """Parse an election and its voters. `every_script` also allows characters that `str.isprintable` rejects."""
     if not isinstance(entry, Mapping):
         raise ConfigError(f"{path} is {entry!r:.60}; accepted: an object with {', '.join(ELECTION_KEYS)}")
     check_keys(entry, ELECTION_KEYS, path)

@@ -52,7 +52,7 @@ def _round_robin(groups: list[list[PeerAddress]]) -> Iterator[PeerAddress]:
 def _network(host: str) -> str:
     """Return an IP address's network, or a host name's domain, within which further names cost nothing."""
     network = network_of(host)
-    # `network_of` returns a host name unchanged. Its last two labels then serve as the domain.
+    # `network_of` returns a host name unchanged, but also `::1`. A name's last two labels serve as its domain.
     return network if network != host or ":" in host else ".".join(host.lower().rsplit(".", 2)[-2:])
 
 
@@ -116,7 +116,7 @@ class Neighbours:
         self._target = max(self._target, len(self._chosen))
 
     def fill(self, known: Callable[[], Sequence[PeerAddress]], links: int, *, is_all: bool = False) -> None:
-        """Choose from `known` until `links` peers are linked or chosen; with `is_all`, while places are free.
+        """Choose from `known` until the linked or chosen peers number `links`; with `is_all`, while places are free.
 
         A peer is chosen only if it was unlinked at the last call too, since one that has just joined usually dials us.
         """
@@ -165,6 +165,7 @@ class Neighbours:
         if not untried:  # every candidate has failed once: try them all again
             self._unreachable.clear()
             untried = others
+        # Drop only as many peers as there are replacements.
         for peer in self._random.sample(timed_out, min(len(timed_out), len(untried))):
             self.forget(peer)
             self._unreachable.add(peer)
@@ -172,7 +173,7 @@ class Neighbours:
         self.choose(likely, untried, count=self._target)
 
     def linked(self) -> set[bytes]:
-        """Return the linked peers, without the tracker."""
+        """Return the linked peers, without the tracker (the directory server of peers)."""
         return {link.hello.node_id for link in self._transport.links() if link.hello.role is Role.NODE}
 
     def _dial(self, address: PeerAddress) -> None:

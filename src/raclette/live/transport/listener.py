@@ -75,7 +75,7 @@ class Listener:
         if self._socket is not None:
             listener = self._socket
             self._accepting.cancel()
-            await asyncio.wait([self._accepting])  # the loop holds the socket until then
+            await asyncio.wait([self._accepting])  # the event loop watches the socket until the task has ended
             listener.close()
 
     def close(self) -> None:
@@ -132,7 +132,7 @@ class Listener:
         level, updated_at = self._rate_buckets.pop(network, (0.0, now))
         level = max(0.0, level - (now - updated_at) * HANDSHAKES_PER_SECOND)
         is_allowed = level < HANDSHAKES_BURST
-        self._rate_buckets[network] = level + is_allowed, now
+        self._rate_buckets[network] = level + (1 if is_allowed else 0), now
         if len(self._rate_buckets) > NETWORKS_MAX:
             del self._rate_buckets[next(iter(self._rate_buckets))]
         return is_allowed
@@ -167,7 +167,7 @@ class Listener:
         try:
             link = await self._handshake(connection)
             if link is not None:
-                await asyncio.shield(link.closed)
+                await asyncio.shield(link.closed)  # cancelling this task must not cancel the link's future
         finally:
             self._per_network[network] -= 1
             if not self._per_network[network]:
@@ -197,5 +197,6 @@ class Listener:
         finally:
             if (task := asyncio.current_task()) is not None:
                 self._handshakes.pop(task, None)
+            # A link that is open but has no hello was interrupted, by an eviction or by `close`.
             if link.hello is None and not link.closed.done():
                 link.abort("handshake-cancelled")

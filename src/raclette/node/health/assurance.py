@@ -4,8 +4,8 @@ Peers regularly send a *status* with their head. A status *confirms* the time of
 contains that head: at that time, the peer had no block that this node lacks. The node's *assurance* is the latest time
 at which it is known to have been current. It is the later of two times:
 
-- the time since which so many validators have confirmed that the others' *seats* (voting weight) are no quorum, and so
-  cannot have decided a block alone;
+- the latest time T such that the validators that have not confirmed T or later hold less than a quorum of *seats*
+  (voting weight), and so cannot have decided a block alone;
 - a confirming peer's own assurance, less HOP_TIME for the status's transit.
 
 Each status carries the age of its sender's assurance. Ages only grow from hop to hop, so *followers* (nodes without a
@@ -24,10 +24,10 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.terms import TermsEngine
 
 # With an older assurance, the node warns clients that it may be behind. Statuses are repeated every five seconds, so
-# each hop adds up to six. The limit thus suffices for a follower that is four hops from the validators.
+# with HOP_TIME each hop adds up to six. The limit thus suffices for a follower four hops from the validators.
 EVIDENCE_AGE_MAX_MS = 30_000
 HOP_TIME = 1 * SECOND
-# Most unconfirmed statuses kept for a peer. A busy chain sends four a second, so these cover the age above.
+# Most unconfirmed statuses kept for a peer. A busy chain sends four a second, so these cover EVIDENCE_AGE_MAX_MS.
 UNCONFIRMED_MAX = 128
 
 
@@ -38,18 +38,18 @@ def seats_and_quorum(engine: Engine) -> tuple[Mapping[bytes, int], int]:
         return engine.terms.current.record.seats, engine.terms.current.committee.quorum
     if not engine.needs_certificate:
         return {}, 0
-    # An engine need not report these. The defaults are one seat each, and a quorum of more than two thirds.
+    # An engine without `health_report` gets an empty report: one seat each, and a quorum of more than two thirds.
     report = (optional_members(engine).health_report or HealthReport)()
     seats = dict.fromkeys(engine.validators(), 1) if report.seats is None else report.seats
     return seats, report.quorum or 2 * sum(seats.values()) // 3 + 1
 
 
 class Assurance:
-    """The times that peers have confirmed, on the node's monotonic clock."""
+    """The times that peers have confirmed, on the node's monotonic clock. `port` holds the consensus engine."""
 
     def __init__(self, port: EnginePort, chain: Chain, node_id: bytes) -> None:
         self._port, self._chain, self._node_id = port, chain, node_id
-        # Each peer's statuses above this node's head, with their times of arrival, by rising height.
+        # Peer -> (time of arrival, status) for its statuses above this node's head, by rising height.
         self._unconfirmed: dict[bytes, deque[tuple[int, Status]]] = {}
         # Peer -> (the last time that it has confirmed, whether it was signing votes then).
         self._confirmed: dict[bytes, tuple[int, bool]] = {}
@@ -60,10 +60,10 @@ class Assurance:
     def heard(self, now: int, peer: bytes, status: Status) -> None:
         """Record a peer's status, also a repeated one."""
         waiting = self._unconfirmed.setdefault(peer, deque(maxlen=UNCONFIRMED_MAX))
-        # The new status supersedes those of the same or a greater height. Its list of links is not needed here.
+        # The new status supersedes those of the same or a greater height.
         while waiting and waiting[-1][1].height >= status.height:
             waiting.pop()
-        waiting.append((now, status._replace(neighbours=None)))
+        waiting.append((now, status._replace(neighbours=None)))  # the peer's list of links is not needed here
         self._confirm(peer)
 
     def head_moved(self) -> None:
@@ -84,12 +84,13 @@ class Assurance:
             arrival, status = waiting.popleft()
             header = head if status.height == head.number else self._chain.canonical(status.height)
             if header is not None and header.hash == status.head_hash:  # the peer may be on a fork
-                self._confirmed[peer] = arrival, not status.silent
+                self._confirmed[peer] = arrival, not status.silent  # a `silent` validator signs no votes
                 self._inherit(arrival, status)
         if not waiting:
             del self._unconfirmed[peer]
 
     def _inherit(self, arrival: int, status: Status) -> None:
+        """Adopt the assurance that a confirming status carries, if it is the latest so far."""
         # An older release sends no age. It counts as age 0, so that such a peer causes no warning.
         self._inherited = max(self._inherited, arrival - (status.evidence_age_ms or 0) * MILLISECOND - HOP_TIME)
 
@@ -98,14 +99,16 @@ class Assurance:
         seats, quorum = seats_and_quorum(self._port.engine)
         if not seats:
             return None
+        # This node confirms the present moment for itself.
         confirmed = self._confirmed | {self._node_id: (now, self._port.signs)}
         latest_first = sorted(((*confirmed[peer], seats[peer]) for peer in confirmed if peer in seats), reverse=True)
-        assured, other_seats = self._inherited, sum(seats.values())
+        # Go back in time through the confirmations, until the validators that remain are no quorum.
+        assured, unconfirmed_seats = self._inherited, sum(seats.values())
         for count, (time, signs, weight) in enumerate(latest_first, start=1):
             # A validator that does not sign may have lost its database, with blocks that it had voted for. So it
-            # counts only if no validator is left that could have those blocks.
-            other_seats -= weight if signs else 0
-            if other_seats < quorum or count == len(seats):
+            # counts only once all validators have confirmed, when none is left that could have those blocks.
+            unconfirmed_seats -= weight if signs else 0
+            if unconfirmed_seats < quorum or count == len(seats):
                 assured = max(assured, time)
                 break
         return min(max(0, now - assured) // MILLISECOND, NO_EVIDENCE_MS)

@@ -8,7 +8,7 @@ from elsewhere.
 An item is requested from one peer, with two exceptions against Byzantine peers that offer and withhold:
 
 - A request to a non-validator delays neither a request to a validator nor a block that needs the item.
-- A validator that owes nothing else is asked as well, until f + 1 validators are. One of them is honest.
+- A validator that owes nothing else is asked as well, until f + 1 validators owe the item. One of them is honest.
 
 Where no validators are known, all peers count as such. After a timeout, other peers' offers of the item go to the
 gossip protocol (Plumtree), which fetches it like any announced item. REP-n are rules of spec/repetition.md.
@@ -30,7 +30,8 @@ ITEM_BYTES_MIN = 128
 # REP-15: the most offers kept for one peer. A node with a larger pool than the default keeps more.
 OFFERS_MAX = MempoolLimits().count_max
 # TICK is the interval of `Pulls.tick`. A peer's requests time out after more than SILENT_TICKS ticks with an idle link
-# and no delivery. That must exceed the 2.6 s (two TLS records) after which the slowest supported link shows as busy.
+# and no delivery. A transfer is noticed only after two TLS records, which take 2.6 s on the slowest supported link, so
+# the timeout must be longer than that.
 TICK, SILENT_TICKS = 500 * MILLISECOND, 6
 
 
@@ -61,7 +62,7 @@ class Pulls:
     """The items that peers have offered and this node lacks."""
 
     def __init__(self, request: Callable[[bytes, tuple[bytes, ...]], None]) -> None:
-        """`request(peer, ids)` sends a request."""
+        """`request(peer, items)` asks the peer for these transactions."""
         self._request = request
         # The node replaces these two defaults. `validators` returns the current validators' ids.
         self.validators: Callable[[], Collection[bytes]] = tuple
@@ -72,6 +73,7 @@ class Pulls:
         self._ticks = 0
 
     def __bool__(self) -> bool:
+        """Return whether any peer is tracked, in which case `tick` must be called."""
         return bool(self._sources)
 
     def announced(self, peer: bytes, sizes: Mapping[bytes, int]) -> None:
@@ -95,6 +97,7 @@ class Pulls:
                 del source.requests[item]
             if answered and peer == sender:
                 source.idle_ticks = 0
+            # Either the window has new room, or the peer may have nothing left and can be forgotten.
             if answered or not source.offers:
                 self._fill_window(peer)
 
@@ -106,7 +109,7 @@ class Pulls:
         awaited: list[bytes] = []
         for source in (source for source in self._sources.values() if source.is_voter):
             if urgent := {item: size for item, size in source.offers.items() if item[:SHORT_ID_BYTES] in short_ids}:
-                source.offers = urgent | source.offers
+                source.offers = urgent | source.offers  # the left operand's keys come first
             awaited += [item for item in (*source.requests, *urgent) if item[:SHORT_ID_BYTES] in short_ids]
         return awaited
 
@@ -122,6 +125,7 @@ class Pulls:
         if source is not None and (owed := source.requests.keys() & items):
             self._cancel_requests(source, owed)
             for other, holder in list(self._sources.items()):
+                # The refusing peer has room in its window again.
                 if holder is source or not holder.offers.keys().isdisjoint(owed):
                     self._fill_window(other)
 
@@ -135,10 +139,10 @@ class Pulls:
     def tick(self, moving: Container[bytes]) -> list[tuple[bytes, tuple[bytes, ...]]]:
         """Give up late requests; return the offers that Plumtree takes over, as pairs of (peer, items).
 
-        `moving` are the peers whose link is busy, so that this tick does not count as silence.
+        `moving` are the peers whose data is in transit or not yet decoded; for them this tick is not silence.
         """
         self._ticks += 1
-        # Items that no peer owes now, and whether a validator has withheld them.
+        # First cancel the late requests. For each item that no peer owes any more, note the withholder's `is_voter`.
         withheld: dict[bytes, bool] = {}
         for peer, source in self._sources.items():
             source.idle_ticks += peer not in moving
@@ -146,6 +150,7 @@ class Pulls:
             late = [item for item, request in source.requests.items() if is_silent or request.due < self._ticks]
             self._cancel_requests(source, late)
             withheld |= {item: source.is_voter for item in late if item not in self._owed_by}
+        # Then hand over the remaining offers of those items, and refill the windows.
         for_plumtree = []
         for peer, source in list(self._sources.items()):
             # A validator's offer stays here if only a non-validator has withheld the item.
@@ -170,11 +175,13 @@ class Pulls:
         owed = sum(request.size for request in source.requests.values())
         if 2 * owed > WINDOW_BYTES:  # wait, since one request for many items costs less than many small ones
             return
+        # Prefer the items that no peer of the same or a higher rank owes.
         wanted = self._open_requests(source, owed, others_max=0)
         if not owed:
             source.idle_ticks = 0
             if not wanted and source.is_voter:
-                # This validator is idle, so it is also asked for items that up to f other validators owe.
+                # This validator is idle, so it is also asked for items that up to f others owe. f is taken as at least
+                # 1, so that this also works with fewer than four known validators.
                 wanted = self._open_requests(source, owed, others_max=max(1, (len(self.validators()) - 1) // 3))
         if wanted:
             self._request(peer, wanted)
@@ -184,8 +191,8 @@ class Pulls:
     def _open_requests(self, source: _Source, owed: int, others_max: int) -> tuple[bytes, ...]:
         """Record requests for the source's offers until its window is full, and return their items.
 
-        `owed` is the bytes that it owes already. An item is skipped if more than `others_max` sources of the same or a
-        higher rank owe it.
+        `owed` is the bytes that it owes already. An item is skipped if more than `others_max` other sources owe it; for
+        a validator, only other validators count.
         """
         wanted = {}
         for item, size in source.offers.items():
@@ -193,6 +200,7 @@ class Pulls:
                 break
             if sum(other.is_voter >= source.is_voter for other in self._owed_by.get(item, ())) <= others_max:
                 owed += size
+                # The deadline allows for the transfer of this item and of all that the peer owes before it.
                 wanted[item] = _Request(size, self._ticks + SILENT_TICKS + time_to_carry(owed) // TICK)
         for item in wanted:
             del source.offers[item]

@@ -24,6 +24,7 @@ CANDIDATE, VOTE, BALLOTS, ELECTED, QUESTION = range(1, 6)
 VOTE_BYTES_MAX = 160
 # Votes in one `Ballots` message: two rounds of the largest possible electorate.
 BALLOTS_MAX = 2 * MEMBERS_MAX
+# The constant terms here and in `Codec._kinds` leave room for the other fields and the RLP prefixes.
 HEADER_BYTES_MAX = EXTRA_DATA_BYTES_MAX + 1_024
 
 
@@ -32,7 +33,7 @@ class Codec(Immutable):
 
     def __init__(self, chain_id: int, rounds_max: int = ROUNDS_MAX) -> None:
         self._chain_id = chain_id
-        self._rounds_max = rounds_max
+        self._rounds_max = rounds_max  # the highest round that a certificate may name
         # Kind byte -> (largest payload in bytes, decoder) (BAL-40).
         self._kinds: dict[int, tuple[int, Callable[[list[Item]], Message]]] = {
             CANDIDATE: (HEADER_BYTES_MAX + CERTIFICATE_BYTES_MAX + 16, self._candidate),
@@ -67,7 +68,7 @@ class Codec(Immutable):
         return Vote(height, round_number, block_hash, Claim(voter, digest, signature))
 
     def make_candidate(self, header: Header, certificate: bytes) -> Candidate:
-        """Assemble a candidate with the claims of its parent's certificate. Raises DecodeError."""
+        """Assemble a candidate with the claims of its parent's certificate, which may be empty. Raises DecodeError."""
         return Candidate(header, certificate, self._certificate_claims(header.number - 1, certificate))
 
     def make_elected(self, number: int, block_hash: bytes, certificate: bytes) -> Elected:

@@ -3,6 +3,7 @@
 Source: R. Pass and E. Shi, "Hybrid Consensus: Efficient Consensus in the Permissionless Model", DISC 2017 (ePrint
 2016/917), and TrueChain's reading of it (2018). spec/hybrid.md has the rules HYB-n and the safety argument.
 
+- The *snail chain* is the slow, mined chain. Its *schedule* lists the committees that it has elected.
 - The *log* is the chain with the transactions. Its *tip* is the last ordered block. A block is *final* once it has a
   *proof*: signatures of a third of the committee's *seats* (votes, of which a miner may have several).
 - A *day* is the term of one committee. Its *election* is the snail block that gave the seats to recent miners. The day
@@ -75,14 +76,13 @@ class HybridEngine(DecidingEngine):
         self.log = Log(self.core, rules)
         self.snail = Snail(self.core, rules, seal, self.log.proof_for)
         # `Log` and `Snail` need each other, so the log gets its references after both exist.
-        self.log.snail, self.log.on_new_proof, self.log.has_grown = (
-            self.snail.chain,
-            self.snail.renew_candidate,
-            self.snail.has_grown,
-        )
-        seats = max(parameters.committee_size, len(parameters.node_ids))
-        self.codec = Codec(setup.chain.chain_id, seats, self._running)
+        self.log.snail = self.snail.chain
+        self.log.on_new_proof = self.snail.renew_candidate  # miners include the log's proofs in snail blocks
+        self.log.has_grown = self.snail.has_grown  # a member signs only if the snail chain is seen to grow
+        largest_committee = max(parameters.committee_size, len(parameters.node_ids))
+        self.codec = Codec(setup.chain.chain_id, largest_committee, self._running)
         super().__init__(self.codec)
+        # The running inner engine with its day; None while this node does not serve on a committee.
         self.run: DayRun | None = None
         # The last day known to be in charge.
         self.day: Day = self.snail.chain.schedule().day
@@ -95,9 +95,9 @@ class HybridEngine(DecidingEngine):
         # Inner engines get their own day's records, so the setup need not keep all records in memory.
         self.core.setup = setup._replace(records={}, archive=None)
         self._handlers: dict[type, Handler] = {
-            Signed: self.log.on_signed,
-            Logged: self.log.on_logged,
-            Unproven: self._on_unproven,
+            Signed: self.log.on_signed,  # one member's signature of a log block
+            Logged: self.log.on_logged,  # a log block with its proof
+            Unproven: self._on_unproven,  # a request for a proof
             SnailBlock: self._on_snail_block,
             SnailBlocks: self.snail.on_blocks,
             SnailQuestion: self.snail.on_question,
@@ -126,9 +126,8 @@ class HybridEngine(DecidingEngine):
                 self._on_timer(name)
             case BlockReceived(_, peer, block, certificate):
                 if certificate:
-                    self.log.on_certified_block(
-                        peer, block, certificate
-                    )  # checks the proof, and finalises the block if it can
+                    # The certificate is the block's proof. The log checks it, and finalises the block if it can.
+                    self.log.on_certified_block(peer, block, certificate)
                 else:
                     # A descendant's proof may finalise the block, or the inner engine may have requested it.
                     self.log.on_unproved_block(block)
@@ -147,6 +146,7 @@ class HybridEngine(DecidingEngine):
 
     def _start(self) -> None:
         """Restore the snail chain, then the log; `_recheck_until_stable` then starts the inner engine (HYB-51)."""
+        # The modules `day`, `snail` and `log` each define the key prefix of their records.
         records = self._records
         self._records = {key: value for key, value in records.items() if key.startswith(day.RECORD)}
         self.snail.start([restore_block(key, records[key]) for key in records if key.startswith(snail.RECORD)])
@@ -159,6 +159,7 @@ class HybridEngine(DecidingEngine):
         # These two wrap a message of an inner engine. `inner` is None if its day was not running when it was decoded.
         if isinstance(message, Daily | DailyBlock):
             run = self.run
+            # A day's `snail_hash` is the hash of its election, which tells apart the days of rival snail branches.
             if message.inner is not None and run is not None and run.day.snail_hash == message.election:
                 run.feed(Received(event.now, peer, message.inner))
             elif self._is_sender_ahead(message):
@@ -186,13 +187,14 @@ class HybridEngine(DecidingEngine):
         return message.day > ours or (message.day == ours and self.snail.chain.header(message.election) is None)
 
     def _on_timer(self, name: str) -> None:
+        """Route a timer to the tick, the snail chain or the inner engine. Timers of other days are dropped."""
         if name == TICK:
             self._tick()
             self.core.emit(SetTimer(TICK, repeat_interval(self.core.parameters.timeout_ms)))
         elif not name.startswith(day.TIMER):
             self.snail.feed(TimerFired(self.core.now, name))
-        elif self.run is not None and (inner := self.run.timer(name)) is not None:
-            self.run.feed(TimerFired(self.core.now, inner))
+        elif self.run is not None and (inner_name := self.run.timer(name)) is not None:
+            self.run.feed(TimerFired(self.core.now, inner_name))
 
     def _feed_inner(self, event: Event) -> None:
         if self.run is not None:
@@ -236,9 +238,9 @@ class HybridEngine(DecidingEngine):
             current,
             self._base_of_day(current),
             self.snail.chain,
-            self._tip,
-            partial(self.log.on_ordered, current),
-            self._take_records(current),
+            tip=self._tip,
+            decided=partial(self.log.on_ordered, current),
+            records=self._take_records(current),
         )
         self.run.start()
         return True
@@ -266,14 +268,15 @@ class HybridEngine(DecidingEngine):
     def _forget_days(self) -> None:
         """Delete the records of days that the final log has left (HYB-35).
 
-        A day closed by force may return on another snail branch; without its records a member would equivocate.
+        They must stay until then: a day closed by force may return on another snail branch, and without its records a
+        member would equivocate.
         """
-        first_needed = day_named_by(self.snail.chain, self.log.final)
+        first_needed = day_named_by(self.snail.chain, self.log.final)  # the day that it names for the next block
         if first_needed is not None:
-            # Keys sort by day, since the day's number follows the prefix in big-endian form.
+            # Keys sort by day, since the day's number follows the prefix in big-endian form (`nonce_of`).
             for key in [key for key in self._records if key < day.RECORD + nonce_of(first_needed.number)]:
                 del self._records[key]
-                self.core.emit(Persist(key, None))
+                self.core.emit(Persist(key, None))  # None deletes the record
 
     def _take_records(self, current: Day) -> dict[bytes, bytes]:
         """Remove and return this day's records from before a restart or pause (HYB-51)."""
@@ -306,6 +309,8 @@ class HybridEngine(DecidingEngine):
         named_day = snail.elected_at(oldest.mix_hash) if oldest is not None and oldest.number else None
         previous_day = snail.elected_before(named_day) if named_day is not None else None
         if previous_day is not None:
+            # `elected` is the election's height. Also keep the newest blocks: those not yet stable, and as many more as
+            # a committee gets for ending its day (`patience`).
             snail.prune(min(previous_day.elected, snail.head.number - parameters.stable_depth - parameters.patience))
 
     def _day_of_tip(self) -> Day:
@@ -324,6 +329,7 @@ class HybridEngine(DecidingEngine):
             self.snail.complain(Complaint(current.snail_hash, core.sign(digest)))
 
     def _running(self) -> Running | None:
+        """Return the running day and its inner engine, which the codec needs for that engine's messages."""
         run = self.run
         return Running(run.day, run.engine) if run is not None else None
 
@@ -332,6 +338,7 @@ class HybridEngine(DecidingEngine):
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
         """Check what can be checked without the snail chain (HYB-29). Raises InvalidHeader or NotYet."""
         check_follows(header, parent)
+        # Days count from 1, and never go back.
         if not max(1, day_of(parent)) <= day_of(header):
             raise InvalidHeader("header-day", f"day {day_of(header)} after day {day_of(parent)}")
         check_clock(header, parent, now, self.core.parameters.future_limit_s)
@@ -371,6 +378,7 @@ class HybridEngine(DecidingEngine):
             header = chain.canonical(number)
             return 0 if header is None else day_of(header)
 
+        # Day numbers never fall along the log, so a binary search above genesis finds the day's first block.
         return bisect_left(range(final.number), day_of(final), lo=min(1, final.number), key=day_at) - 1
 
     def check_archive(self) -> None:
@@ -378,7 +386,7 @@ class HybridEngine(DecidingEngine):
         self.snail.chain.check_archive()
 
     def certifies_rival(self, header: Header, certificate: bytes, own: Header) -> bool:
-        """Return whether `certificate` proves a rival of our final block `own`.
+        """Return whether a committee signed `certificate`, the proof of a block that conflicts with our final `own`.
 
         The signers must be the committee of the day of `own`'s parent, or a later one.
         """
@@ -398,8 +406,10 @@ class HybridEngine(DecidingEngine):
         inner = None if self.run is None else optional_members(self.run.engine).health_report
         # `draws` tells the checks that seats are drawn, so a working node may cast no vote for many blocks.
         report = HealthReport(seats=self.day.weights, draws=True) if inner is None else inner()
-        # An ordered block is the head already, but its proof is still missing. 0 means that progress is due now.
+        # While an ordered block lacks its proof, progress is due at once, which the time 0 expresses.
         due_since = 0 if self.log.tip.number > self.log.final.number else None
+        # `is_current`: the snail chain grows fast enough to tell which days are over. `is_forked`: our final block
+        # contradicts the end that the snail chain gives its day, so this log cannot go on.
         return report._replace(mines_slowly=not self.log.is_current, is_forked=self.log.is_forked, due_since=due_since)
 
     def status(self) -> dict[str, Any]:

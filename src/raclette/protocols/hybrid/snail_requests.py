@@ -1,8 +1,8 @@
 """Tracking of snail block requests per peer, with adaptive retry timeouts (HYB-7).
 
 Snail blocks form the hybrid protocol's proof-of-work chain (spec/hybrid.md). A node syncs them in pages, and each
-request (*question*) admits one answer. Answers carry no request id, so duplicates that retries cause are recognised by
-counting and by their blocks. Times are in nanoseconds.
+request admits one answer. A retry can thus bring a page twice, even after the next page was requested. Answers carry no
+request id, so such duplicates are recognised by counting the answers and by their blocks. Times are in nanoseconds.
 """
 
 from typing import NamedTuple
@@ -11,7 +11,7 @@ from raclette.chain.header import Header
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.hybrid.messages import SnailBlocks
 
-# Least and greatest retry timeout. Each retry doubles it, up to a round trip over the slowest links that we know of.
+# Bounds of the retry timeout, which each retry doubles. The upper one allows a round trip over the slowest known links.
 TIMEOUT_MIN = 1_000 * MILLISECOND
 PATIENCE_MAX = 64_000 * MILLISECOND
 # Most peers tracked; the least recently asked one is forgotten first.
@@ -48,14 +48,16 @@ class SyncRequests:
 
     def ask(self, now: int, peer: bytes, upto: int, *, is_next_page: bool) -> None:
         """Record a request for the blocks above `upto`; `is_next_page` if it continues the last page."""
-        state = self._by_peer.pop(peer, RequestState())
+        state = self._by_peer.pop(peer, RequestState())  # reinserted last, as the most recently asked
+        is_retry = state.tries > 0
         self._by_peer[peer] = RequestState(
             at=now,
             owed=min(state.owed + 1, OWED_MAX),
             upto=upto,
+            # On moving to the next page, all answers that are still outstanding become stale.
             stale=state.owed if is_next_page else state.stale,
             tries=state.tries + 1,
-            patience=min(2 * state.patience, PATIENCE_MAX) if state.tries else state.patience,
+            patience=min(2 * state.patience, PATIENCE_MAX) if is_retry else state.patience,
         )
         if len(self._by_peer) > ASKED_MAX:
             del self._by_peer[next(iter(self._by_peer))]
@@ -63,17 +65,18 @@ class SyncRequests:
     def answered(self, now: int, peer: bytes, answer: SnailBlocks, tip: Header | None) -> RequestState | None:
         """Record an answer and return its request's state; None if it is unsolicited or a duplicate page.
 
-        `tip` is the last block of the branch that is being buffered from this peer, if any.
+        `tip` is the last block of this peer's earlier pages, if the caller is still collecting them into a branch.
         """
         state = self._by_peer.get(peer)
         if state is None or not state.owed:
             return None
+        may_be_duplicate = state.stale > 0
         state = state._replace(owed=state.owed - 1, stale=max(state.stale - 1, 0))
         blocks, timeout = answer.blocks, state.patience
-        follows = not blocks or tip is None or blocks[0].parent_hash == tip.hash
+        continues_tip = not blocks or tip is None or blocks[0].parent_hash == tip.hash
         # While answers for earlier pages are outstanding, this may be one of them. Accept it only if it is empty, or if
         # it continues `tip` and reaches above the height that we asked from.
-        if self._by_peer[peer].stale and not (follows and (not blocks or blocks[-1].number > state.upto)):
+        if may_be_duplicate and blocks and not (continues_tip and blocks[-1].number > state.upto):
             self._by_peer[peer] = state
             return None
         if state.tries == 1:

@@ -33,7 +33,7 @@ from raclette.protocols.parameters import parse_parameters
 
 
 class RuleMining(Mining):
-    """Builder of candidates with references. The nonce search runs on a candidate's sealed form."""
+    """Builder of candidates with the references that `references(parent)` selects."""
 
     def __init__(
         self, setup: EngineSetup, rule: Rule, difficulty: RuleDifficulty, references: Callable[[Header], list[Header]]
@@ -42,6 +42,7 @@ class RuleMining(Mining):
         self._references = references
 
     def _add_candidate(self, head: Header, draft: Draft) -> Header:
+        """Build and remember a candidate on `head`; return its sealed form, on which the nonce search runs."""
         # The extra data is the miner's tag (a prefix of its node id), followed by the references.
         draft = draft._replace(extra_data=extra_data(self.tag, self._references(head)))
         return sealed_form(super()._add_candidate(head, draft))
@@ -58,27 +59,27 @@ class RuleMining(Mining):
 class RuleEngine(nakamoto.Nakamoto):
     """Proof-of-work engine of one node under `rule`; spec/mining.md specifies what it adds to `nakamoto`."""
 
-    # These replace the base class's fork choice, header validation and difficulty adjustment. `_rule` is only the last
-    # of them; the user's mining rule is `rule`.
-    _tree: RuleTree
-    _rules: RuleHeaders
-    _rule: RuleDifficulty
+    # These replace parts of the base class, under its names. The user's mining rule is `rule`, not `_rule`.
+    _tree: RuleTree  # fork choice
+    _rules: RuleHeaders  # header validation
+    _rule: RuleDifficulty  # difficulty adjustment
 
     def __init__(self, setup: EngineSetup, rule: Rule, seal_check: SealCheck, name: str) -> None:
+        # The base class gets only the parameters that `nakamoto` defines, without the rule's own.
         super().__init__(setup, common_parameters(rule), seal_check)
         self.name = name
         self.rule = rule
         self._rule = RuleDifficulty(rule, setup.chain.genesis)
         self._rules = RuleHeaders(rule, self._rule, seal_check)
         self._tree = RuleTree(rule, setup, self._lowest)  # `_lowest()` is the height of the final block.
-        self._mining = self.make_mining(setup) if setup.active else None
+        self._mining = self.make_mining(setup) if setup.active else None  # an inactive node only observes
 
     def make_mining(self, setup: EngineSetup) -> Mining:
         """Create a builder of candidates that reference the blocks which this engine has received."""
         return RuleMining(setup, self.rule, self._rule, self.references)
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
-        self._tree.now = event.now
+        self._tree.now = event.now  # the tree records when blocks arrive, which a rule's fork choice may use
         return super().handle(event)
 
     def _receive(
@@ -88,10 +89,11 @@ class RuleEngine(nakamoto.Nakamoto):
 
         `kept` marks a block from the local store.
         """
-        head, is_new = self._tree.head, received.hash not in self._tree
+        old_head, is_new = self._tree.head, received.hash not in self._tree
         super()._receive(now, peer, received, effects, kept=kept)
-        is_stale = is_new and received.hash in self._tree and self._tree.head == head
-        # The timer `MINE` builds a new candidate. A miner that `waits` has set it already, and must keep its delay.
+        is_stale = is_new and received.hash in self._tree and self._tree.head == old_head
+        # The timer `MINE` builds a new candidate; the short delay lets a burst of blocks cause only one. If the miner
+        # is postponing its first candidate on this head (`waits`), that timer is running and must not be shortened.
         if is_stale and self.rule.references_max and self._mining and not self._mining.waits:
             effects.append(SetTimer(MINE, SETTLE_NS))
 
@@ -99,10 +101,12 @@ class RuleEngine(nakamoto.Nakamoto):
         """Return the sealed forms that a new block on `parent` references."""
         if not self.rule.references_max:
             return []
-        received = self._tree.received(parent.number + 1 - self.rule.reference_depth, parent.number)
+        lowest_height = parent.number + 1 - self.rule.reference_depth
+        received = self._tree.received(lowest_height, parent.number)  # the sealed forms in this range of heights
         tip = self._tree.block(parent)
         # `stale_block` turns a header into the rule's view of a stale block, relative to the chain of `tip`.
         valid = [tip.stale_block(sealed) for sealed in self.valid_references(parent, received)]
+        # `decisions` calls the rule's method of the same name, and validates the result.
         return [stale.header for stale in decisions.references(self.rule, tip, valid)]
 
     def valid_references(self, parent: Header, sealed: Sequence[Header]) -> list[Header]:
@@ -114,7 +118,7 @@ class RuleEngine(nakamoto.Nakamoto):
         return self._rule.after(parent, self._chain.header)
 
     def completed(self, sealed: Header) -> Header:
-        """Return the header, with its references, of the candidate whose sealed form this is; else `sealed`."""
+        """Put the references back into a mined header, for simulations. Return `sealed` if no candidate matches."""
         block = self._mining.found(sealed) if self._mining else None
         return sealed if block is None else block.header
 
@@ -128,7 +132,7 @@ class RuleEngine(nakamoto.Nakamoto):
         return self._tree.block(header)
 
     def payments(self, header: Header) -> Reward:
-        """Return the rewards that the ledger credits for this block. Raises RuleError, InvalidHeader."""
+        """Return the block reward as the rule shares it out among accounts. Raises RuleError, InvalidHeader."""
         return reward_of(self.rule, header, self._chain.header, self.reward(header.number))
 
     def likeness(self) -> None:
@@ -143,7 +147,7 @@ class RuleEngine(nakamoto.Nakamoto):
 
 @dataclass(frozen=True)
 class RuleFactory:
-    """The `make_engine` of a module with a rule. Tools find the rule here.
+    """The engine factory that a rule's module exports as `make_engine`. Tools also get the rule from it.
 
     `kind` is the rule's class, and `model` the class of its parameters.
     """

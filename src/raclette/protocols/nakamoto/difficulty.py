@@ -64,9 +64,10 @@ def aserti3_2d(anchor_target: int, behind: int, half_life: int, limit: int) -> i
     shift, fraction = exponent >> RADIX_BITS, exponent & (RADIX - 1)
     if shift > SHIFT_MAX:
         return limit
+    # Multiply by 2**exponent: the cubic, rounded to nearest, covers the fractional part, and a shift the whole part.
     cubic = CUBIC_1 * fraction + CUBIC_2 * fraction**2 + CUBIC_3 * fraction**3 + (1 << (CUBIC_BITS - 1))
     target = anchor_target * (RADIX + (cubic >> CUBIC_BITS))
-    shift -= RADIX_BITS
+    shift -= RADIX_BITS  # also removes the fixed-point scale
     target = target << shift if shift >= 0 else target >> -shift
     return min(max(target, 1), limit)
 
@@ -150,7 +151,7 @@ class Asert:
 class Rising:
     """NAK-14: the difficulty of the rule `base_rule`, but at least a floor that rises with the height.
 
-    The floor asks for 4 * digits + bits * floor(cbrt(height)) leading zero bits.
+    The floor asks for `_digits` leading zero hex digits, plus `_bits` * floor(cbrt(height)) further zero bits.
     """
 
     __slots__ = ("_base_rule", "_bits", "_digits")
@@ -199,7 +200,7 @@ class Ema:
         the median time and the change of the timestamp's lead over that median, so that each part can be capped.
         """
         median, median_before = median_time_past(parent, lookup), median_time_past(grandparent, lookup)
-        lead_max = MEDIAN_LAG * self._interval + self._pause_cap
+        lead_max = MEDIAN_LAG * self._interval + self._pause_cap  # the normal lead, plus the longest pause that counts
         lead = min(parent.timestamp - median, lead_max)
         lead_before = min(grandparent.timestamp - median_before, lead_max)
         return min(median - median_before, self._interval + self._pause_cap) + lead - lead_before

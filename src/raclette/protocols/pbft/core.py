@@ -4,7 +4,7 @@ Each part only changes state; at the end of an event the engine takes all steps 
 
 A view's *base* is the block that its first new proposal extends. `CommitteeCore` adds `me` (this replica's number, or
 None without a vote), `start` (the height above which voting begins), `final` (the last final header) and `frame` (the
-hooks of an enclosing engine). PBFT-n are rules of spec/pbft.md.
+hooks by which an engine that wraps this one marks and checks blocks). PBFT-n are rules of spec/pbft.md.
 """
 
 from raclette.chain.header import Header
@@ -30,6 +30,7 @@ class Core(CommitteeCore):
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         # The base class provides `me` (PBFT-7), `persist` (PBFT-40), `frame` (PBFT-70) and `start` (PBFT-74).
+        # With `alternate`, a weighted replica's turns as primary are spread out instead of consecutive.
         committee = Committee(
             parameters.node_ids, setup.chain.chain_id, parameters.weights, alternate=parameters.alternate
         )
@@ -101,6 +102,8 @@ class Core(CommitteeCore):
             del self.voted[stale_height]
 
     # --- our own statements ---------------------------------------------------------------------------------------
+
+    # The parameter `me` below is `self.me`, which the caller has checked not to be None.
 
     def statement(self, view: int, height: int, block_hash: bytes) -> Statement:
         """Return what this replica signs for a block in a view.

@@ -53,6 +53,7 @@ class HeightState:
         # The random value, fixed by the parent's director, from which this height's seats and tickets are drawn.
         self.seed = seed
         self.senate = senate
+        # This node's own round, votes and lock, which survive a restart.
         self.record = VotingRecord(self.height)
         # Whether a block is needed; timers run only then.
         self.is_open = False
@@ -102,7 +103,9 @@ class Core(FinalisingCore):
         self.codec = Codec(self.statements, parameters.seats)
         # Peer that delivered the current message; empty if none.
         self.peer = b""
+        # The height in progress. The base class keeps the last final header in `final`.
         self.work = self.begin(self.final)
+        # The accusations made, as an ordered set, oldest first.
         self._accused: dict[tuple[object, ...], None] = {}
 
     def begin(self, parent: Header) -> HeightState:
@@ -130,7 +133,7 @@ class Core(FinalisingCore):
 
     def send_to_senate(self, message: SenateMessage) -> None:
         """Send a message only to the owners of this height's seats (SENATE-21)."""
-        for node, _ in self.work.senate.owners:
+        for node, _seats in self.work.senate.owners:
             if node != self.me:
                 self.emit(Send(node, message))
 
@@ -140,7 +143,7 @@ class Core(FinalisingCore):
         # `turns_without` lists the other senators, each as often as it has seats.
         other = next((node for node in self.work.senate.turns_without(self.me) if node in voters), None)
         if other is not None:
-            self.want(block_hash, other)
+            self.want(block_hash, other)  # emits a fetch, unless one is open
 
     def persist_votes(self) -> None:
         """Persist own votes. Call before sending the message that depends on them (SENATE-30)."""

@@ -1,10 +1,13 @@
 """The hooks and the view of the chain that make an unchanged BFT engine end its term (TERM-20 to TERM-22).
 
-A *term* is the period of one validator set, whose engine (*instance*) starts above the block `base`. It ends with a
-*border*, a block that names the approved *record* of the next set. Above the border the instance may build only empty
-*fillers*, which some protocols need to decide it. A block's *mark* is its `mix_hash` and nonce: (record hash, `BORDER`)
-or (border hash, `FILLER`). A *frame* (`engine.nesting`) is the set of hooks that the instance calls to mark and check
-blocks. TERM-n are rules of spec/terms.md.
+A *term* is the period of one validator set. Its BFT engine, the *instance*, starts above the block `base`. A *record*
+describes the next set, and is *approved* once enough signed approvals of it exist. The term ends with a *border*, a
+block that names such a record. Above the border the instance may build only empty *fillers*, since some protocols
+decide a block only after others have been built on it.
+
+Both kinds of block are recognised by their *mark*, the header's (`mix_hash`, nonce): a border has (record hash,
+`BORDER`), and a filler (border hash, `FILLER`). A *frame* (`engine.nesting`) is the set of hooks that the instance
+calls to mark and check blocks. TERM-n are rules of spec/terms.md.
 """
 
 from collections.abc import Callable, Sequence
@@ -22,13 +25,14 @@ END_NONCES = frozenset({BORDER, FILLER})
 # Called with `TO_VOTE` or `TO_PROPOSE`; returns the hashes of the records whose border is allowed, the preferred first.
 Approved = Callable[[bool], Sequence[bytes]]
 TO_VOTE, TO_PROPOSE = False, True
-# TERM-20: seconds before a leader proposes a record's border again. They double with each attempt.
-# With shorter pauses, so many leaders in a row would fail with a border that the timeouts would grow to their caps.
+# TERM-20: the first and the longest pause (s) before a leader proposes a record's border again; each attempt doubles
+# it. Voters that lack the approvals let such a proposal time out. With shorter pauses, so many leaders in a row would
+# fail that the consensus timeouts would grow to their caps.
 RETRY_S, RETRY_MAX_S = 60, 480
 
 
 class Unapproved(NotYet):
-    """A border whose record this node does not know to be approved."""
+    """A border whose record this node does not know to be approved. It is no fault: the approvals may yet arrive."""
 
 
 class BorderAttempts:
@@ -44,7 +48,7 @@ class BorderAttempts:
         self._pauses: dict[bytes, tuple[int, int]] = {}
 
     def add(self, border: Header, now: int) -> None:
-        """Record a border that this node has built."""
+        """Start the pause for a border that this node has built: RETRY_S at first, then twice the previous one."""
         _, pause = self._pauses.get(border.mix_hash, (0, 0))
         self._pauses[border.mix_hash] = now, min(2 * pause or RETRY_S, RETRY_MAX_S)
         self.height = border.number
@@ -57,8 +61,8 @@ class BorderAttempts:
         """
         attempted_at, pause = self._pauses.get(record_hash, (0, 0))
         final = self._chain.finalized
-        # The pause alone could starve transactions, since it may be shorter than a rotation of leaders. `abs` allows
-        # for a clock that was set back.
+        # The second test keeps borders from starving transactions, since a pause may be over before this leader's next
+        # turn. `abs` allows for a clock that was set back.
         return abs(now - attempted_at) >= pause and not (final.number < self.height and self._chain.has_pending(final))
 
 
@@ -75,10 +79,11 @@ class TermFrame:
 
     def has_ended(self, header: Header) -> bool:
         """Return whether the block is a border of this term, or lies above one."""
+        # The height test excludes `base`, which may be the border of the previous term.
         return header.nonce in END_NONCES and header.number > self._base_height
 
     def mark(self, parent: Header, now: int) -> Mark:
-        """Return the mark of a filler above a border, else of a border if a record is approved (TERM-20)."""
+        """Return the next block's mark: a filler's, a border's if one is due, or else the outer frame's (TERM-20)."""
         if self.has_ended(parent):
             return Mark(border_below(parent), FILLER)
         approved = self._approved(TO_PROPOSE)
@@ -135,12 +140,14 @@ class TermView:
         on_border: Callable[[Header], None] = lambda _: None,
     ) -> None:
         self._chain, self._frame, self._unlabel, self._on_border = chain, frame, unlabel, on_border
+        # Votes sign the chain id, so a domain for each term keeps them from being replayed in another.
         self.chain_id, self.genesis = domain, base
         # Bind these two directly, bypassing `__getattr__`, because an engine calls them in nearly every event.
         self.header, self.block = chain.header, chain.block
 
     def __getattr__(self, name: str) -> Any:
-        if name == "_chain":  # while the object is being copied
+        """Delegate all other members to the real chain."""
+        if name == "_chain":  # unset while the object is being copied; looking it up would recurse
             raise AttributeError(name)
         return getattr(self._chain, name)
 

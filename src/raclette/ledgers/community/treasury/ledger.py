@@ -75,10 +75,11 @@ class TreasuryCommunity(Community):
         """
         return read_permissions(
             parameters,
-            elections=True,
+            elections=True,  # this flag and the next name the ledger's features, which have permissions of their own
             treasury=True,
             is_invited=self._is_invited,
             check_first=self._check_rules,
+            # `detail` holds the transaction's decoded fields.
             is_own_change=lambda transaction: action_of(transaction.detail) is not None,  # TRE-19
         )
 
@@ -117,7 +118,7 @@ class TreasuryCommunity(Community):
         return state.entries
 
     def decode(self, raw: bytes) -> Transaction:
-        """Decode as `Community` does, and check decimals, tip and the form of an action. Raises only Refused."""
+        """Decode, and refuse a priority fee, too many decimals or a malformed action. Raises only Refused."""
         transaction = super().decode(raw)
         self._rules.check_form(transaction)
         return transaction
@@ -146,7 +147,7 @@ class TreasuryCommunity(Community):
         return super()._is_invited(transaction, state) if action is None else isinstance(action, Join | Refuse | Claim)
 
     def check_at(self, transaction: Transaction, state: StateReader, timestamp: int) -> None:
-        """Raise Refused if the sender is over its gas limit. Refusing a recovery is exempt (TRE-15)."""
+        """Raise Refused if the sender is over its daily gas limit. Refusing a recovery is exempt (TRE-15)."""
         if not isinstance(action_of(transaction.detail), Refuse):
             super().check_at(transaction, state, timestamp)
 
@@ -180,8 +181,9 @@ class TreasuryCommunity(Community):
             check_time(sender, action, state, now)
         except Refused:
             return receipt._replace(succeeded=False)
-        # `moves` are the action's transfers. The last argument is when a recovery proposed now can first be claimed.
-        return receipt._replace(moves=effects.apply(sender, action, state, now + (self.settings.recovery_seconds or 0)))
+        recovery_claimable_at = now + (self.settings.recovery_seconds or 0)
+        transfers = effects.apply(sender, action, state, recovery_claimable_at)
+        return receipt._replace(moves=transfers)
 
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
         """Answer a query of the treasury or of `Community`. Raises Misuse."""

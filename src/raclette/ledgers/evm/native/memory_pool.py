@@ -69,7 +69,7 @@ class MachineMemory:
     def give_back(self) -> None:
         """Return the memory to the pool."""
         if len(idle) < _IDLE_MAX:
-            self._memory.release_pages_after(_KEPT_BYTES_MAX)
+            self._memory.release_pages_after(_KEPT_BYTES_MAX)  # the operating system reclaims the rest
             idle.append(self)
 
     def _reset(self) -> None:
@@ -131,7 +131,8 @@ class MachineMemory:
         `kernel(start, end, output)` scans one chunk and returns its output's end. It writes no more than it scans.
         """
         arenas, outputs = self._chunks["arena"], []
-        for arena, used in zip(arenas, [*self._arena_bytes_used, self.get("arena") - arenas[-1].address], strict=True):
+        used_in_last = self.get("arena") - arenas[-1].address  # the field holds the next free address
+        for arena, used in zip(arenas, [*self._arena_bytes_used, used_in_last], strict=True):
             if used > self._output.size:
                 self._output = Region(2 * used)
             start = self._output.address
@@ -165,6 +166,7 @@ class MachineMemory:
         # "count" is the number of entries, and "mask" the number of buckets minus one.
         if (self.get("count") + needed // 128) * 2 > self.get("mask"):
             old, buckets = self._index, self._index.size // 8
+            # The new index is at most a quarter full, which leaves room until the next rebuild.
             while buckets < 4 * (self.get("count") + needed // 128):
                 buckets *= 2
             self._index = Region(8 * buckets)
@@ -172,6 +174,7 @@ class MachineMemory:
             reindex(self.address, old.address, old.size // 8)
 
     def _point_to_buffer(self, name: str, buffer: Region, used: int) -> None:
+        """Write a buffer's start, next free address and end to the machine's record."""
         values = {
             name: buffer.address,
             f"{name}_next": buffer.address + used,

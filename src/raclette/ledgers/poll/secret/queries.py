@@ -5,7 +5,8 @@ the account that the organiser gives a voter or trustee, and the *roll* lists th
 a ballot's hash. Ballots are logged in `CASTS`, and all other actions in `TRACE`; an event's *place* is its sequence
 number across both logs.
 
-Long lists are returned in pages, each of which costs a few milliseconds. `asked_*` parse a client's argument.
+Long lists are returned in pages, each of which costs a few milliseconds. `Records` reads one election's part of the
+state; its `get` returns the bytes stored under a label, or b"" if there are none.
 """
 
 from bisect import bisect_left
@@ -61,6 +62,7 @@ def _names(arguments: Sequence[Any], state: StateReader) -> dict[str, Any]:
 
 def _election(records: Records, state: StateReader) -> dict[str, Any]:
     """Return an election's status, from its fixed `terms`, its counters (`progress`) and its trustees (`committee`)."""
+    # `announced` is the organiser's action that created the election.
     (organiser, uuid, announced), progress, committee = records.terms(), records.progress(), records.committee()
     # "election" is the public definition with the key, as JSON text. It is empty until the ceremony is complete.
     election, counts = records.get("election").decode(), records.counts()
@@ -69,7 +71,7 @@ def _election(records: Records, state: StateReader) -> dict[str, Any]:
         {
             "name": trustee.name,
             "link": checksum_address(trustee.link),
-            "account": checksum_address(trustee.account),
+            "account": checksum_address(trustee.account),  # the link, until the trustee names another in round 1
             # The ceremony's messages are stored by round and trustee, both from 1.
             "fingerprint": trustee_fingerprint(first.decode()) if (first := records.get("message", 1, index)) else None,
             "rounds": sum(bool(records.get("message", round_, index)) for round_ in range(1, rounds + 1)),
@@ -91,9 +93,9 @@ def _election(records: Records, state: StateReader) -> dict[str, Any]:
         "closes_at": progress.closes,
         # `extended_to` is 0 unless the organiser has postponed the announced end.
         "closed_early": progress.closes < (progress.extended_to or announced.closes),
-        "minimum": announced.minimum,
-        "attempt": committee.attempt,
-        "threshold": committee.threshold,
+        "minimum": announced.minimum,  # with fewer voters, the election is not counted
+        "attempt": committee.attempt,  # an unfinished ceremony can be started again
+        "threshold": committee.threshold,  # trustees needed to decrypt
         "rounds": rounds,
         "trustees": trustees,
         "election": election or None,
@@ -104,6 +106,7 @@ def _election(records: Records, state: StateReader) -> dict[str, Any]:
             for field in ("voters", "weight", "voted", "voted_weight", "late", "replaced")
         },
         "ballots": progress.casts,
+        # `counts` are the decrypted totals in one flat sequence, which `by_question` splits.
         "result": None if counts is None else by_question(announced.questions, counts),
         **({"removed": progress.removed} if progress.removed else {}),
         **({"extended_from": announced.closes} if progress.extended_to else {}),
@@ -111,10 +114,12 @@ def _election(records: Records, state: StateReader) -> dict[str, Any]:
 
 
 def _ceremony(records: Records, state: StateReader) -> list[list[str | None]]:
+    """Return the ceremony's messages by round and then by trustee, with None for each that is missing."""
     return [[text or None for text in texts] for texts in records.ceremony().messages]
 
 
 def _voter_json(records: Records, account: bytes, *, with_ballot: bool) -> dict[str, Any] | None:
+    """Describe a voter and its last ballot, in full if `with_ballot`; None if the account was never enrolled."""
     voter = records.voter(account)
     if voter is None:
         return None
@@ -143,6 +148,8 @@ def _voter(records: Records, state: StateReader, account: Any) -> dict[str, Any]
 
 
 def _roll_handler(*, with_ballot: bool) -> Callable[..., dict[str, Any]]:
+    """Return the handler that lists the voters on the roll, in pages."""
+
     def page(records: Records, state: StateReader, start: Any) -> dict[str, Any]:
         def entry(number: int) -> Any:
             return _voter_json(records, records.get("roll", number), with_ballot=with_ballot)
@@ -173,10 +180,13 @@ def _tally(records: Records, state: StateReader) -> dict[str, Any]:
 
 def _event_json(event: Event) -> dict[str, Any]:
     hex_fields = {"sender": checksum_address(event.sender), "data_hash": "0x" + event.data_hash.hex()}
-    return {**event._asdict(), **hex_fields, "kind": KINDS[event.kind - FIRST_KIND].__name__.lower()}
+    action_class = KINDS[event.kind - FIRST_KIND]
+    return {**event._asdict(), **hex_fields, "kind": action_class.__name__.lower()}
 
 
 def _log_handler(log: str) -> Callable[..., dict[str, Any]]:
+    """Return the handler that lists the events of `TRACE` or of `CASTS`, in pages."""
+
     def page(records: Records, state: StateReader, start: Any) -> dict[str, Any]:
         count = getattr(records.progress(), log)  # a log's name is also the field that holds its length
         return _page(start, count, PAGE_ENTRIES, lambda index: _event_json(records.event(log, index)))

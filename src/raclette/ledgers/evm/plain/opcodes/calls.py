@@ -27,14 +27,15 @@ def _call(frame: Frame, _: list[int]) -> Outcome:
     if value:
         frame.require_writable()  # halts the frame within a static call
     address = address_of(to)
-    return _prepare_call(frame, "CALL", gas, memory_ranges, frame.call.address, address, address, value)
+    sender = frame.call.address
+    return _prepare_call(frame, "CALL", gas, memory_ranges, sender, address, code_address=address, value=value)
 
 
 def _call_code(frame: Frame, _: list[int]) -> Outcome:
     """Run another account's code on the caller's storage; the value goes from the caller to itself."""
     gas, to, value, *memory_ranges = frame.pop(7)
-    own_address = frame.call.address
-    return _prepare_call(frame, "CALLCODE", gas, memory_ranges, own_address, own_address, address_of(to), value)
+    sender = address = frame.call.address
+    return _prepare_call(frame, "CALLCODE", gas, memory_ranges, sender, address, address_of(to), value)
 
 
 def _delegate_call(frame: Frame, _: list[int]) -> Outcome:
@@ -50,7 +51,8 @@ def _static_call(frame: Frame, _: list[int]) -> Outcome:
     """Call with state changes forbidden, also in nested calls (EIP-214)."""
     gas, to, *memory_ranges = frame.pop(6)
     address = address_of(to)
-    return _prepare_call(frame, "STATICCALL", gas, memory_ranges, frame.call.address, address, address, value=0)
+    sender = frame.call.address
+    return _prepare_call(frame, "STATICCALL", gas, memory_ranges, sender, address, code_address=address, value=0)
 
 
 def _prepare_call(
@@ -152,6 +154,7 @@ def _prepare_creation(frame: Frame, kind: str, value: int, offset: int, size: in
     frame.charge(gas)
     nonce = world.account(creator).nonce
     address = created_address(creator, nonce) if salt is None else salted_address(creator, salt, initcode)
+    # NONCE_MAX is the highest nonce that can still be incremented (EIP-2681).
     obstacle = _obstacle(frame, value) or ("nonce-max" if nonce > NONCE_MAX else None)
     if obstacle is None:
         world.change(creator, nonce=nonce + 1)
@@ -163,6 +166,7 @@ def _prepare_creation(frame: Frame, kind: str, value: int, offset: int, size: in
     )
 
 
+# An operation gets the frame and its stack. These ignore the second argument, and use `frame.pop`.
 OPERATIONS: dict[str, Operation] = {
     "CALL": _call,
     "CALLCODE": _call_code,
