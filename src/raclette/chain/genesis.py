@@ -109,14 +109,15 @@ class Genesis:
             _check_keys(config, _CONFIG_KEYS, "config.", mistakes)
             # A file with neither protocol nor ledger is taken for one of geth or Besu, and gets one error that explains
             # what to add. The exception is an empty `config` in a file without ignored keys.
-            if config.keys() & {"protocol", "ledger"} or not (unused or config or "config" not in data):
+            if config.keys() & {"protocol", "ledger"} or (not unused and not config and "config" in data):
                 fields |= _protocol_and_ledger(config, mistakes)
             else:
-                mistakes.add(foreign_genesis.missing_config_message(unused, _KEYS[1:]))
+                mistakes.add(foreign_genesis.missing_config_message(unused, _KEYS[1:]))  # all keys but "config"
             fields["chain_id"] = mistakes.attempt(_chain_id, config)
         for key, (name, parse) in _PARSERS.items():
             if key in data:
                 fields[name] = mistakes.attempt(parse, data[key], key)
+        # Drop and report the accounts with values that are not *plain*: floats, non-JSON types, or too deep nesting.
         fields["alloc"] = plain_accounts(fields.get("alloc") or {}, mistakes)
         return cls(**{name: value for name, value in fields.items() if value is not None})
 
@@ -150,12 +151,13 @@ class Genesis:
         ConfigError with the path of any non-JSON value.
         """
         try:
-            rules = json.dumps(self._json_without_alloc(), **_CANONICAL_OPTIONS).encode()
+            without_alloc = json.dumps(self._json_without_alloc(), **_CANONICAL_OPTIONS).encode()
             if self.spelling == "free":
-                return keccak256(rules)
-            # Splice `alloc` in as the first key; `rules[1:]` drops the opening brace.
-            return keccak256(b'{"alloc":' + _canonical_alloc(self.alloc) + b"," + rules[1:])
+                return keccak256(without_alloc)
+            # Splice `alloc` in as the first key; `without_alloc[1:]` drops the opening brace.
+            return keccak256(b'{"alloc":' + _canonical_alloc(self.alloc) + b"," + without_alloc[1:])
         except (TypeError, ValueError):
+            # Find the offending value: `check_plain` raises ConfigError with its path.
             check_plain(self.protocol_parameters, "config.protocol")
             check_plain(self.ledger_parameters, "config.ledger")
             check_plain(self.alloc, "alloc")

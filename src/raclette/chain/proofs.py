@@ -49,7 +49,7 @@ def _scan_refused() -> Refused:
 
 
 def slot_parts(key: bytes) -> tuple[bytes, bytes]:
-    """Split a slot's state key into the address and the slot."""
+    """Split the state key of a contract's storage slot, after its prefix byte, into the address and the slot."""
     return key[1 : 1 + ADDRESS_BYTES], key[1 + ADDRESS_BYTES :]
 
 
@@ -131,6 +131,7 @@ class ProvenState:
         return value
 
     def _trie_value(self, root: bytes, key: bytes) -> bytes | None:
+        """Look up `key` in the trie with this root, using only the proof's nodes. None means proven absence."""
         return value_among(root, keccak256(key), self._by_hash)
 
 

@@ -109,7 +109,7 @@ def _other_headers(header: Header, transactions: Sequence[bytes], chain: LightCh
     parent = chain.header(header.parent_hash) if chain is not None else None
     grandparent = chain.header(parent.parent_hash) if chain is not None and parent is not None else None
     if grandparent is not None:
-        yield moved(header, grandparent, transactions)
+        yield moved(header, grandparent, transactions)  # also adjusts the number and the state root
     for extra in _corrupt_extras(header.extra_data):
         yield replace(header, extra_data=extra)
     yield replace(header, mix_hash=flipped(header.mix_hash))
@@ -199,7 +199,8 @@ def exchange(items: list[Any], donors: Sequence[list[Any]]) -> Iterator[None]:
     for index, item in enumerate(items):
         donated = [donor[index] for donor in donors if index < len(donor)]
         tried = [item]
-        for other in (type(item)(), *donated):
+        empty = type(item)()  # b"" or []
+        for other in (empty, *donated):
             if other not in tried:
                 tried.append(other)
                 items[index] = other

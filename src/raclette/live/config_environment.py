@@ -35,6 +35,7 @@ def variables_for(model: type[BaseModel], sections: set[str]) -> Iterator[tuple[
         if not name.upper().startswith(ENV_PREFIX):
             continue
         section, separator, key = name.upper().removeprefix(ENV_PREFIX).lower().partition("__")
+        # A name that does not begin with one of our sections and `__` may still be a key with the wrong underscores.
         if section not in model.model_fields or not separator:
             correct = spellings.get(_without_underscores(name))
             if correct is not None:
@@ -75,6 +76,7 @@ def read_variable(name: str, file_value: Any = "", where: str = "") -> str:
         check_typed(text)  # rejects a value that was not valid UTF-8
     except TextError as error:
         raise ConfigError(f"environment: {name}: {error}") from None
+    # `is_empty` also holds for a text of only white space, quotes, brackets and list separators.
     if is_empty(text) and "".join(text.split()) != "[]" and not is_empty(file_value):
         raise EmptyVariable(
             f"environment: {name} is empty ({text!r}) and would replace {where}; give it a value ([] clears a list), "

@@ -29,7 +29,7 @@ class Extent(NamedTuple):
     """The range of blocks that a file or database has. Hashes are hexadecimal, with 0x.
 
     `genesis` is the hash of block 0. `first` is the lowest stored block above it, `last` the last final block, and
-    `head` the newest block. A snapshot counts as an empty range that ends at its block: `first` is `last + 1`.
+    `head` the newest block, all as heights. A snapshot counts as an empty range: `first` is `last + 1`.
     """
 
     genesis: str
@@ -104,7 +104,7 @@ def refuse_empty_chain(data_dir: Path, genesis_hash: bytes) -> None:
     had_blocks = metadata.final > 0 if metadata else has_run(data_dir, genesis_hash)
     if not had_blocks and is_in_server_backup(data_dir):  # the folder is part of a whole server's backup
         copied = extent_of(data_dir.absolute().parent / CHAIN_FILE, "backup")
-        had_blocks = copied is None or copied.head > 0
+        had_blocks = copied is None or copied.head > 0  # a missing or damaged copy may have had blocks
     if had_blocks:
         raise StoreRefused(
             f"{data_dir}: the database has no blocks, although this node has run before, so it would begin a second, "

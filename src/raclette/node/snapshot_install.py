@@ -7,7 +7,7 @@ protocols with *terms*, periods of one validator set that each prove the next, h
 
 from collections.abc import Collection
 
-from raclette.chain import archive as records
+from raclette.chain import archive
 from raclette.chain.archive import FINALIZED_KEY, TREE_PREFIX, number_key
 from raclette.chain.block import Block
 from raclette.chain.genesis import Genesis
@@ -35,7 +35,7 @@ def read_known(
     `first_block` is block 0. `resets` are the changes of validators that the operator has imposed without a vote.
     `trusted` is a block that the operator knows to be final; the result omits it if the node has reached it.
     """
-    # This opens the database in a node that ignores writes.
+    # `open_subject` loads the chain and the consensus engine from the database, and discards their writes.
     chain, _, engine, _ = open_subject(store, genesis, first_block)
     if not isinstance(engine, TermsEngine):
         raise ConfigError(f"protocol {genesis.protocol} has no snapshots")
@@ -53,38 +53,42 @@ def install_snapshot(old: Reader, new: Store, snapshot: Snapshot, known: Known) 
         raise StoreRefused("the node has run meanwhile, so nothing was changed; stop the node and try again")
     for table in (Table.META, Table.CONSENSUS, Table.OUTBOX, Table.PEERS, Table.EVIDENCE):
         batch = Batch()
-        batch.put_all(
-            table, (row for row in old.scan(table) if table is not Table.META or not row[0].startswith(_CHAIN_KEYS))
+        rows = (
+            (key, value) for key, value in old.scan(table) if table is not Table.META or not key.startswith(_CHAIN_KEYS)
         )
+        batch.put_all(table, rows)
         new.write(batch)
     write_chain(new, snapshot)
 
 
 def write_chain(store: Store, snapshot: Snapshot) -> None:
     """Fill a store that has no chain yet, as pruning would have left it (`chain/pruning.py`)."""
-    terms, top = snapshot.terms, snapshot.headers[0]
+    terms, top = snapshot.terms, snapshot.headers[0]  # the headers are newest first
+    # This writes the state and its trie nodes in batches, and returns the last batch unwritten.
     batch = write_state(store, snapshot.state, snapshot.nodes)
-    # The `domain` of term 0 is the chain id.
+    # The `base` of term 0 is the genesis header, and its `domain` is the chain id.
     put_genesis(batch, Block(terms.all[0].base), terms.all[0].domain)
+    # A border is a term's last block. All borders are kept, since they prove the validator sets from genesis on.
     for header in (*(border.header for border in terms.borders), *snapshot.headers):
         batch.put(Table.HEADERS, header.hash, header.encoded)
         batch.put(Table.CANONICAL, number_key(header.number), header.hash)
     batch.put_all(Table.CERTIFICATES, snapshot.certificates.items())
     for border in terms.borders:
-        batch.put(Table.CONSENSUS, TERMS_BEGUN, b"\x01")
-        if border.is_reset:
+        batch.put(Table.CONSENSUS, TERMS_BEGUN, b"\x01")  # flag: the chain has left term 0
+        if border.is_reset:  # a reset has no certificate, so it is stored whole, under the new term's number
             batch.put(Table.CONSENSUS, RESETS + border.record.number.to_bytes(4), border.encode())
         else:
             batch.put(Table.CERTIFICATES, border.header.hash, border.certificate)
     for block, receipts in snapshot.blocks:
         batch.put(Table.BODIES, block.hash, block.encoded_body)
-        batch.put(Table.RECEIPTS, block.hash, records.encode_receipts(receipts))
+        batch.put(Table.RECEIPTS, block.hash, archive.encode_receipts(receipts))
+        # Transaction hash -> its block's hash and its position there.
         locations = ((key, block.hash + index.to_bytes(4)) for index, key in enumerate(block.transaction_hashes))
         batch.put_all(Table.INDEX, locations)
     # The top block is the head, the last final block, and the block whose state is on disk (BASE_KEY). No block up to
     # it has an undo record, so none can be reverted.
-    for key in (records.HEAD_KEY, records.FINALIZED_KEY, records.BASE_KEY):
+    for key in (archive.HEAD_KEY, archive.FINALIZED_KEY, archive.BASE_KEY):
         batch.put(Table.META, key, top.hash)
-    batch.put(Table.META, records.UNDO_FROM_KEY, number_key(top.number + 1))
-    records.put_kept(batch, store, snapshot.kept)
+    batch.put(Table.META, archive.UNDO_FROM_KEY, number_key(top.number + 1))
+    archive.put_kept(batch, store, snapshot.kept)  # the heights below which blocks and headers count as pruned
     store.write(batch)

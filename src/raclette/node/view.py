@@ -59,8 +59,8 @@ class HeightEvidence(NamedTuple):
 
     first: int
     head: int
-    # The height shown by certificates, proof of work, the operator's trusted block, a download under way, or the claims
-    # of more validators than may be Byzantine.
+    # The height shown by certificates, proof of work, a block that the operator has configured as trusted, a download
+    # under way, or the claims of more validators than may be Byzantine.
     known: int
     # Like `known`, but at least the height that all peers claim, unless one of them has failed to show its headers.
     believed: int
@@ -121,7 +121,7 @@ class NodeView(Protocol):
     def canonical(self, number: int) -> Header | None: ...
     def block(self, block_hash: bytes) -> Block | None: ...
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None: ...
-    def certificate(self, block_hash: bytes) -> bytes: ...
+    def certificate(self, block_hash: bytes) -> bytes: ...  # empty if the block has none
     def signers(self, block_hash: bytes) -> tuple[bytes, ...]:
         """Return the ids of the nodes that signed the block's certificate; empty without one."""
 

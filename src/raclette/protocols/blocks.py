@@ -66,8 +66,8 @@ def import_synced(
     """Import a block from sync and finalise it if it is certified. Returns False if `decode` rejects the certificate.
 
     A block without a certificate is imported only while a request is open, and at most `unfinal_max` above the last
-    final block, so that a peer cannot fill memory.
-    `decode` turns a certificate into the protocol's own form of proof, which `finalize` then receives.
+    final block, so that a peer cannot fill memory. The node has already verified the certificate's signatures. `decode`
+    turns it into the protocol's own form of proof, which `finalize` then receives.
     """
     header = block.header
     if certificate:

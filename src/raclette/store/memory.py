@@ -63,7 +63,7 @@ class MemoryStore:
         if self._crash_model:
             self._unsynced.append(undo)
         with self._lock:
-            for table, key, value in operations:
+            for table, key, value in operations:  # a value of None deletes the key
                 rows = tables[table]
                 if value is not None:
                     if table in order and key not in rows:

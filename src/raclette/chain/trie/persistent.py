@@ -10,8 +10,11 @@ Terms from `nodes` and `subtrees`:
 
 - A *path* has one byte per nibble of a key, then the terminator 16. A *slot* is a child's index in a branch.
 - A *ref* stands for a node in its parent: 33 bytes (0xa0 and its hash), or a short node's own RLP list.
-- A `Subtree` is a node object or packed bytes. A branch's `children` are None if absent or not loaded.
-- `subtrees.operations` holds the functions, compiled if possible, that work directly on encoded nodes.
+- A `Subtree` is a node object or packed bytes. `try_pack` packs a node if its subtree is small and fully loaded, and
+  else returns the node. `unpack_top` returns any subtree's top node as an object.
+- A branch has 17 slots; the last is for a key that ends there. Its `children` are None if absent or not loaded.
+- `subtrees.operations` holds the functions, compiled if possible, that work directly on encoded nodes. They take only
+  bytes, so a slot or a flag is passed as a string of one byte.
 """
 
 from collections.abc import Mapping
@@ -71,7 +74,7 @@ class Trie:
         if self.root is None:
             return EMPTY_ROOT
         ref = ref_to(self.root)
-        return ref[1:] if len(ref) == 33 else keccak256(ref)
+        return ref[1:] if len(ref) == 33 else keccak256(ref)  # a root is hashed even if it is short
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of `key`, or None."""
@@ -127,7 +130,7 @@ def branch_child(branch: Branch, slot: int, path: bytes, source: NodeSource) -> 
     """Return a branch's child, loading it if needed. `path` is the child's path."""
     child = branch.children[slot]
     if child is None:
-        ref = subtrees.operations.ref_at(branch.encoded, path[-1:])
+        ref = subtrees.operations.ref_at(branch.encoded, path[-1:])  # the path's last nibble is `slot`
         if ref != EMPTY_REF:
             child = branch.children[slot] = _load(path, ref, source)
     return child
@@ -142,11 +145,12 @@ def extension_child(extension: Extension, path: bytes, source: NodeSource) -> Su
 
 def _load(path: bytes, ref: bytes, source: NodeSource) -> Subtree:
     """Decode a node that is embedded in its ref, or else load it from `source`."""
+    # A first byte of 0xC0 or more begins an RLP list.
     return try_pack(decode_node(ref)) if ref[0] >= 0xC0 else source.load(path, ref)
 
 
 def build(items: list[tuple[bytes, bytes]], low: int, high: int, depth: int) -> Subtree:
-    """Build the subtree of items[low:high]: at least one, sorted, distinct, sharing `depth` nibbles."""
+    """Build the subtree of the (path, value) items[low:high]: not empty, sorted, distinct, sharing `depth` nibbles."""
     first = items[low][0]
     if high - low == 1:
         return try_pack(Leaf(first[depth:], items[low][1]))
@@ -155,7 +159,8 @@ def build(items: list[tuple[bytes, bytes]], low: int, high: int, depth: int) -> 
     split = depth
     while first[split] == last[split]:
         split += 1
-    refs, children = new_branch()
+    refs, children = new_branch()  # two lists by slot, all empty
+    # Each pass builds one child from items[low:end], whose paths have the same nibble at `split`.
     while low < high:
         slot = items[low][0][split]
         end = low + 1
@@ -198,7 +203,8 @@ def _update_packed(
     for index in range(low, high):
         path, value = changes[index]
         new = put_value(new, path[depth:], value, defer_hashes) if value else b""
-        # Empty bytes mean that it must be unpacked. Start again from the original, with all changes.
+        # `new` is empty after a removal, or a change that `put_value` cannot make. Unpack the original subtree, and
+        # apply all changes to it.
         if not new:
             node = unpack_top(subtree)
             updated = _update(node, changes, low, high, depth, source)
@@ -241,14 +247,14 @@ def _update_branch(
         low = end
     if encoded is branch.encoded:
         return branch
-    # With 16 of its 17 refs empty, the branch has at most one child.
+    # TERMINATOR is 16. With that many of its 17 refs empty, the branch has at most one child.
     if removed and (refs := refs_in(encoded)).count(EMPTY_REF) >= TERMINATOR:
         return _collapse(refs, children, path[:depth], source)
     return try_pack(Branch(encoded, children)) if may_pack else Branch(encoded, children)
 
 
 def _collapse(refs: list[bytes], children: list[Subtree | None], prefix: bytes, source: NodeSource) -> Subtree | None:
-    """Replace a branch that has at most one child by that child."""
+    """Replace the branch at the path `prefix`, which has at most one child, by that child."""
     for slot, ref in enumerate(refs):
         if ref != EMPTY_REF:
             step = bytes((slot,))
@@ -289,7 +295,7 @@ def _update_leaf(leaf: Leaf, changes: list[Change], low: int, high: int, depth: 
             items.append((path, value))
     if unmerged is not None:
         items.append(unmerged)
-    if len(items) == 1 and items[0][0] == leaf_path and items[0][1] == leaf.value:
+    if items == [(leaf_path, leaf.value)]:
         return leaf
     return build(items, 0, len(items), depth) if items else None
 
@@ -301,7 +307,7 @@ def _update_extension(
     first, last = changes[low][0], changes[high - 1][0]
     # The changes are sorted, so all of them share at least the prefix that both the first and the last share.
     common = min(_common_nibbles(path, first, depth), _common_nibbles(path, last, depth))
-    if common == len(path):
+    if common == len(path):  # all changes lie below the extension's child
         child_depth = depth + common
         child = extension_child(extension, first[:child_depth], source)
         new = _update(child, changes, low, high, child_depth, source)
@@ -314,6 +320,7 @@ def _update_extension(
         return _update_extension(extension, effective, 0, len(effective), depth, source) if effective else extension
     # A new key diverges inside the path. Put a branch with one child there, and apply the changes to that branch.
     refs, children = new_branch()
+    # The branch consumes the nibble `path[common]`. Any nibbles after it remain as a shorter extension.
     if common + 1 < len(path):
         shorter = Extension(path[common + 1 :], extension.child, extension.child_ref)
         refs[path[common]], children[path[common]] = shorter.ref, try_pack(shorter)

@@ -61,6 +61,8 @@ class _Function(Expressions):
     an expression; `_element` returns the address of an array's element; `_resolve` looks up a name at compile
     time. Part `i` of a variable `x` is in the stack slot `%x.at<i>`. `_allocas` and `_lines` collect the function's
     stack allocations and body, and `_terminated` says that the current basic block has ended with a branch or return.
+    `_coerce` converts a scalar to a kind and returns its operand, and `_fail` raises KernelError. `results` has the
+    kinds of the function's results; it is None until the first `return` fixes them.
     """
 
     def text(self, name: str, linkage: str) -> str:
@@ -106,8 +108,8 @@ class _Function(Expressions):
             targets = target.elts if isinstance(target, ast.Tuple) else [target]
             if len(targets) != len(values):
                 self._fail(f"{len(values)} values for {len(targets)} variables")
-            for part, value in zip(targets, values, strict=True):
-                self._assign(part, value)
+            for destination, value in zip(targets, values, strict=True):
+                self._assign(destination, value)
 
     def _do_augassign(self, node: ast.AugAssign) -> None:
         if isinstance(node.target, ast.Subscript):

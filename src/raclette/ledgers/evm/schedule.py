@@ -150,6 +150,7 @@ _OPCODES = (
     (Fork.CANCUN, Op.MCOPY, 3, 0, 3),  # EIP-5656
     (Fork.SHANGHAI, Op.PUSH0, 0, 1, 2),  # EIP-3855
     *((Fork.FRONTIER, push, 0, 1, 3) for push in PUSHES),
+    # DUPn and SWAPn count as popping all items that they reach, and pushing them back.
     *((Fork.FRONTIER, dup, depth, depth + 1, 3) for depth, dup in enumerate(DUPS, 1)),
     *((Fork.FRONTIER, swap, depth + 1, depth + 1, 3) for depth, swap in enumerate(SWAPS, 1)),
     *((Fork.FRONTIER, log, 2 + topics, 0, 375 + 375 * topics) for topics, log in enumerate(LOGS)),

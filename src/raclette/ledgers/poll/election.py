@@ -1,4 +1,4 @@
-"""Definition and validation of an election: question, choices and phases.
+"""Definition and validation of an election of the ledger `poll`: question, choices and phases.
 
 Block heights delimit the phases, or, in a *timed* election, the chain's time: the greatest timestamp of a block and its
 ancestors. A ballot counts if its block is in the right phase. Load and proposers can advance the height at any rate,
@@ -61,7 +61,7 @@ class Election(NamedTuple):
         return REVEALING if position < self.reveals else CLOSED
 
     def started(self, time: int) -> "Election":
-        """Return this timed election as it is stored when a block at `time` opens it.
+        """Return this timed election as it is stored when a block at `time` creates it.
 
         Voting begins at once, so `opens` becomes 0. If the block is later than the requested `opens`, both ends move by
         that delay, so that no phase is shortened. They never move to an earlier time, since a block's timestamp can be
@@ -69,7 +69,7 @@ class Election(NamedTuple):
         pause. A `reveals` of 0 stays 0, and `NEVER` is the greatest possible end.
         """
         delay = max(0, time - self.opens)
-        closes, reveals = (end and min(end + delay, NEVER) for end in (self.closes, self.reveals))
+        closes, reveals = (min(end + delay, NEVER) if end else 0 for end in (self.closes, self.reveals))
         return self._replace(opens=0, closes=closes, reveals=reveals)
 
 
@@ -134,7 +134,7 @@ def check_printable(election: Election) -> None:
 
 
 def commitment(chain_id: int, election: bytes, voter: bytes, choice: int, salt: bytes) -> bytes:
-    """Return a vote's 32-byte commitment. The name is hashed separately; all other parts have fixed widths."""
+    """Return a vote's 32-byte commitment. The name `election` is hashed first; the other parts have fixed widths."""
     return keccak256(b"raclette/poll" + chain_id.to_bytes(8) + keccak256(election) + voter + choice.to_bytes(4) + salt)
 
 

@@ -1,9 +1,9 @@
 """The miner: threads that search a nonce until it is found, replaced or no longer wanted.
 
-A proof-of-work nonce *seals* a block header if the hash of the header's `prehash` and the nonce is at most the
-*target*. A *kernel* (`kernel.py`) searches one range of nonces, a *chunk*. Each thread takes chunks of a few
-milliseconds, and fetches the current task before each, so a new header replaces the search within one chunk. No lock is
-held while hashing, and the compiled kernels release the interpreter lock too.
+A proof-of-work nonce *seals* a block header if the hash of the header's `prehash` (its hash without nonce and
+`mix_hash`) and the nonce is at most the *target*. A *kernel* (`kernel.py`) searches one range of nonces, a *chunk*.
+Each thread takes chunks of a few milliseconds, and fetches the current task before each, so a new header replaces the
+search within one chunk. No lock is held while hashing, and the compiled kernels release the interpreter lock too.
 """
 
 import threading

@@ -103,7 +103,7 @@ class Entry:
 
     def encode(self) -> bytes:
         """Encode for storage, without `attempts`: back-off resets after a restart."""
-        # The destination is stored in three fields: if the flag `one` is set, it is `peer`; else any `count` peers.
+        # The destination is stored in three fields: the flag `one` selects the single `peer`, else any `count` peers.
         one = isinstance(self.destination, bytes)
         peer = self.destination if isinstance(self.destination, bytes) else b""
         count = 0 if isinstance(self.destination, bytes) else self.destination.peers
@@ -281,6 +281,7 @@ class Outbox:
         return tuple(self._random.sample(others, entry.needed))
 
     def _retry_delay(self, entry: Entry) -> int:
+        # The delay doubles with each attempt after the first; 30 only bounds the shift.
         delay = min(self.limits.retry_first << min(max(0, entry.attempts - 1), 30), self.limits.retry_max)
         return delay - self._random.below(delay // 4 + 1)
 
@@ -308,6 +309,7 @@ class Outbox:
         self._sequence += 1
         heappush(self._due, (due, self._sequence, entry.content_hash))
         if len(self._due) > 2 * len(self._entries) + 64:  # most items are obsolete
+            # Keep the (due time, tie-breaker, hash) items whose entry exists and still has that due time.
             self._due = [
                 item for item in self._due if (known := self._entries.get(item[2])) is not None and known.due == item[0]
             ]

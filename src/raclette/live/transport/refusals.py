@@ -48,7 +48,7 @@ class RefusalMemory:
         `dialled` is true for an outbound connection, and `address` is then the dialled address.
         """
         memory = self._dialled if dialled else self._inbound
-        reasons = memory[peer] = memory.pop(peer, {})
+        reasons = memory[peer] = memory.pop(peer, {})  # reinsert the peer as the most recent
         before, reasons[address] = reasons.get(address), reason
         if len(reasons) > _ADDRESSES_MAX:
             del reasons[next(iter(reasons))]
@@ -68,7 +68,7 @@ class RefusalMemory:
         failure at the first recorded address, and any other inbound reason.
         """
         inbound = self._inbound.get(peer, {}).get(None, "")
-        if inbound.partition(":")[0] in _TEMPLATES:
+        if inbound.partition(":")[0] in _TEMPLATES:  # a recorded reason may have the form "code: detail"
             return inbound
         return min(
             self._dialled.get(peer, {}).values(), key=lambda why: not why.startswith("refused-"), default=inbound
@@ -101,6 +101,7 @@ def from_our_side(reason: str, detail: str, ours: ChainIdentity) -> str:
         "wrong-genesis": ours.genesis_hash.hex()[:_HASH_DIGITS],
     }
     values = _difference(reason, detail)
+    # If the value given as "theirs" is our own, the sender has not swapped the sides.
     return swap_sides(reason, detail) if values is not None and values[0] == own[reason] else detail
 
 

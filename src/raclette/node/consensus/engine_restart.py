@@ -4,10 +4,10 @@ The engine is the consensus protocol's state machine: it takes an event and retu
 *records* on disk. `Node` performs the restart with the functions here.
 
 An engine that fails during an event is in an unknown state. But every engine can recover from its records after a
-crash, and no effect of the failed event has left it. So the node treats the error as a crash, and mutes its cause for a
-while (`engine_blame`). The message's block is not relayed, and a stored block that raised an error is not replayed.
-Store errors, broken invariants and errors of local events end the node, since a restart would not help, unless the
-engine was working on a peer's buffered message.
+crash, and no effect of the failed event has been carried out. So the node treats the error as a crash, and ignores the
+suspected peer for a while (`engine_blame`). The message's block is not relayed, and a stored block that raised an error
+is not replayed. Store errors and broken invariants end the node, since a restart would not help. So does an error in a
+local event, such as a timer, unless the engine was working on a peer's buffered message.
 """
 
 from collections.abc import Callable

@@ -4,11 +4,16 @@ Start at `RULES`, at the end. A rule's function gets the present `facts` and the
 description of the problem, or None. A `_help_*` function returns specific advice, or None for the rule's default.
 `past.stands` means that the problem is already being reported, so a looser threshold applies. `past.then` are the facts
 of LOOKBACK ago if `past.is_long`, else the oldest. `past.was_level` means that the node has been in sync at some
-time since its start.
+time since its start, and `past.first` are the facts of the first evaluation. Times are in ns.
 
 - A *seat* is a unit of voting weight. A *silent* validator is connected, but reports that it does not sign.
-- A *term* is the period of one validator set, and its *border* is its last block, which proves the next set. In a
-  *reset*, the operators impose the next set by a file, without a vote.
+- `facts.voters` are the validators' ids, and `linked` and `unlinked` those with and without a connection to this node.
+  `peers` counts all connected peers. `height` is our head's height, and `highest` the greatest that peers credibly
+  claim. `heard` says that some peer has reported its height.
+- This node `has_seat` if it is a validator, `has_vote` if it is an active one, and `wants_vote` if its configuration
+  expects it to vote.
+- A *term* is the period of one validator set; `facts.term` is None under a protocol without terms. In a *reset*, the
+  operators impose the next set by a file, without a vote.
 - A *renewal* is the validators' decision that lets a node sign again after it has lost its stored votes. Such a node
   shows a code for it, `facts.code`.
 - A *twin* is another process with this node's key. The *tracker* is the server that lists peers' addresses.
@@ -99,8 +104,9 @@ def _twin(facts: Facts, past: FactHistory) -> str | None:
 def _are_credible(facts: Facts, peers: frozenset[bytes]) -> bool:
     """Return whether to believe what these `peers` report. There must be at least two.
 
-    They need more seats than may be Byzantine, or more than the other linked validators have. Peers without a seat add
-    no weight, since keys cost nothing to create. On a chain without seats they must be most of the peers.
+    Their seats must exceed either the most that may be Byzantine (under a third), or those of the other linked
+    validators. Peers without a seat add no weight, since keys cost nothing to create. On a chain without seats, `peers`
+    must be a majority of this node's peers.
     """
     total = sum(facts.seats.values())
     seats, others = (sum(facts.seats.get(peer, 0) for peer in group) for group in (peers, facts.linked - peers))
@@ -168,6 +174,7 @@ def _is_alone(facts: Facts) -> bool:
 def _incompatibility(facts: Facts, reasons: tuple[str, ...]) -> str | None:
     """Return the text of a failed connection if the node is isolated for one of these reasons; else None."""
     matches = [refusal for refusal in facts.refusals if any(reason in refusal for reason in reasons)]
+    # `refusals` are texts of the form "reason: detail", the most frequent first. Show the detail if there is one.
     return (matches[0].partition(": ")[2] or matches[0]) if matches and _is_alone(facts) else None
 
 
@@ -186,6 +193,7 @@ def _cut_off(facts: Facts, past: FactHistory) -> str | None:
     """
     if not facts.voters or facts.has_seat or facts.linked or past.overdue < RESTART_GRACE:
         return None
+    # Stay silent if another rule explains the missing block.
     if any(names_cause(facts, past) for names_cause in (_too_far_behind, _upgrade_needed, _unproven)):
         return None
     return f"this node has no link to a validator, and block {facts.height + 1:,} is {past.overdue // SECOND} s late"
@@ -195,7 +203,7 @@ def _isolated(facts: Facts, past: FactHistory) -> str | None:
     if not _is_alone(facts):
         return _cut_off(facts, past)
     if _incompatibility(facts, _OTHER_CHAIN + _OTHER_VERSION):
-        return None
+        return None  # `_wrong_genesis` or `_other_version` reports it
     return f"this node has {_no_link(facts)}"
 
 
@@ -247,12 +255,13 @@ def _help_renew(facts: Facts) -> str | None:
             "count. Check that the validators are in that term too, and that no other machine uses this key. Then stop "
             "this node, run `raclette db sign-again data`, and start it."
         )
-    if facts.can_renew:
+    if facts.can_renew:  # the other validators that still sign are a quorum
         return (
             f"To let it vote again, have a quorum of validators run `raclette validators renew {facts.code} --config "
             "node.toml`. If too few still have their databases, see `raclette docs "
             "backup-and-upgrade#restore-all-nodes`."
         )
+    # The default advice fits if the protocol has no resets, this is the only validator, or a reset is under way.
     if facts.term is None or len(facts.voters) == 1 or facts.reset is not None:
         return None
     return (
@@ -268,7 +277,7 @@ def _no_stake(facts: Facts, past: FactHistory) -> str | None:
 
 def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
     if facts.lacks_stake:
-        return None
+        return None  # `_no_stake` reports it
     # `reach` counts the seats of the signing validators that this node can reach. An isolated node cannot know the
     # state of the others, so it does not begin to report this.
     if facts.reach < facts.quorum and (past.stands or not _is_alone(facts)):
@@ -280,7 +289,8 @@ def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
 
 def _stalled(facts: Facts, past: FactHistory) -> str | None:
     """Report an overdue block, unless a problem of this node explains why it has not arrived here."""
-    # A `patience` of None means that a block may take any time.
+    # `past.overdue` is the time for which a block has been due without progress. `patience` is the extra time that this
+    # protocol may need, or None if a block may take any time.
     if facts.patience is None or past.overdue < STALL_TIMEOUT + facts.patience:
         return None
     if facts.stopped or facts.is_replaced or _is_alone(facts) or _blocks_behind(facts) >= BEHIND_BLOCKS:
@@ -289,7 +299,7 @@ def _stalled(facts: Facts, past: FactHistory) -> str | None:
     if facts.is_mined:
         return f"block {facts.height + 1:,} is due, and the miners have added none for {seconds:,} s"
     why = ": too few blocks are mined to elect the next committee" if facts.mines_slowly else ""
-    if facts.waits:
+    if facts.waits:  # a transaction waits that the next block could contain
         return f"transactions wait, and no block has become final for {seconds:,} s{why}"
     return f"an empty block is due, and no block has become final for {seconds:,} s{why}"
 
@@ -346,8 +356,10 @@ def _help_stall(facts: Facts) -> str | None:
         return (
             "Start the miners that are down, or give them more CPU time. If the protocol has voters, start those too."
         )
+    # A linked validator does not sign, or all are linked and this node itself does not sign.
     if facts.silent or (facts.has_seat and not facts.signs and not facts.unlinked):
         return "Start the validators that are down. On those that do not sign, follow the advice of `raclette status`."
+    # All validators are linked, a quorum signs, and slow mining is not the cause.
     if facts.has_vote and facts.reach >= facts.quorum and not (facts.unlinked or facts.mines_slowly):
         if any(peer in facts.voters for peer in facts.busy_links):
             return f"All validators are linked, but links to them are overloaded. {_WAIT_FOR_LINKS}"
@@ -435,6 +447,7 @@ def _joining(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _new_key(facts: Facts, past: FactHistory) -> str | None:
+    # `former_id` is the id of the node that used this data folder before, or empty.
     if not facts.former_id or facts.has_vote:
         return None
     message = f"this folder belonged to node {facts.former_id.hex()[:ID_DIGITS]} and now has a different key"
@@ -459,7 +472,9 @@ def _not_voting(facts: Facts, past: FactHistory) -> str | None:
         return (
             f"this node is set to vote (active = true), but its key is not among the {len(facts.voters)} that may vote"
         )
-    # Where committees are drawn by lot, a working validator may cast no vote for many blocks.
+    # Where committees are drawn by lot (`draws`), a working validator may cast no vote for many blocks. `past.voted`
+    # are the facts when this node last voted, was behind or began a term. `past.unvoted` counts the later evaluations
+    # that saw new final blocks.
     if facts.draws or past.unvoted < MISSED_VOTES:
         return None
     if facts.stands_aside and facts.now - past.voted.now < STANDBY_GRACE:
@@ -484,7 +499,7 @@ def _help_enroll(facts: Facts) -> str | None:
 
 
 def _slow(facts: Facts, past: FactHistory) -> str | None:
-    stalled = facts.stood_still - past.then.stood_still
+    stalled = facts.stood_still - past.then.stood_still  # `stood_still` totals the event loop's stalls
     if stalled < (SLOW_LOOP_TIME // 3 if past.stands else SLOW_LOOP_TIME):
         return None
     return f"this node was unresponsive for {min(stalled, LOOKBACK) // SECOND} of the last {LOOKBACK // SECOND} s"
@@ -522,6 +537,7 @@ def _silent_validator(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _no_tracker(facts: Facts, past: FactHistory) -> str | None:
+    # `facts.tracker` is the reason for the failure ("" if unknown), or None if nothing is wrong.
     return (
         None
         if facts.tracker is None

@@ -138,15 +138,16 @@ class _Record:
 
 
 class Scores:
-    """Scores of all peers, linked or not. Write `take_batch()` to the store now and then (after each turn is fine)."""
+    """Scores of all peers, linked or not. The caller must regularly write `take_batch()` to the store."""
 
     def __init__(self, reader: Reader, limits: ScoreLimits | None = None) -> None:
         """Load the stored scores. Raises StoreDamaged."""
         self.limits = limits or ScoreLimits()
-        self._records: OrderedDict[bytes, _Record] = OrderedDict()
-        self._counts: dict[str, int] = {}
+        self._records: OrderedDict[bytes, _Record] = OrderedDict()  # by peer, the longest without a fault first
+        self._counts: dict[str, int] = {}  # reason -> number of faults
         self._batch = Batch()
         loaded = self._load(reader, KEY_PREFIX)
+        # Migrate the rows of older releases.
         for entry in self._load(reader, FORMER_PREFIX):
             _, peer, record = entry
             self._batch.delete(Table.PEERS, FORMER_PREFIX + peer)
@@ -189,7 +190,7 @@ class Scores:
         if -record.points <= self.limits.ban_at and record.banned_until <= now:
             ban = self.limits.ban_first
             if reason not in SUSPICIONS:
-                ban = min(ban << min(record.bans, 20), self.limits.ban_max)
+                ban = min(ban << min(record.bans, 20), self.limits.ban_max)  # 20 only bounds the shift
                 record.bans += 1
             record.banned_until = now + ban
             record.points = 0

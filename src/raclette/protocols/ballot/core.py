@@ -84,8 +84,9 @@ class Core(EngineCore):
     def is_abandoned(self, header: Header) -> bool:
         """Return whether `header` is an old side block whose state should not be read (BAL-57).
 
-        That holds if it is more than `WINDOW` below the head, and either is not elected or is older than the states
-        that the node keeps. The chain would rebuild its state by reverting every block since its fork.
+        That holds if it is more than `WINDOW` blocks (the depth of the engine's tree) below the head, and either is not
+        elected or is older than the states that the node keeps. The chain would rebuild its state by reverting every
+        block since its fork.
         """
         canonical = self.chain.canonical(header.number) if header.number + WINDOW < self.chain.head.number else None
         if canonical is None or canonical.hash == header.hash:
@@ -100,6 +101,7 @@ class Core(EngineCore):
             if self.is_abandoned(header):
                 return None
             try:
+                # `members` reads the registered nodes and their stakes from the state after the block.
                 register = register_of(self.chain.members(header.hash), by_stake=self.by_stake)
             except Misuse:  # The chain no longer has this block's state.
                 return None

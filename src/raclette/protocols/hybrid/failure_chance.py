@@ -1,12 +1,14 @@
-"""Failure chance of a hybrid chain: one term for each assumption of the safety argument in spec/hybrid.md.
+"""Failure chance of a hybrid chain: one bound for each assumption of the safety argument in spec/hybrid.md.
 
-The proof-of-work *snail chain* gives the *seats* (votes) of each committee to recent miners, by their blocks or
-*fruits* (easier proofs of work). Committees order the *log*, each for one *day*. A day that does not hand over is *cut*
-(its members stop signing), and `patience` snail blocks later *closed* at the last log block whose *proof* (the members'
-signatures) the snail chain has *recorded*. HYB-n and NAK-n are rules of spec/hybrid.md and spec/nakamoto.md.
+The protocol has two chains. The proof-of-work *snail chain* elects committees: it gives their *seats* (votes) to recent
+miners, by their blocks or *fruits* (easier proofs of work). The committees order the *log*, the chain of transactions.
+Snail blocks *record* the *proofs* of final log blocks, which are the members' signatures.
 
-`share` is the attacker's fraction of the hash power. Each term is for the best strategy known; none is proved to be the
-best possible.
+A *day* is the period of one committee. If a committee fails to hand over to the next, its day is *cut*: the members
+stop signing. After `patience` more snail blocks the day is *closed*, and ends at its last recorded log block.
+
+`share` is the attacker's fraction of the hash power. Each bound is for the best strategy known; none is proved to be
+the best possible. HYB-n and NAK-n are rules of spec/hybrid.md and spec/nakamoto.md.
 """
 
 from fractions import Fraction
@@ -22,7 +24,8 @@ DELAY_S = 0.1
 # A miner may back-date a block to just after the median of the last eleven timestamps (NAK-16). That is about this many
 # block intervals before the block was found.
 BACK_DATED_INTERVALS = 6
-# HYB-44: factor by which an attacker raises its share of the seats if easy and hard fruits have the same chance.
+# HYB-44: factor by which an attacker raises its share of the seats if easy and hard fruits have the same chance of
+# winning a seat (`fruit_lots` is "equal").
 EQUAL_LOTS_GAIN = 1.12
 # HYB-26: a proof that Byzantine members do not announce is published within so many `timeout_ms`.
 SILENT_TIMEOUTS = 2
@@ -41,6 +44,7 @@ class FailureChances(NamedTuple):
 
 def of_new_genesis(**chosen: Any) -> Parameters:
     """Return the parameters of a new genesis with the `chosen` values; its validators are a placeholder."""
+    # `written_out` adds the values that a new genesis gets by default.
     return Parameters(**Parameters.written_out({"validators": ["0x" + "01" * 32], **chosen}))
 
 
@@ -53,10 +57,10 @@ def per_year(parameters: Parameters, share: float, delay_s: float = DELAY_S) -> 
     gain = EQUAL_LOTS_GAIN if parameters.fruits and parameters.fruit_lots == "equal" else 1
     # `captured` is the chance that this share wins a third of the seats in one election.
     seats = float(parameters.captured(Fraction(min(1, gain * share)).limit_denominator(10_000)))
-    stability, record = (
-        _reorg_chance(parameters, share, unheard_s=0),
-        _unrecorded_chance(parameters, share, unheard_s=2 * delay_s),
-    )
+    stability = _reorg_chance(parameters, share, unheard_s=0)
+    # Even without a partition, allow two network delays for a proof to reach the honest miners.
+    record = _unrecorded_chance(parameters, share, unheard_s=2 * delay_s)
+    # Union bounds: each chance is for one election or one block.
     return FailureChances(min(1, elections * seats), min(1, blocks * stability), min(1, elections * record))
 
 
@@ -77,7 +81,7 @@ def per_partition(parameters: Parameters, share: float, lasting_s: float, delay_
 def pause(parameters: Parameters, share: float) -> float:
     """Return the fraction of time in which the log pauses if the attacker withholds or back-dates its blocks.
 
-    It pauses while the last 3 * `patience` intervals have fewer than `patience` snail blocks (HYB-18).
+    It pauses while the last 3 * `patience` block intervals have fewer than `patience` snail blocks (HYB-18).
     """
     patience = parameters.patience
     # `poisson(mean, n)` gives the chances of 0 to n - 1 blocks. A back-dated block shortens the window.
@@ -94,19 +98,23 @@ def _effective_share(parameters: Parameters, share: float, delay_s: float) -> fl
 
 
 def _doublings(parameters: Parameters, seconds: float) -> float:
-    """Return how often the difficulty doubles on a branch whose timestamps lag by `seconds`."""
+    """Return how often the difficulty doubles on a branch whose timestamps lag by `seconds`, within ±64.
+
+    Lagging timestamps make the blocks seem fast, so the difficulty rises. Negative `seconds` give halvings.
+    """
     return 0 if parameters.difficulty_rule == "fixed" else max(-64, min(64, seconds / parameters.half_life_s))
 
 
 def _reorg_chance(parameters: Parameters, share: float, unheard_s: float) -> float:
     """Return the chance of replacing a given stable block; back-dating lets the attacker need fewer, harder blocks.
 
-    `unheard_s` is the time in which honest blocks do not help, as in a partition.
+    For `unheard_s` seconds, as in a partition, honest blocks count for the attacker's branch too.
     """
     interval = parameters.block_interval_s
 
     def work(number: int) -> float:
         """Return the work of the attacker's block `number` (from 0), relative to an honest block."""
+        # The attacker holds its timestamps back, so their lag grows by one interval per block.
         return 2 ** _doublings(parameters, max(number, BACK_DATED_INTERVALS) * interval)
 
     # The chance that a secretly mined branch outweighs at least `replaced` honest blocks.
@@ -120,7 +128,8 @@ def _unrecorded_chance(parameters: Parameters, share: float, unheard_s: float) -
     them cheap. Branches that fork deeper than `stable_depth` are counted by `_reorg_chance`.
     """
     interval = parameters.block_interval_s
-    # The least work of an attacker's block, relative to an honest one.
+    # The least work of an attacker's block, relative to an honest one. Its timestamp is then ahead by the depth of the
+    # fork, plus the `future_limit_s` that nodes tolerate.
     cheapest = 2 ** _doublings(parameters, -parameters.stable_depth * interval - parameters.future_limit_s)
     unheard_s += SILENT_TIMEOUTS * parameters.timeout_ms / 1_000
     # The attacker's branch must win with at least `own` blocks: all those from the cut to the closing.

@@ -52,8 +52,8 @@ class Codec(Immutable):
         self._record_forms = Forms(committee, self.digest, RECORD_ITEMS_MAX)
         self._name = name
         # Message class -> kind byte, and kind byte -> reader.
-        self._kind_bytes = {kind: number for number, kind in enumerate(messages, 1)}
-        self._readers = {number: self._make_reader(kind) for kind, number in self._kind_bytes.items()}
+        self._kind_bytes = {cls: number for number, cls in enumerate(messages, 1)}
+        self._readers = {number: self._make_reader(cls) for cls, number in self._kind_bytes.items()}
 
     # --- words ----------------------------------------------------------------------------------------------------
 
@@ -83,6 +83,7 @@ class Codec(Immutable):
 
     def decode(self, payload: bytes) -> Message:
         """Decode a message. Raises DecodeError."""
+        # `read` undoes `frame`: it picks the reader by the kind byte, checks the size, and decodes the RLP.
         return read(self._name, self._readers, payload)
 
     def encode_record(self, note: Note) -> bytes:
@@ -91,18 +92,18 @@ class Codec(Immutable):
 
     def decode_record(self, record: bytes) -> Message:
         """Invert `encode_record`. Raises DecodeError."""
-        kinds = {
+        readers = {
             number: (form.size_max, partial(_decode_note, form))
-            for kind, number in self._kind_bytes.items()
-            if issubclass(kind, Note) and (form := self._record_forms.fields(kind))
+            for cls, number in self._kind_bytes.items()
+            if issubclass(cls, Note) and (form := self._record_forms.fields(cls))
         }
-        return read(self._name, kinds, record)
+        return read(self._name, readers, record)
 
     def fits(self, message: Message) -> bool:
         """Return whether peers would accept this message, i.e. no tuple exceeds its limit."""
         try:
             self.encode(message)
-        except Misuse:
+        except Misuse:  # the encoder of a tuple checks its length
             return False
         return True
 
@@ -116,17 +117,17 @@ class Codec(Immutable):
         """Return the signatures to verify for `header` to be final. Raises InvalidCertificate."""
         return self.finality.claims(header, certificate)
 
-    def _make_reader(self, kind: type[Any]) -> Reader:
+    def _make_reader(self, message_class: type[Any]) -> Reader:
         """Return the size limit and the decoder of a message class."""
-        if issubclass(kind, Decided):
-            return HEADER_BYTES_MAX + self.finality.size_max, partial(self._decode_decided, kind)
-        form = self.forms.fields(kind)
-        if issubclass(kind, Word):
-            return form.size_max + AUTHOR_BYTES, self.forms.signed(kind).read
+        if issubclass(message_class, Decided):
+            return HEADER_BYTES_MAX + self.finality.size_max, partial(self._decode_decided, message_class)
+        form = self.forms.fields(message_class)
+        if issubclass(message_class, Word):
+            return form.size_max + AUTHOR_BYTES, self.forms.signed(message_class).read
         return form.size_max, partial(_decode_note, form)
 
-    def _decode_decided(self, kind: type[Any], items: list[Item]) -> Message:
-        decided: Message = kind(*read_decided(items, self.finality_claims))
+    def _decode_decided(self, message_class: type[Any], items: list[Item]) -> Message:
+        decided: Message = message_class(*read_decided(items, self.finality_claims))
         return decided
 
 

@@ -27,13 +27,16 @@ ARRIVALS_MAX = 8 * RACE_MAX
 
 
 class RuleTree(BlockTree):
-    """A block tree in which a rule compares each new block's branch with the head's. `now` is the event's time (ns)."""
+    """A block tree in which a rule compares each new block's branch with the head's.
+
+    From the base class: `head` is the head's hash, `_head` its entry, and `_lookup` finds a stored header by hash.
+    """
 
     def __init__(self, rule: Rule, setup: EngineSetup, lowest: Callable[[], int]) -> None:
         chain = setup.chain
         # `lowest()` is the final block's height. The base class's own choice is replaced by `_best_after`.
         super().__init__(chain.head, ghost=False, weight=_work, lookup=chain.header, lowest=lowest)
-        self.now = 0
+        self.now = 0  # the current event's time (ns), which the engine sets
         self._rule = rule
         self._chain = chain
         self._signer = setup.signer
@@ -45,17 +48,19 @@ class RuleTree(BlockTree):
         self._tied_tips: set[bytes] = set()
 
     def add(self, header: Header) -> bool:
+        """Add a checked block and record its arrival. Return whether the head has moved."""
         if header.hash not in self:
             self._record_arrival(sealed_form(header))
         return super().add(header)
 
     def block(self, header: Header) -> ChainBlock:
-        """Return a stored block with this node's arrivals."""
+        """Return a stored block as a rule sees it, with this node's arrivals."""
         return block_of(header, self._lookup, self._arrivals)
 
     def received(self, lowest: int, highest: int) -> list[Header]:
         """Return the sealed forms received at these heights: the lowest first, then by arrival."""
-        return [sealed for height in range(lowest, highest + 1) for sealed in self._heights.get(height, (0, []))[1]]
+        recorded = (self._heights[height] for height in range(lowest, highest + 1) if height in self._heights)
+        return [sealed for _, sealed_forms in recorded for sealed in sealed_forms]
 
     def would_win(self, tip: Header) -> bool:
         """Return whether this node would certainly adopt `tip` if its branch arrived now.
@@ -67,9 +72,8 @@ class RuleTree(BlockTree):
         while ancestor is not None and ancestor.hash not in self and len(withheld) <= RACE_MAX:
             withheld.append(ancestor)
             ancestor = self._lookup(ancestor.parent_hash)
-        arrivals = ChainMap(
-            self._arrivals, {sealed_form(header).hash: self._arrival_now(header) for header in withheld}
-        )
+        as_if_received = {sealed_form(header).hash: self._arrival_now(header) for header in withheld}
+        arrivals = ChainMap(self._arrivals, as_if_received)
         branches = self._branches(self.head, tip.hash, arrivals)
         if branches is None:
             # The rule cannot compare these branches, so estimate by height.
@@ -85,9 +89,11 @@ class RuleTree(BlockTree):
             return Arrival(clock_ms, head_height, delay_ms=now_ms - first_ms)
         # No arrival is recorded at this height. If the chain has a block there, it counts as received at its timestamp.
         first = self._chain.canonical(header.number) if header.number <= head_height else None  # MIN-3
-        return Arrival(clock_ms, head_height, 0 if first is None else max(clock_ms - 1_000 * first.timestamp, 0))
+        delay_ms = 0 if first is None else max(clock_ms - 1_000 * first.timestamp, 0)
+        return Arrival(clock_ms, head_height, delay_ms)
 
     def _record_arrival(self, sealed: Header) -> None:
+        """Record a block's first arrival, and forget the oldest records beyond ARRIVALS_MAX."""
         if sealed.hash in self._arrivals:
             return
         arrival = self._arrivals[sealed.hash] = self._arrival_now(sealed)
@@ -102,14 +108,15 @@ class RuleTree(BlockTree):
     def _best_after(self, entry: Entry) -> Entry:
         """Return the head after `entry` was attached (MIN-11 to MIN-13)."""
         head = self._head
-        # `branches` is (the head's blocks, the new entry's blocks) above their fork, each oldest first.
-        # `lead` is positive to keep the head, and negative to switch. A block that extends the head always wins. If the
-        # branches are too long or evicted, work decides instead of the rule.
+        # A block that extends the head abandons none of our blocks, and wins without a comparison.
+        # `lead` is positive to keep the head, negative to switch, and 0 in a tie.
         branches = ([], []) if entry.parent is head else self._branches(head.hash, entry.hash, self._arrivals)
         if branches is None:
+            # The rule cannot compare these branches, so work decides.
             lead: Number = 1 if head.total >= entry.total else -1
         else:
-            lead = decisions.compare(self._rule, *branches) if branches[0] else -1
+            ours, _ = branches
+            lead = decisions.compare(self._rule, *branches) if ours else -1
         if lead < 0:
             self._tied_tips.clear()
             return entry
@@ -117,9 +124,10 @@ class RuleTree(BlockTree):
             return head
         # A tie. The rule needs the number of tied branches: those in `_tied_tips`, plus the two compared here.
         # If the new block's parent is in `_tied_tips`, remove it, so that the branch is not counted twice.
-        self._tied_tips.discard(branches[1][-1].header.parent_hash)
-        chance = decisions.tie(self._rule, *branches, len(self._tied_tips) + 2)
-        # random / 2**64 < chance, in integers.
+        ours, theirs = branches
+        self._tied_tips.discard(theirs[-1].header.parent_hash)
+        chance = decisions.tie(self._rule, ours, theirs, len(self._tied_tips) + 2)
+        # Switch with that probability. This is `random / 2**64 < chance`, in integers.
         switches = self._tie_break_bits(head, entry) * chance.denominator < chance.numerator << 64
         self._tied_tips.add((head if switches else entry).hash)
         return entry if switches else head
@@ -131,7 +139,10 @@ class RuleTree(BlockTree):
     def _branches(
         self, ours: bytes, theirs: bytes, arrivals: Mapping[bytes, Arrival]
     ) -> tuple[list[ChainBlock], list[ChainBlock]] | None:
-        """Return both branches above their fork; None if one is longer than RACE_MAX or the chain has evicted it."""
+        """Return the blocks above the fork of the tips `ours` and `theirs`: one list for each, oldest first.
+
+        Returns None if a branch is longer than RACE_MAX, or the chain has evicted one of its blocks.
+        """
         branches: tuple[list[ChainBlock], list[ChainBlock]] = ([], [])
         tips = [self._lookup(ours), self._lookup(theirs)]
         while True:

@@ -45,15 +45,15 @@ from raclette.protocols.parameters import parse_parameters
 
 # Timer that fires when a buffered early block can be validated again.
 RECHECK = "nakamoto/recheck"
-# Hashes of blocks found invalid, so that a second copy is not executed again.
+# The most hashes of invalid blocks that are remembered, so that a second copy is not executed again.
 INVALID_MAX = 1_024
 # Delay before mining on a new head. It gives the chain time to adopt the head, and avoids building a candidate for each
 # block of a burst that sync delivers.
 SETTLE_NS = 2 * MILLISECOND
 _MINE_AFTER_DELAY = SetTimer(MINE, SETTLE_NS)
-# Deepest fork whose blocks are accepted without first summing the work in the branch's headers. With the difficulty
-# rule `asert`, mining on old blocks is cheaper. With the defaults, a block at this depth costs a quarter as much as one
-# on the head.
+# Deepest fork whose blocks are accepted without first summing the work in the branch's headers. It is limited because
+# the difficulty rule `asert` makes mining on old blocks cheaper: with the defaults, a block at this depth costs a
+# quarter as much as one on the head.
 LIGHT_FORK_MAX = 64
 # Blocks over which the network's hash rate is estimated.
 HASH_RATE_BLOCKS = 60
@@ -62,7 +62,7 @@ HASH_RATE_BLOCKS = 60
 def hash_rate(head: Header, lookup: Lookup) -> int:
     """Estimate hashes per second from the last blocks' work and timestamps; 0 with too few blocks."""
     work, oldest = 0, head
-    while oldest.number > 1 and head.number - oldest.number < HASH_RATE_BLOCKS:
+    while oldest.number > 1 and head.number - oldest.number < HASH_RATE_BLOCKS:  # the span excludes genesis
         parent = lookup(oldest.parent_hash)
         if parent is None:
             break
@@ -99,14 +99,15 @@ class Nakamoto:
         )
         self._orphans = WaitingRoom(ORPHANS_MAX)
         self._early = WaitingRoom(EARLY_MAX)
-        # Conditions for finality: a block has been on the branch long enough, and the branch gains work fast enough.
+        # Conditions for finality: `_settling` tells whether a block has been on the head's branch long enough, and
+        # `_pace` whether the branch gains work fast enough. `_pace` is None if blocks never become final.
         self._settling = Settling(parameters)
         self._pace = Pace(parameters, setup.chain) if parameters.finality_depth else None
-        self._invalid: dict[bytes, None] = {}
+        self._invalid: dict[bytes, None] = {}  # an ordered set of block hashes, oldest first
         self._reorganisations = self._deepest_reorganisation = 0
         # True if the chain has evicted the best block; an ancestor is the head until it arrives again.
         self._head_is_evicted = False
-        self._mining = Mining(setup, parameters, self._rule) if setup.active else None
+        self._mining = Mining(setup, parameters, self._rule) if setup.active else None  # None: this node does not mine
 
     def _lowest(self) -> int:
         """Return the final block's height, below which the tree accepts no fork."""
@@ -140,7 +141,7 @@ class Nakamoto:
             self._sealed(event.now, event.header, effects)
         elif isinstance(event, Started):
             # The time that the stored blocks have spent on the branch counts from this start.
-            self._settling.adopted(event.now, self._last_head_height, self._last_head_height)
+            self._settling.adopted(event.now, self._last_head_height, fork_height=self._last_head_height)
             effects += self._mine(event.now)
         elif self._mining:  # `Pending`: the mempool has transactions.
             effects += self._mining.on_pending(event.now)
@@ -167,7 +168,7 @@ class Nakamoto:
         # `rival` is the tip of another branch with as much work as the head's, or None.
         old_head, old_rival = tree.head, tree.rival
         queue = [(received, peer)]
-        for block, sender in queue:
+        for block, sender in queue:  # the queue grows as orphans become connected
             header = block.header
             # The wall clock, but for a `kept` block no less than its own timestamp.
             validation_time = judged_at(header, time_of_day(self._chain, now), before=kept)
@@ -186,7 +187,10 @@ class Nakamoto:
         return block_hash in self._tree and self._chain.header(block_hash) is not None
 
     def _validate(self, now: int, peer: bytes | None, block: Block, effects: list[Effect]) -> bool:
-        """Check and execute a block; return whether the chain accepted it. Buffers orphans and early blocks."""
+        """Check and execute a block; return whether the chain accepted it. Buffers orphans and early blocks.
+
+        Here, in `_buffer_early` and in `_recheck_timer`, `now` is the wall clock, not the event's time.
+        """
         header = block.header
         if header.number <= self._final_height:
             return False  # It cannot change this node's chain. The peer may be honest, so it is not accused.
@@ -200,7 +204,7 @@ class Nakamoto:
             if parent is None:
                 raise UnknownParent("unknown-parent", header.parent_hash.hex())
             self._rules.check(header, parent, self._chain.header, now)
-            self._chain.check(block)
+            self._chain.check(block)  # executes the block, and keeps it if it is valid
         except UnknownParent:
             self._buffer_orphan(peer, block, effects)
             return False
@@ -252,13 +256,15 @@ class Nakamoto:
             effects += self._recheck_timer(now)
 
     def _recheck_timer(self, now: int) -> list[Effect]:
-        earliest = self._early.earliest()
+        """Return a timer for the moment when the first early block becomes valid."""
+        earliest = self._early.earliest()  # the lowest timestamp, in seconds
         if earliest is None:
             return []
         valid_at = (earliest - self._parameters.future_limit_s) * SECOND
         return [SetTimer(RECHECK, max(valid_at - now, 0))]
 
     def _recheck(self, now: int, effects: list[Effect]) -> None:
+        """Process the early blocks that have become valid. `now` is the event's time."""
         clock = time_of_day(self._chain, now)
         for waiting in self._early.take_until(clock // SECOND + self._parameters.future_limit_s):
             self._receive(now, waiting.peer, waiting.block, effects)
@@ -272,11 +278,12 @@ class Nakamoto:
         If the chain has evicted that block, its nearest ancestor that the chain still has is adopted.
         """
         head, evicted = self._tree.head, 0
+        # `ancestor(n)` is the hash of the block n below the tree's head, or None if the tree does not reach that far.
         while self._chain.header(head) is None and (ancestor := self._tree.ancestor(evicted + 1)) is not None:
             head, evicted = ancestor, evicted + 1
         self._head_is_evicted = evicted > 0
         effects.append(_shared_adopt_effect(head))
-        depth = self._tree.fork_depth(old_head)
+        depth = self._tree.fork_depth(old_head)  # the number of blocks that the switch abandons
         if depth:
             self._reorganisations += 1
             self._deepest_reorganisation = max(self._deepest_reorganisation, depth)
@@ -329,12 +336,12 @@ class Nakamoto:
     def _sealed(self, now: int, header: Header, effects: list[Effect]) -> None:
         """Process an own sealed block like any other, and publish it."""
         block = self._mining.found(header) if self._mining else None
-        if block is None:
+        if block is None:  # the header matches no current candidate
             return
         self._receive(now, None, block, effects)
         if block.hash in self._tree:
             effects.append(Publish(BlockAnnouncement(block.header, block)))  # NAK-27
-        else:
+        else:  # the block was not accepted, so start on a new candidate
             effects += self._mine(now)
 
     # The rest of the engine interface, which `engine.contract` documents.
@@ -346,9 +353,11 @@ class Nakamoto:
         `sim.fast.shared`.
         """
         mining = self._mining
+        # `mining.waits` means that the miner is waiting for a timer before it starts.
         if self._parameters.finality_depth or self._early or self._invalid or (mining and mining.waits):
             return None
-        # In a tie, each miner's delay depends on its tag, a prefix of its node id (NAK-53).
+        # A rival tip matters only to miners that pause when idle. They mine to break the tie, each after a delay that
+        # depends on its `tag`, a prefix of its node id (NAK-53).
         rival = None if self._parameters.mine_empty else (self._tree.rival, mining and self._tree.rival and mining.tag)
         return self._parameters, mining is not None, tuple(self._orphans), rival, self._tree.likeness()
 

@@ -7,10 +7,17 @@ follow from that. spec/pbft.md lists them and numbers the rules.
 
 Each event is handled in three steps: record the input, take all steps that the state allows, update the timers.
 
-A view's *base* is the block that its first new proposal extends, and the *tip* is the last block accepted in the view.
-`core.me` is this replica's number, or None for an observer. PBFT may run inside an *enclosing engine* (`core.frame`),
-such as the one that changes validators. That engine can request blocks and *mark* them, which means setting `mix_hash`
-and nonce in their headers. TERM-n are rules of spec/terms.md.
+The engine's parts share their state in `core`:
+
+- `me` is this replica's number, or None for an observer. `active` is False during a view change.
+- `final` is the last final header, and `low` and `high` are the paper's watermarks.
+- A view's *base* is the block that its first new proposal extends, and `tip` is the last block accepted in the view.
+- `slots` (the message log) and `voted` (the blocks that we voted for in this view) are keyed by height.
+- `wanted` has the blocks that we have requested from peers.
+- `frame` stands for an *enclosing engine* in which PBFT may run, such as the one that changes validators. That engine
+  can demand a block (`frame.wanted`) and *mark* it, which means setting `mix_hash` and nonce in its header.
+
+TERM-n are rules of spec/terms.md.
 """
 
 from collections.abc import Iterable
@@ -78,6 +85,7 @@ class PbftEngine(DecidingEngine):
         self._has_pending = False
         # Whether the batch timer fired in the current event.
         self._batch_due = False
+        # Handlers take (peer, message). `IgnorePeer` adapts a method that takes only the message.
         self._handlers: dict[type, Handler] = {
             PrePrepare: IgnorePeer(self._on_proposal),
             CheckpointVote: IgnorePeer(self._on_checkpoint),
@@ -105,7 +113,7 @@ class PbftEngine(DecidingEngine):
         elif isinstance(event, TimerFired):
             self._on_timer(event.name)
         elif isinstance(event, Pending) and not event.patient:
-            # A `patient` event is excluded: it says that it is too early to suspect the primary.
+            # `Pending` announces waiting transactions. If `patient`, it is too early to suspect the primary.
             self._has_pending = core.chain.has_pending(core.final)
         elif isinstance(event, BlockReceived):
             self.finality.on_block(event.block, event.certificate)
@@ -115,7 +123,7 @@ class PbftEngine(DecidingEngine):
             return ()  # PBFT has no use for a proof of work
         if not core.active:
             self.view_changing.try_new_view()
-        self.ordering.advance()
+        self.ordering.advance()  # accepts proposals, sends votes and finalises blocks, as far as the log allows
         leads = core.is_primary
         if leads:
             self.ordering.propose(self._batch_due)
@@ -167,7 +175,7 @@ class PbftEngine(DecidingEngine):
             self.recovery.note_above_window(message.sender, message.header.number)
         elif message.sender == self.core.committee.primary(message.view):
             if message.view < self.core.view:
-                self.timers.on_vote(message.vote)
+                self.timers.on_vote(message.vote)  # a proposal is the primary's vote; a late one shows a slow network
             self.ordering.on_pre_prepare(message)
 
     def _on_new_view(self, message: NewView) -> None:
@@ -176,7 +184,7 @@ class PbftEngine(DecidingEngine):
 
     def _on_vote(self, message: Prepare | Commit) -> None:
         if message.view < self.core.view:
-            self.timers.on_vote(message)
+            self.timers.on_vote(message)  # a late vote shows a slow network; this must precede recording it
         if message.height > self.core.high:
             self.recovery.note_above_window(message.sender, message.height)
         else:
@@ -189,14 +197,14 @@ class PbftEngine(DecidingEngine):
 
     def _on_timer(self, name: str) -> None:
         core = self.core
-        if not self.timers.fired(name):
+        if not self.timers.fired(name):  # the timer was no longer running
             return
         if name == timers.VIEW:
             # PBFT-39: the primary has not delivered a block in time.
             self.view_changing.start(core.view + 1)
         elif name == timers.BATCH:
             self._batch_due = True
-        elif name == timers.REPEAT:
+        elif name == timers.REPEAT:  # retransmission
             self.recovery.on_tick(unsettled=self._is_waiting())
 
     def _is_waiting(self) -> bool:
@@ -250,7 +258,7 @@ class PbftEngine(DecidingEngine):
         """
         core = self.core
         if core.progressed:
-            # The chain sends `Pending` again after adopting the block if transactions remain.
+            # Clear the flag unless the block ignored the transactions. If any remain, the chain sends `Pending` again.
             self._has_pending = censored
             self.timers.on_progress()
         if core.gave_up:
@@ -265,9 +273,9 @@ class PbftEngine(DecidingEngine):
             view_needed = self.view_changing.is_quorum_waiting
         self.timers.update(
             view_needed=view_needed,
+            # With blocks in flight and room for more, the primary proposes the next when the batch timer fires.
             batch_needed=leads and 0 < self.ordering.in_flight < core.parameters.pipeline and core.is_primary,
-            # A block that omits waiting transactions or a wanted mark earns the primary no more time (PBFT-59,
-            # PBFT-73).
+            # PBFT-59, PBFT-73: a block that omits waiting transactions or a wanted mark earns the primary no more time.
             restart_view=(core.progressed and not censored and not self._omits_mark()) or core.entered_view,
         )
 
@@ -297,6 +305,7 @@ class PbftEngine(DecidingEngine):
         if not isinstance(message, Decided) or message.header.number <= core.final.number:
             return False
         proof = core.codec.decode_finality(message.header, message.certificate)
+        # A rank is (view, height). `proof.top` is the block for which the COMMITs were cast.
         is_above = core.prepared is None or (proof.view, proof.top.number) > core.prepared.rank
         return is_above and any(claim.author == node_id for claim in proof.claims)
 
@@ -314,7 +323,7 @@ class PbftEngine(DecidingEngine):
         return committee.ids[committee.primary(view)], committee.ids[committee.primary(view + 1)]
 
     def ballot(self, message: Message) -> VoteInfo | None:
-        """Describe a vote so that the host can count equal ones and deliver them as one `Gathered` event (PBFT-8).
+        """Describe a vote so that the node can count equal ones and deliver them as one `Gathered` event (PBFT-8).
 
         A *ballot* is this description, not a round number as in Paxos. Votes are equal if they share their position
         (kind, view, height) and choice. A PRE-PREPARE counts as the primary's PREPARE.
@@ -336,7 +345,7 @@ class PbftEngine(DecidingEngine):
             position, choice = (message.kind, 0, height), message.block_hash
         else:
             return None
-        # The host may drop the vote once block `useless_from` is final, or once block `height` is final and a quorum
+        # The node may drop the vote once block `useless_from` is final, or once block `height` is final and a quorum
         # was counted. PREPAREs outlive their height, since they may make us send a COMMIT that another replica needs.
         useless_from = height if isinstance(message, Commit) else height + core.window
         author, deliver_at_once = committee.ids[message.sender], isinstance(message, PrePrepare)

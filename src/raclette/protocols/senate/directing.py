@@ -1,13 +1,18 @@
 """Selection of the block producer (director): a stake-weighted lottery among the holders.
 
-A better ticket is announced sooner, and a holder that has seen a better one stays silent, so only a few entries are
-sent per block. When the window closes, the best ticket's holder builds the block. In round r the best r+1 tickets
-qualify, so a silent winner costs a round, not the height.
+Tickets are announced during a period called the *window*. A better ticket is announced sooner, and a holder that has
+seen a better one stays silent, so only a few are sent per block. When the window closes, the best ticket's holder
+builds the block. Rounds count from 0, and a timeout starts the next. In round r the best r+1 tickets qualify, so a
+silent winner costs a round, not the height.
 
 A *holder* is a node with stake. Its *ticket* comes from a *lot*: the output and proof of its verifiable random function
-for the input `alpha`. An `Entry` announces a ticket, and a `Candidate` carries a director's block to the *senate*, the
-committee that votes on it. `core.work` is the state of the current height, and `work.record`
-is this node's persistent voting record. SENATE-n are rules of spec/senate.md.
+(`signer.draw`). That function's input, `alpha`, includes the height's *seed*, a random value fixed by the parent block.
+An `Entry` announces a ticket, and a `Candidate` carries a director's block to the *senate*, the committee that votes on
+it. The round's *leader*, a member of the senate, proposes one of the candidates.
+
+`core.me` is this node's id, and `core.statements` builds the bytes to sign or draw on. `core.work` is the state of the
+current height: `entries` (tickets) and `candidates` by node id, and `record`, this node's persistent voting record.
+`work.senate` also has the `stakes` of all holders, and their `total`. SENATE-n are rules of spec/senate.md.
 """
 
 from collections.abc import Callable
@@ -53,8 +58,7 @@ class Directing:
     def entry_delay(self, window: int) -> int:
         """Return the nanoseconds to wait before announcing the ticket (SENATE-16).
 
-        `window` is the time (ns) for which entries are gathered. `expected_better` multiplies it by the expected number
-        of better tickets.
+        `window` is the window's length in ns. `expected_better` multiplies it by the expected number of better tickets.
         """
         work = self.core.work
         if work.ticket is None:
@@ -65,7 +69,7 @@ class Directing:
         )
 
     def announce_ticket(self) -> None:
-        """Announce the ticket unless enough better ones are known."""
+        """Announce the ticket, unless so many better ones are known that it does not qualify in this round."""
         core, work = self.core, self.core.work
         if work.ticket is None or work.is_ticket_announced or work.count_better_tickets(work.ticket) > work.round:
             return
@@ -88,7 +92,7 @@ class Directing:
         # `is_over` says that this node has timed out in the current round.
         if work.count_better_tickets(work.ticket) > work.round or work.record.is_over:
             return
-        work.is_ticket_announced = True
+        work.is_ticket_announced = True  # the candidate's header carries the ticket
         work.entries[core.me] = work.ticket
         # `wrote` is the hash of a block built before a restart. Reuse it, since a second block would be equivocation.
         block = core.chain.block(work.record.wrote) if work.record.wrote else self._build()
@@ -98,6 +102,7 @@ class Directing:
         core.persist_body(block, block.number)
         core.persist_votes()
         claim = core.sign(core.statements.candidate_digest(work.height, block.hash))
+        # `lots` reads the header's two lots, for the ticket and for the next seed.
         candidate = Candidate(block.header, core.me, claim, core.statements.lots(block.header), block)
         work.candidates[core.me] = candidate
         core.broadcast(candidate)
@@ -106,7 +111,7 @@ class Directing:
         """Build a block whose header has our ticket, our lot for the next height's seed, and the senate's hash."""
         core, work = self.core, self.core.work
         next_lot = core.signer.draw(core.statements.seed_alpha(work.height, work.seed))
-        root = core.statements.senate_root(work.senate.owners)
+        root = core.statements.senate_root(work.senate.owners)  # `owners` are (node id, seats) pairs
         draft = Draft(
             # SENATE-19: a block may not be dated before its parent.
             timestamp=max(work.parent.timestamp, core.clock // SECOND),
@@ -122,7 +127,7 @@ class Directing:
         work = self.core.work
         if entry.seed != work.seed or entry.sender in work.entries:
             return
-        ticket = self.ticket_of(entry.sender, entry.ticket)
+        ticket = self.ticket_of(entry.sender, entry.ticket)  # `entry.ticket` is the lot
         if ticket is None:
             # SENATE-6: the stake is spent or never existed.
             self.core.accuse(entry.sender, "no-holding")
@@ -139,6 +144,7 @@ class Directing:
         core, work = self.core, self.core.work
         if candidate.header.parent_hash != work.parent.hash or candidate.block is None or candidate.sender == core.me:
             return
+        # A second, different block of one director is equivocation, even if the first was invalid (`refused`).
         known = work.candidates.get(candidate.sender)
         first = known or work.refused.get(candidate.sender)
         if first is not None and first.header.hash != candidate.header.hash:
@@ -159,7 +165,8 @@ class Directing:
         work.candidates[candidate.sender] = candidate
         if len(work.candidates) > CANDIDATES_MAX:
             others = [director for director in work.candidates if director != core.me]
-            del work.candidates[max(others, key=lambda director: work.count_better_tickets(work.entries[director]))]
+            worst = max(others, key=lambda director: work.count_better_tickets(work.entries[director]))
+            del work.candidates[worst]
 
     def validate_header(self, header: Header, blamed: bytes, *, decided: bool = False) -> Ticket | None:
         """Check a header of this height and return its ticket; on failure accuse `blamed` and return None.
@@ -169,6 +176,7 @@ class Directing:
         """
         core, work = self.core, self.core.work
         try:
+            # `judged_at` returns our clock, but for a decided block no less than its timestamp.
             self.check_header(header, work.parent, judged_at(header, core.clock, before=decided))
             extra = read_extra(header)
         except NotYet:

@@ -32,7 +32,8 @@ VOTE_BYTES_MAX = 160
 # are sent separately before it. With 128 validators this makes half a megabyte, far below the network's message limit.
 PROOFS_MAX = 64
 
-# The kind bytes. `frame(kind, items)` puts one before the RLP of a message's fields.
+# The kind bytes. `frame(kind, items)` puts one before the RLP of a message's fields, and `read` does the reverse. The
+# kinds VOTE, DUMMY and FINALIZE are single votes; NOTARIZED carries a certificate, and FINALIZED a final block.
 PROPOSAL, VOTE, DUMMY, FINALIZE, NOTARIZED, FINALIZED, STATUS = range(1, 8)
 _KIND_OF_PHASE = {Phase.NOTARIZED: VOTE, Phase.DUMMY: DUMMY, Phase.FINALIZED: FINALIZE}
 
@@ -120,6 +121,7 @@ class Codec(Immutable):
 
     def decode_certificate(self, item: Item) -> Certificate:
         """Invert `encode_certificate`. Raises DecodeError unless the signers are a quorum."""
+        # `expect` checks the number of items.
         phase_item, iteration_item, hash_item, signers, signatures = expect(as_list(item), 5)
         number = bytes_to_int(phase_item, size_max=1)
         if number not in (Phase.NOTARIZED, Phase.DUMMY, Phase.FINALIZED):
@@ -169,6 +171,7 @@ class Codec(Immutable):
     def _decode_proposal(self, items: list[Item]) -> Proposal:
         header_item, signature, certificates_item = expect(items, 3)
         header = Header.decode(as_bytes(header_item))
+        # Iteration 0 belongs to the starting block, which nobody proposes.
         if len(header.extra_data) != EXTRA_BYTES or not iteration_of(header, self.start):
             raise DecodeError("proposal-extra", "extra data is not a node id and an iteration")
         encoded = as_list(certificates_item)
@@ -184,10 +187,10 @@ class Codec(Immutable):
         sender = self.committee.leader(iteration)
         # SIM-3: the leader's signature on a proposal is its vote for the block.
         claim = self._claim(sender, self.committee.digest(Phase.NOTARIZED, iteration, header.hash), signature)
-        proof = [claim]
+        claims = [claim]
         for certificate in certificates:
-            proof += self.claims_of(certificate)
-        return Proposal(header, sender, claim, certificates, tuple(proof))
+            claims += self.claims_of(certificate)
+        return Proposal(header, sender, claim, certificates, tuple(claims))
 
     def _decode_notarized(self, items: list[Item]) -> Notarized:
         return self.make_notarized(self.decode_certificate(items))
@@ -201,6 +204,7 @@ class Codec(Immutable):
         return Finalized(*read_decided(items, self.finality_claims))
 
     def _decode_status(self, items: list[Item]) -> Status:
+        # `final` is the iteration of the sender's last final block, `gap` the first later one without a certificate.
         iteration, final, gap = (u64(item) for item in expect(items, 3))
         return Status(iteration, final, gap)
 

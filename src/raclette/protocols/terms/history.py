@@ -1,11 +1,16 @@
 """The terms of a chain, and the verification of certificates across them. Everything here is pure and thread-safe.
 
-A *term* is the period of one validator set. Its *record* lists the validators, their *seats* (voting weights), the
-parameters, and the version number of the *rules*. A term ends with a *border*: a block whose `mix_hash` is the next
-record's hash, and whose certificate includes the validators' signed *approvals* of that record. A *filler* is an empty
-block above a border; it can help to decide the border, but never becomes final. A *reset* is a border that operators
-impose without a certificate. A *label* is a prefix that names the term of a certificate or message. A `Claim` is a
-signature that must still be verified. TERM-n are rules of spec/terms.md.
+- A *term* is the period of one validator set. Its *record* lists the validators, their *seats* (voting weights), the
+  parameters, and the version number of the *rules*.
+- A term ends with a *border*: a block whose `nonce` is BORDER and whose `mix_hash` is the next record's hash. Its
+  certificate includes the validators' signed *approvals* of that record.
+- A *filler* is an empty block above a border, whose `nonce` is FILLER and whose `mix_hash` is the border's hash. It can
+  help to decide the border, but never becomes final.
+- A *reset* is a border that operators impose without a certificate.
+- A *label* is a prefix that names the term of a certificate or message. `inner` is the consensus protocol's own data,
+  without a label or approvals.
+
+A `Claim` is a signature that must still be verified. TERM-n are rules of spec/terms.md.
 """
 
 from bisect import bisect_left
@@ -64,7 +69,8 @@ class Term:
     protocol: Protocol
     record: TermRecord
     base: Header
-    # TERM-5: the chain id in everything that the term's validators sign.
+    # TERM-5: the chain id in everything that the term's validators sign. Each term has its own, so that no signature
+    # is valid in two terms.
     domain: int
     border: Border | None = None
 
@@ -90,8 +96,7 @@ class Term:
 
     def committee_of(self, record: TermRecord) -> Committee:
         """Return the seats and quorum of any record under this protocol."""
-        # The protocol's parameter class says whether faults may be Byzantine (`bears_liars`), and may set its own
-        # quorum.
+        # The protocol's parameter class says whether faults may be Byzantine (`bears_liars`), and may set the quorum.
         model = self.protocol.parameters
         make_committee = partial(Committee, record.validators, self.domain, record.weights, lies=model.bears_liars)
         try:
@@ -126,6 +131,7 @@ class Term:
         chain = cast(ChainView, _BaseOnlyChain(self.domain, self.base, self.base, self.base))
         # The engine is inactive (`False`) and has no stored records (`{}`), so a dummy key and beneficiary suffice.
         signer = IdealSignatures(b"").signer(b"")
+        # `TermFrame` gives the engine the header rules for borders and fillers.
         setup = EngineSetup(self.record.parameters, chain, signer, ZERO_ADDRESS, {}, False, TermFrame(self.base))
         return self.protocol.make(setup)
 
@@ -151,8 +157,7 @@ class Term:
     def settings_for(self, seats: Mapping[bytes, int], parameters: Mapping[str, Any] | None = None) -> bytes:
         """Return the encoded parameters of a next term with these `seats` and changed `parameters` (TERM-9)."""
         merged = {**self.record.parameters, **(parameters or {}), "weights": list(seats.values())}
-        # With a weight above 1, `with_even_turns` by default spreads each validator's turns as leader over the
-        # rotation.
+        # With a weight above 1, `with_even_turns` by default spreads a validator's turns as leader over the rotation.
         return encode_parameters(with_even_turns(merged))
 
     def reset_at(self, header: Header, seats: Mapping[bytes, int]) -> Border:
@@ -178,12 +183,14 @@ class Term:
 
     def newcomers(self, record: TermRecord) -> tuple[bytes, ...]:
         """Return the record's validators that are not validators in this term."""
+        # `committee.numbers` maps each validator's node id to its index.
         return tuple(node_id for node_id in record.validators if node_id not in self.committee.numbers)
 
     def renewed(self, record: TermRecord) -> tuple[bytes, ...]:
         """Return the validators for which the record adds a renewal code (TERM-55).
 
-        A node that has lost its stored votes signs again once a record has its database's code (see renewals.py).
+        A node that has lost its stored votes stops signing, and shows a *renewal code* that identifies its database. It
+        signs again once a record has that code (see renewals.py).
         """
         new_codes = set(record.codes).difference(self.record.codes)
         return tuple(node_id for node_id in record.validators if any(code.names(node_id) for code in new_codes))
@@ -205,7 +212,7 @@ class Term:
     def _lacks_newcomer(self, record: TermRecord, signers: Collection[bytes]) -> str:
         absent = ", ".join("0x" + node_id.hex() for node_id in self.newcomers(record) if node_id not in signers)
         when = "once it runs with active = true, has caught up, and has not lost its voting record"
-        return absent and f"no approval of {absent}: a new validator's node approves {when}"
+        return f"no approval of {absent}: a new validator's node approves {when}" if absent else ""
 
     def following(self, border: Border) -> "Term":
         """Return the term after `border`, which the caller has verified."""
@@ -220,7 +227,7 @@ class Term:
         return self.label + inner if self.number and inner else inner
 
     def border_of(self, header: Header, proof: BorderProof) -> Border:
-        """Return the border with its certificate."""
+        """Return the border with `proof` encoded as its certificate, which `read_border` decodes."""
         witness = b"" if proof.witness.hash == header.hash else proof.witness.encoded
         content = rlp.encode([proof.approvals.encode(), witness, proof.inner])
         return Border(header, proof.approvals.record, self.label + content)
@@ -324,7 +331,7 @@ class Terms:
         parsed = parse_parameters(protocol.parameters, parameters)
         if not isinstance(parsed, CommitteeParameters):
             raise ConfigError(f"protocol {protocol.name} has no terms: its genesis lists no validators")
-        weights = tuple(parsed.weights) or (1,) * parsed.voters
+        weights = tuple(parsed.weights) or (1,) * parsed.voters  # by default, one seat for each validator
         record = TermRecord(0, ZERO_HASH, parsed.node_ids, weights, encode_parameters(parameters))
         return cls((Term(protocol, record, header, chain_id),))
 
@@ -347,6 +354,7 @@ class Terms:
         """Return the term of the block at `height`; a border belongs to the term that it ends (TERM-32)."""
         if height > self.all[-1].base.number:
             return self.all[-1]
+        # Find the last term whose base is below `height`. The genesis block belongs to term 0.
         return self.all[max(0, bisect_left(self.all, height, key=lambda term: term.base.number) - 1)]
 
     def extended(self, border: Border) -> "Terms":
@@ -358,14 +366,15 @@ class Terms:
 
         Raises InvalidCertificate, LaterTerm.
         """
-        term, claimed = self.at(header.number), label_of(certificate)[0]
+        term, (claimed, _) = self.at(header.number), label_of(certificate)
         if term is self.current and (claimed > term.number or term.problem):
             raise LaterTerm("not-yet", term.problem or f"term {claimed} has not begun here; the last is {term.number}")
         # Term 0's certificates must have no label, except that of its border. All others must have their term's.
-        is_unlabelled = not term.number and header.nonce != BORDER
-        if certificate.startswith(LABELLED) if is_unlabelled else not certificate.startswith(term.label):
-            # A reset that only one side has followed gives honest nodes different histories. If that may be the cause,
-            # report a conflict instead of a malformed certificate.
+        forbids_label = not term.number and header.nonce != BORDER
+        if certificate.startswith(LABELLED) if forbids_label else not certificate.startswith(term.label):
+            # Honest nodes have different histories if only one of them has followed a reset. That may be the cause if
+            # the label names this term or a later one, or if our term began with a reset. Report a conflict then, which
+            # does not count against the peer.
             may_be_reset = claimed >= max(term.number, 1) or (term.border is not None and term.border.is_reset)
             detail = f"block {header.number} belongs to term {term.number}, its certificate to another ({claimed})"
             raise InvalidCertificate("conflicts-with-final" if may_be_reset else "certificate-term", detail)
@@ -410,7 +419,7 @@ class Terms:
     def restored(self, chain: ChainView, resets: Collection[Border]) -> "Terms":
         """Rebuild the terms up to the chain's last final block after a restart (TERM-25). Raises StoreDamaged.
 
-        It collects the final resets and the stored borders, applies them in order, and checks that none is missing.
+        Starting from term 0, it applies the final resets and stored borders in order, and checks that none is missing.
         """
         last_certified = list(_last_certified(chain))
         borders = [reset for reset in resets if _is_final(chain, reset.header)]

@@ -2,7 +2,9 @@
 
 The *treasury* gives the ledger `community` its own currency. The *ceiling* is the total supply, and the *reserve* its
 unissued part. A *ticket* is the address of an invitation's single-use key. A *recovery* moves an account to a new key,
-its *successor*, and leaves the old one *retired*. spec/treasury.md describes each answer under "Queries".
+its *successor*, and leaves the old one *retired*: an administrator proposes it, and the new key *claims* the account
+after a waiting time. The constants of `records` are state keys or their prefixes. spec/treasury.md describes each
+answer under "Queries".
 """
 
 from collections.abc import Sequence

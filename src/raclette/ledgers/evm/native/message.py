@@ -1,16 +1,18 @@
 """One whole transaction in the compiled EVM: checks, payment, the outermost call and the settlement.
 
 These functions are compiled to machine code (`raclette.primitives.kernel`). Records are pointers, so `not u64(account)`
-tests for null. An `Order` is a packed transaction. A *free* one is a call without a fee, for which the sender's nonce,
-code and funds are not checked.
+tests for null. An `Order` is a packed transaction, and the `Machine` holds all state of the interpreter. A *free*
+transaction is a call without a fee, for which the sender's nonce, code and funds are not checked.
 
 When state is not loaded or a buffer lacks room, a function returns a request (ASK_*) to the *host*, the Python side.
 The host answers and calls `transact` again, which re-enters the current phase, until it returns DONE or a *refusal*: a
-code for why the transaction is invalid. Source: Yellow Paper, section 6; EIP-1559, 3529, 3651, 7623, 7702.
+code for why the transaction is invalid. A step that needs nothing returns CONTINUE.
+Source: Yellow Paper, section 6; EIP-1559, 3529, 3651, 7623, 7702.
 
 `account_at` returns null for an account that is not loaded, and notes its address for the request. A *warm* account or
 slot is cheaper to access (EIP-2929). A `Delegation` is an authorization of EIP-7702, by which its signer, the
-*authority*, makes its account run another account's code.
+*authority*, makes its account run another account's code. The authority's `code.delegates` is then set, and
+`code.target` is the other account's address.
 """
 
 from __future__ import annotations
@@ -134,6 +136,7 @@ def _begin_transaction(machine: Machine) -> None:
 def _load_transaction(machine: Machine, order: Order) -> None:
     """Copy the transaction into the machine and compute its prices in this block."""
     copy(u64(machine), u64(order), Order.size)  # a `Machine` begins with the fields of an `Order`
+    # The order is followed in memory by its access list, authorizations, 32-byte blob hashes and data.
     machine.accesses = u64(order) + Order.size
     machine.delegations = machine.accesses + order.access_count * Access.size
     machine.blobs = machine.delegations + order.delegation_count * Delegation.size
@@ -147,18 +150,19 @@ def _load_transaction(machine: Machine, order: Order) -> None:
 
 def _validate_and_charge(machine: Machine) -> u64:
     """Load the accounts that the transaction names, validate it and charge the fee."""
+    # STEP_BYTES is the free space that a buffer must have before any instruction appends to it.
     needed_bytes = STEP_BYTES + BYTES_PER_LIST_ITEM * (machine.access_count + machine.delegation_count)
     if lacks_room(machine, needed_bytes):
         return ask_room(machine, needed_bytes)
     sender, to = account_at(machine, machine.sender), account_at(machine, machine.to)
     if not u64(sender):
-        machine.wanted = machine.sender  # `account_at` notes a missing address here, and `to` may have replaced it
+        machine.wanted = machine.sender  # the address to request, which the lookup of `to` may have overwritten
         return ASK_ACCOUNT
     if not u64(to):
         return ASK_ACCOUNT
     if not u64(account_at(machine, machine.beneficiary)):
         return ASK_ACCOUNT
-    if has_code(sender) and not u64(sender.code):
+    if has_code(sender) and not u64(sender.code):  # it has a code hash, but the code is not loaded
         return ask_code(machine, sender)
     status = _load_listed_accounts(machine)
     if status != CONTINUE:
@@ -231,7 +235,8 @@ def _warm_initial_state(machine: Machine, sender: Account) -> None:
         account = account_at(machine, access.address)
         warm_up(machine, account)
         if access.is_slot:
-            # Find or add the slot's cache entry. Its value is loaded only when an instruction needs it.
+            # Find or add the slot's cache entry; `account.storage` is the number under which the account's slots are
+            # cached. The value is loaded only when an instruction needs it.
             slot = Slot(find_entry(machine, access.slot, account.storage))
             if not u64(slot):
                 slot = Slot(add_entry(machine, access.slot, account.storage, Slot.size))
@@ -259,11 +264,11 @@ def _apply_authorizations(machine: Machine) -> None:
             authority.code = Code(0)
         else:
             # The account's code becomes 0xef0100 followed by the delegate's address.
-            designator = scratch(32)
+            designator = scratch(32)  # the address of 32 temporary bytes
             store8(designator, 0xEF)
             store8(designator + 1, 1)
             store8(designator + 2, 0)
-            for byte in range(20):
+            for byte in range(20):  # big-endian: the first of the 20 bytes is at bit 152
                 store8(designator + 3 + byte, u64(delegation.address >> u256(152 - 8 * byte)))
             code = store_code(machine, designator, 23)
             authority.code = code
@@ -275,14 +280,14 @@ def _apply_authorizations(machine: Machine) -> None:
 
 def _start_outermost_frame(machine: Machine) -> u64:
     """Set up and start the outermost frame; return CONTINUE or a request to the host."""
-    to = account_at(machine, machine.to)
+    to = account_at(machine, machine.to)  # for a creation, the new contract's account
     if not machine.creates:
-        status = require_code(machine, to)
+        status = require_code(machine, to)  # requests the code, or its delegate's, unless it is loaded
         if status != CONTINUE:
             return status
-    frame = Frame(machine.frames)
+    frame = Frame(machine.frames)  # the first record of the frame stack
     fill(u64(frame), 0, Frame.size)
-    frame.gas = machine.gas - machine.intrinsic
+    frame.gas = machine.gas - machine.intrinsic  # `intrinsic` is the gas charged before execution
     frame.stack = machine.stacks
     frame.top = machine.stacks
     frame.memory = machine.memory
@@ -290,7 +295,7 @@ def _start_outermost_frame(machine: Machine) -> u64:
     frame.account = to
     frame.caller = machine.sender
     frame.value = machine.value
-    take_checkpoint(machine, frame)
+    take_checkpoint(machine, frame)  # the point to which a failure reverts
     machine.frame = frame
     machine.phase = FRAMES
     sender = account_at(machine, machine.sender)
@@ -327,7 +332,7 @@ def _run_frames(machine: Machine) -> u64:
 
 def _settle_fee(machine: Machine) -> None:
     """Refund unused gas and pay the beneficiary. A free call only reports its gas."""
-    frame = Frame(machine.frames)
+    frame = Frame(machine.frames)  # the outermost frame, whose `gas` is what is left
     gas_used = machine.gas - frame.gas
     max_refund = gas_used // (5 if machine.fork >= Fork.LONDON else 2)  # EIP-3529
     machine.gas_most = machine.floor if gas_used < machine.floor else gas_used  # the gas before refunds

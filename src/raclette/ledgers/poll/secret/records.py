@@ -85,7 +85,7 @@ class Progress(NamedTuple):
 
 
 class Trustee(NamedTuple):
-    """A trustee. `account` is that of its link until round 1 names another."""
+    """A trustee. `account` sends its actions: at first its link, then the account that it names in round 1."""
 
     name: str
     link: bytes
@@ -153,7 +153,7 @@ def write(state: StateWriter, name: bytes, label: tuple[bytes | str | int, ...],
     # Leave out the fields for corrections while they are all 0.
     if isinstance(value, (Progress, Voter)) and not any(value[(size := value._fields.index("removed")) :]):
         value = value[:size]
-    record = None if value is None else encodable(value)
+    record = None if value is None else encodable(value)  # turns numbers and texts into bytes
     state.set(key_of(name, *label), record if record is None or isinstance(record, bytes) else rlp.encode(record))
 
 
@@ -204,7 +204,7 @@ class Records:
         return record
 
     def ceremony(self) -> Ceremony:
-        """Return the messages of the current attempt."""
+        """Return the messages of the current attempt, by round and trustee; "" for one that has not been sent."""
         _, threshold, trustees = self.committee()
         rounds, numbers = range(1, rounds_of(threshold, len(trustees)) + 1), range(1, len(trustees) + 1)
         texts = (tuple(self.get("message", round_, trustee).decode() for trustee in numbers) for round_ in rounds)

@@ -86,7 +86,7 @@ def _ext_code_hash(frame: Frame, stack: list[int]) -> None:
 def _return_data_copy(frame: Frame, stack: list[int]) -> None:
     """Copy the latest nested call's output; reading past its end halts the frame instead of padding (EIP-211)."""
     target, offset, size = stack.pop(), stack.pop(), stack.pop()
-    frame.copy(frame.returned, target, offset, size)
+    frame.copy(frame.returned, target, offset, size)  # first, since a lack of gas takes precedence as the error
     frame.require(offset + size <= len(frame.returned), "return-data")
 
 
