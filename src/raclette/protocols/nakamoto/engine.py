@@ -141,7 +141,7 @@ class Nakamoto:
             self._sealed(event.now, event.header, effects)
         elif isinstance(event, Started):
             # The time that the stored blocks have spent on the branch counts from this start.
-            self._settling.adopted(event.now, self._last_head_height, fork_height=self._last_head_height)
+            self._settling.adopted(event.now, self._last_head_height, self._last_head_height)  # head and fork height
             effects += self._mine(event.now)
         elif self._mining:  # `Pending`: the mempool has transactions.
             effects += self._mining.on_pending(event.now)

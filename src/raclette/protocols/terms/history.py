@@ -217,7 +217,7 @@ class Term:
     def following(self, border: Border) -> "Term":
         """Return the term after `border`, which the caller has verified."""
         digest = digest_of("raclette/terms/domain", border.record.hash, border.header.hash)
-        # The new domain is the digest's first 64 bits, with the highest bit set.
+        # The new domain is the digest's first 64 bits, with the highest bit set. No genesis chain id is that large.
         return Term(self.protocol, border.record, border.header, int.from_bytes(digest[:8], "big") | 1 << 63, border)
 
     # --- certificates -----------------------------------------------------------------------------------------------
