@@ -91,7 +91,7 @@ class Header:
 
     def _fields(self) -> list[bytes]:
         later = list(LATER_FIELDS[: self.later])
-        # Fill in the blob gas, if the header has that field.
+        # Fill in the blob gas, if the header has that field. Otherwise both the slice and the new list are empty.
         later[1:2] = [int_to_bytes(self.blob_gas)] * (self.later > 1)
         return [
             self.parent_hash,
@@ -127,14 +127,17 @@ class Header:
     def prehash(self) -> bytes:
         """keccak256 of the header without mix_hash and nonce: what proof of work seals."""
         fields = self._fields()
-        return keccak256(rlp.encode(fields[:13] + fields[15:]))
+        return keccak256(rlp.encode(fields[:13] + fields[15:]))  # 13 is `mix_hash`, and 14 is `nonce`
 
     def sealed_with(self, nonce: bytes) -> "Header":
         """Return a copy with another nonce (8 bytes)."""
         return replace(self, nonce=nonce)
 
     def known_as(self, name: bytes) -> "Header":
-        """Return a copy whose `hash` is `name`, for a block of a forked chain whose headers have more fields."""
+        """Return a copy whose `hash` is `name`, whatever its fields hash to.
+
+        A development chain that forks another chain uses this, so that its first block keeps the original's hash.
+        """
         copy = replace(self)
         vars(copy)["hash"] = name
         return copy

@@ -4,6 +4,9 @@ The *base* is the block whose state is on disk; it and its ancestors are *settle
 *line*, which is the head's branch above the base, and all side branches. Their states are *layers* of changes over the
 base. A locally *built* block enters the tree only once it is checked or used. The *archive* reads block records from
 the store. A *certificate* is the proof for a block that the *engine*, the consensus protocol, has stored.
+
+A *checked* block has passed `Chain.check`, which validates and executes it. A tree node always has its header; its
+`block`, `executed` (receipts and decoded transactions) and `layer` are None while they are not in memory.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -52,13 +55,13 @@ class DeletedBlocks:
     def add(self, blocks: Iterable[tuple[bytes, bytes | tuple[Block, tuple[Receipt, ...]]]]) -> None:
         """Add blocks and evict the oldest beyond `DELETED_BLOCKS_MAX`."""
         for block_hash, record in blocks:
-            self._records.pop(block_hash, None)
+            self._records.pop(block_hash, None)  # a block that is added again becomes the newest
             self._records[block_hash] = record
         for block_hash in list(islice(self._records, max(0, len(self._records) - DELETED_BLOCKS_MAX))):
             del self._records[block_hash]
 
     def block(self, block_hash: bytes) -> Block | None:
-        """Return the block, or None if it is not kept."""
+        """Return the block, or None if it is not kept. An empty block is rebuilt from its header."""
         record = self._records.get(block_hash)
         return Block(Header.decode(record)) if isinstance(record, bytes) else None if record is None else record[0]
 
@@ -75,13 +78,14 @@ class ChainReads:
         """Load the chain from an initialised store. Raises StoreDamaged."""
         self._executor = executor
         self._limits = limits
-        self.retention = limits.retention
+        self.retention = limits.retention  # the windows and step sizes of pruning
         self._deleted = DeletedBlocks()
         self._archive = Archive(store)
         self.genesis, self.head, self.finalized, base = reopen(self._archive)
         # The numbers of the first unpruned block and header.
         self.kept = records.read_kept(store)
-        # Whether the store already has the format for receipts with moves (internal transfers).
+        # Whether the store already has the format for receipts with moves (internal transfers). `FORMAT` is the
+        # format without them.
         self._has_moves = store.get(Table.META, records.FORMAT_KEY) != int_to_bytes(records.FORMAT)
         self._base = Base(self._archive, base, executor, limits)
         self._tree = BlockTree()
@@ -95,9 +99,10 @@ class ChainReads:
         self._built: dict[bytes, Outcome] = {}
         # Caches the receipts and decoded transactions of the latest settled blocks.
         self._recent = RecentBlocks(limits.bodies_kept)
-        executor.hash_before = self.hash_before
+        executor.hash_before = self.hash_before  # lets executed transactions read the hashes of earlier blocks
 
     def _read_line(self) -> list[bytes]:
+        """Return the hashes from the base's child up to the head. Raises StoreDamaged."""
         line: list[bytes] = []
         cursor = self.head
         while cursor.number > self._base.number:
@@ -133,7 +138,7 @@ class ChainReads:
         return header
 
     def held_header(self, block_hash: bytes) -> Header | None:
-        """Return the header as `header` does, but None for a deleted block, which cannot be adopted."""
+        """Return the header as `header` does, but None for a deleted block, which cannot become the head."""
         node = self._tree.get(block_hash)
         if node is not None:
             return node.header
@@ -161,6 +166,7 @@ class ChainReads:
     def encoded_headers(self, number: int, count: int) -> Iterator[tuple[EncodedHeader, bytes]]:
         """Yield up to `count` canonical headers from `number` up, undecoded, each with its certificate."""
         settled = range(max(0, number), min(number + count, self._base.number + 1))
+        # The settled blocks' hashes come from the store in one batch, and the others from the line.
         line = map(self._canonical_hash, range(max(number, self._base.number + 1), number + count))
         hashes = [*self._archive.canonical_many(settled), *(hash_ for hash_ in line if hash_ is not None)]
         store = self._archive.store
@@ -179,10 +185,11 @@ class ChainReads:
         store = self._archive.store
         hashes = [stored for stored in store.get_many(Table.CANONICAL, list(map(number_key, settled))) if stored]
         rows = zip(hashes, store.get_many(Table.HEADERS, hashes), strict=True)
-        # Test the bloom in the encoded header first, so that only likely matches are decoded.
+        # Test the bloom in the encoded header first, so that only likely matches are decoded. If the bloom cannot be
+        # read that way (None), the header stays a candidate.
         blooms = ((block_hash, None if row is None else bloom_in(row)) for block_hash, row in rows)
         candidates = [self.header(block_hash) for block_hash, bloom in blooms if bloom is None or is_wanted(bloom)]
-        candidates += map(self.canonical, range(max(number, self._base.number + 1), end))
+        candidates += map(self.canonical, range(max(number, self._base.number + 1), end))  # the blocks above the base
         return [header for header in candidates if header is not None and is_wanted(header.logs_bloom)]
 
     def encoded_body(self, block_hash: bytes) -> bytes | None:
@@ -196,7 +203,7 @@ class ChainReads:
     def _canonical_hash(self, number: int) -> bytes | None:
         if number == self.head.number:
             return self.head.hash
-        index = number - self._base.header.number - 1
+        index = number - self._base.header.number - 1  # position in the line; negative for a settled block
         if index >= 0:
             return self._line[index] if index < len(self._line) else None
         return self._archive.canonical(number) if number >= 0 else None
@@ -257,7 +264,7 @@ class ChainReads:
             return node.executed.receipts
         stored = self._archive.receipts(block_hash)
         if stored is None and node is not None:
-            return self.executed(block_hash).receipts
+            return self.executed(block_hash).receipts  # executes the block again
         if stored is None and (built := self._built_outcome(block_hash)) is not None:
             return built.executed.receipts
         return self._deleted.receipts(block_hash) if stored is None else stored
@@ -313,7 +320,7 @@ class ChainReads:
 
     def entries(self, header: Header | None = None) -> Iterator[tuple[bytes, bytes]]:
         """Iterate over the state after a recent block, by default the head, from a store snapshot. Raises Misuse."""
-        layer = self._layer(header or self.head)
+        layer = self._layer(header or self.head)  # its `difference` turns the base's state into this one
         if layer is None:
             raise Misuse(f"the state of block {(header or self.head).number} is not kept")
         return _with_changes(self._archive.store.snapshot().scan(Table.STATE), layer.difference())
@@ -343,6 +350,7 @@ class ChainReads:
         layer = None if header is None else self._history_state(header) or self._layer(header)
         if header is None or layer is None:
             return None
+        # The store finds only canonical blocks by number, so pass along the ancestors on a side branch.
         ancestor_hashes: dict[int, bytes] = {}
         while not self.is_canonical(header):
             header = self._need_header(header.parent_hash)
@@ -364,7 +372,10 @@ class ChainReads:
         return max(self._base.oldest_state, self.first)
 
     def _history_state(self, header: Header) -> OldState | None:
-        """Return the state from the per-key history for a canonical block more than `undo_depth` below the base."""
+        """Return an old settled block's state from the stored history of each key; None for any other block.
+
+        Up to `ChainLimits.undo_depth` blocks below the base, `_layer` rebuilds the state from undo records instead.
+        """
         return self._base.state_from_history(header) if self._is_settled(header) else None
 
     def _layer(self, header: Header) -> StateLayer | None:

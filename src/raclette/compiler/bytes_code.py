@@ -52,7 +52,7 @@ def bytes_functions(name: str, kernels: Sequence[ModuleType], exports: Sequence[
     # `identity` is all text that the kernels' IR depends on. `translate` writes that IR, only on a cache miss.
     cache_key = "\n".join([wrappers, identity(kernels)])
     code = MachineCode(name, cache_key, lambda: translate(kernels) + wrappers)
-    return [code.builtin(f"enter.{export.name}") for export in exports]
+    return [code.builtin(f"enter.{export.name}") for export in exports]  # `enter.NAME` is the wrapper of NAME
 
 
 def _wrapper_ir(export: Export) -> str:
@@ -83,6 +83,7 @@ def _wrapper_ir(export: Export) -> str:
             f"%address.{index} = ptrtoint ptr %text.{index} to i64",
         ]
     # Sum up the buffer's size, allocate it, call the kernel, and shrink the buffer to the result.
+    # `%most.N` is that sum after N arguments, and `%full` means that the allocation has failed.
     lines.append(f"%most.0 = add i64 {export.most or EXTRA_RESULT_BYTES}, 0")
     for index in indexes:
         lines.append(f"%most.{index + 1} = add i64 %most.{index}, {0 if export.most else f'%size.{index}'}")

@@ -21,7 +21,7 @@ class VotePromise:
     """The only `value` that the node signs in a `slot`, such as a block hash for a view and height.
 
     Normally the node may send a vote only after it has stored the same promise in a record. `unless_final` waives that
-    rule for a vote whose value is the hash of the last final block.
+    rule for a vote whose value is the hash of the last final block: `senate` sends such votes without a record.
     """
 
     kind: str
@@ -69,7 +69,8 @@ class PromiseReader(NamedTuple):
 def first_strings(data: bytes, count: int, start: int = 0) -> list[bytes]:
     """Return up to `count` strings of the RLP at `start`, at any depth. The RLP must be valid.
 
-    Promise readers use it to get a record's leading fields without decoding the rest.
+    Promise readers use it to get a record's leading fields without decoding the rest. It reads on past the end of the
+    item at `start`, up to the end of `data`.
     """
     strings: list[bytes] = []
     end = len(data)

@@ -90,6 +90,7 @@ class StorageSection(Section):
         """Fill omitted keys with each table's own defaults."""
         if not isinstance(values, dict):
             return values
+        # Merge each given subsection over its defaults. Any other value passes unchanged, for pydantic to validate.
         defaults = {key: field.default for key, field in cls.model_fields.items() if key in values}
         return {
             key: defaults[key].model_dump() | value

@@ -54,7 +54,7 @@ def read_reset(file: Path, genesis_hash: bytes) -> Border:
 def stored_resets(data_dir: Path, genesis_hash: bytes) -> dict[Path, Border]:
     """Return the resets in a node's data folder by file, oldest first. Raises as `read_reset`."""
     resets = {file: read_reset(file, genesis_hash) for file in (data_dir / FOLDER).glob("term-*.json")}
-    return dict(sorted(resets.items(), key=lambda item: item[1].record.number))
+    return dict(sorted(resets.items(), key=lambda item: item[1].record.number))  # by term number
 
 
 def withdraw_resets(node: Node, kept: Collection[Border]) -> None:
@@ -101,7 +101,7 @@ def stopped_node(
 
     Raises ConfigError, StoreDamaged, and StoreRefused if the node is running.
     """
-    opened = open_database(genesis, data_dir, with_chain=True, options=options)
+    opened = open_database(genesis, data_dir, with_chain=True, options=options)  # `with_chain` stores block 0
     try:
         # The zero address is the beneficiary of block rewards, which a stopped node does not need.
         config = NodeConfig(opened.genesis, signer, bytes(20), first_block=opened.first_block(), history=history)

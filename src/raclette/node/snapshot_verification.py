@@ -36,6 +36,7 @@ from raclette.store.row_file import Row, RowReader
 
 # The bytes of memory that a row is assumed to need beyond its key and value, for its objects and dictionary entry.
 ROW_OVERHEAD = 160
+# The tables in the order in which a snapshot has them. CONSENSUS holds the borders.
 _ORDER = (Table.CONSENSUS, Table.HEADERS, Table.CERTIFICATES, Table.BODIES, Table.RECEIPTS, Table.STATE)
 _VERIFIER = Ed25519Verifier()
 
@@ -63,7 +64,8 @@ class Snapshot(NamedTuple):
     @property
     def kept(self) -> FirstKept:
         """The numbers of the lowest whole block and the lowest header. 1 becomes 0, since every node has block 0."""
-        return FirstKept(*(first.number if first.number > 1 else 0 for first in (self.blocks[-1][0], self.headers[-1])))
+        lowest_block, _ = self.blocks[-1]
+        return FirstKept(*(first.number if first.number > 1 else 0 for first in (lowest_block, self.headers[-1])))
 
 
 def check_manifest(manifest: dict[str, Any], genesis_hash: bytes) -> None:
@@ -79,9 +81,10 @@ def verify_snapshot(
 ) -> Snapshot:
     """Read a snapshot that takes at most `bytes_max` in memory, and verify all of it; the state is read last.
 
-    Raises PeerFault if it is unacceptable, and passes on the reader's StoreRefused or OSError.
+    `windows` says how many ancestors' headers the snapshot must have, and how many whole blocks it may have.
+    Raises PeerFault if the snapshot is unacceptable, and passes on the reader's StoreRefused or OSError.
     """
-    genesis = known.terms.all[0].base
+    genesis = known.terms.all[0].base  # term 0 begins above block 0
     check_manifest(reader.manifest, genesis.hash)
     tables = _TableReader(reader, bytes_max)
     borders = (Border.decode(value) for _, value in tables.rows(Table.CONSENSUS))
@@ -89,6 +92,7 @@ def verify_snapshot(
     terms = Terms(known.terms.all[:1]).verified(borders, verifier, {*known.resets, *known.terms.borders})
     headers = _decode_header_chain(tables.rows(Table.HEADERS, windows.snapshot_headers + 1), genesis)
     _check_past(terms, headers, known)
+    # The next three tables are keyed by block hash.
     certificates, bodies, receipts = (dict(tables.rows(table, windows.snapshot_blocks)) for table in _ORDER[2:5])
     recent = headers[: len(bodies)]
     hashes = [header.hash for header in recent]
@@ -100,7 +104,7 @@ def verify_snapshot(
         raise _forged(f"it lacks the headers below {headers[-1].number}")
     for header in recent:
         if header.hash in certificates:
-            terms.verify(header, certificates[header.hash], verifier)
+            terms.verify(header, certificates[header.hash], verifier)  # raises unless the certificate is valid
     blocks = [_decode_block(header, bodies[header.hash], receipts[header.hash]) for header in recent]
     state = dict(tables.rows(Table.STATE))
     tables.check_end()
@@ -123,9 +127,10 @@ class _TableReader:
 
     def __init__(self, rows: Iterable[Row], bytes_max: int) -> None:
         self._rows, self._bytes_max, self._bytes = iter(rows), bytes_max, 0
-        self._next = next(self._rows, None)
+        self._next = next(self._rows, None)  # the first unread row: (table, key, value)
 
     def rows(self, table: Table, count_max: int | None = None) -> Iterator[tuple[bytes, bytes]]:
+        """Yield (key, value) up to the first row of another table. Exhaust this before reading the next table."""
         count = 0
         while self._next is not None and self._next[0] is table:
             _, key, value = self._next
@@ -163,17 +168,19 @@ def _check_past(terms: Terms, headers: Sequence[Header], known: Known) -> None:
     """Check that borders and headers are of one chain, which continues the known one and has the trusted block."""
     top, lowest = headers[0].number, headers[-1].number
     bases = {term.base.number: term.base.hash for term in terms.all}
+    # The snapshot's block hashes by number. Below, `hashes.get(n, h) != h` is true only if it has a different block n.
     hashes = bases | {header.number: header.hash for header in headers}
     border_hashes = {border.header.hash for border in terms.borders if not border.is_reset}
     # The nonce BORDER marks a term's last block. The snapshot must list each such header among its borders.
     all_listed = all(header.hash in border_hashes for header in headers if header.nonce == BORDER)
+    # Also, no term's base may lie above the top block, or differ from the header at its height.
     if not all_listed or max(bases) > top or any(hashes[term.base.number] != term.base.hash for term in terms.all):
         raise _forged("its borders and its headers are not of one chain")
     if top <= known.final.number:
         raise PeerFault("old", f"it ends at block {top:,}, and the node has {known.final.number:,} already")
     # Removed validators can certify another past, so the terms that the node has seen must all be there.
-    ids = {term.id for term in terms.all}
-    if known.terms.current.id not in ids or hashes.get(known.final.number, known.final.hash) != known.final.hash:
+    term_ids = {term.id for term in terms.all}
+    if known.terms.current.id not in term_ids or hashes.get(known.final.number, known.final.hash) != known.final.hash:
         raise PeerFault("other-past", f"it does not continue the node's block {known.final.number:,}")
     for reset in known.resets:
         if reset.header.number < top and reset not in terms.borders:
@@ -194,7 +201,8 @@ def _check_past(terms: Terms, headers: Sequence[Header], known: Known) -> None:
 
 
 def _decode_block(header: Header, body: bytes, receipts: bytes) -> tuple[Block, list[Receipt]]:
-    """Return a block with its receipts, which are decoded only after their root is right."""
+    """Return a block with its receipts, which are decoded only after their Merkle root has matched the header's."""
+    # Receipts are stored like a body, as a list of encoded items.
     transactions, encoded = Block.decode_body(body), Block.decode_body(receipts)
     if ordered_root(transactions) != header.transactions_root or ordered_root(encoded) != header.receipts_root:
         raise _forged(f"block {header.number} has other transactions or receipts than its header names")
@@ -207,12 +215,12 @@ def _drop_unproven(state: dict[bytes, bytes]) -> None:
     That is code which no account uses, and the "has storage" placeholder of an account without storage slots. An
     account's key is its address, and its value ends with its code hash. A slot's key has the address after one byte.
     """
-    owners = {key[1 : 1 + ADDRESS_BYTES] for key in state if is_slot(key)}
+    owners = {key[1 : 1 + ADDRESS_BYTES] for key in state if is_slot(key)}  # the accounts that have slots
     unused = set(filter(is_code, state))
     for key, value in state.items():
         if len(key) == ADDRESS_BYTES:
             if has_stub_root(value) and key not in owners:
-                state[key] = with_root(value, EMPTY_ROOT)
+                state[key] = with_root(value, EMPTY_ROOT)  # replaces the placeholder
             if unused and (code := code_key(value[-HASH_BYTES:])) in unused and is_account(value):
                 unused.remove(code)
     for key in unused:

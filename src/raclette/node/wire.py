@@ -32,7 +32,7 @@ WEIGHT_BYTES_MAX = 40
 HASH_BYTES = 32
 # Most validators in a peer's list of its neighbours: a node keeps fewer links than that.
 NEIGHBOURS_MAX = 2_048
-# The greatest `Status.evidence_age_ms`. It means that the sender was never confirmed to be current.
+# The greatest `Status.evidence_age_ms`. It means that the sender has never had evidence that its chain is up to date.
 NO_EVIDENCE_MS = 2**32 - 1
 
 # Maps the first byte of each kind of answer to its field name, so that an unrequested answer can be refused unparsed.
@@ -43,7 +43,7 @@ ANSWERS = {
 }
 
 # Payload size -> the bytes that precede a payload of that size in the frame of a vote. With these, votes bypass
-# protobuf, which allocates a memory arena for each message. Most frames are votes.
+# protobuf, which allocates a memory arena for each message. Most frames are votes. Other sizes go through protobuf.
 _PREFIXES = {size: Frame(engine={"payload": bytes(size)}).SerializeToString()[:-size] for size in range(64, 256)}
 _PREFIX_BY_FRAME_SIZE = {len(prefix) + size: prefix for size, prefix in _PREFIXES.items()}
 
@@ -77,7 +77,7 @@ class Status(NamedTuple):
     first: int = 0
     # The sender signs no consensus message (TERM-57).
     silent: bool = False
-    # The time since the sender was last confirmed to be current (`health.assurance`); None if it gives none.
+    # The time since the sender last knew its chain to be up to date (`health.assurance`); None if not reported.
     evidence_age_ms: int | None = None
 
 
@@ -204,7 +204,7 @@ def encode_gone(topic: Topic, ids: Sequence[bytes]) -> bytes:
 
 
 def encode_get_headers(ask: GetHeaders) -> bytes:
-    """Encode a request for headers."""
+    """Encode a request for headers. Its `request` is a number that the answer repeats."""
     frame = Frame()
     frame.get_headers.request = ask.request
     frame.get_headers.locator.extend(ask.locator)

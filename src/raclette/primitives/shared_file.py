@@ -176,7 +176,7 @@ class PieceCipher:
 
 def name_header(name: str) -> bytes:
     """Return the name header of an encrypted file, truncating a long name."""
-    encoded = name.encode()[:NAME_BYTES_MAX].decode(errors="ignore").encode()
+    encoded = name.encode()[:NAME_BYTES_MAX].decode(errors="ignore").encode()  # drops a character that was cut in two
     return bytes((len(encoded),)) + encoded
 
 

@@ -35,7 +35,7 @@ class Decided:
     proposes: ClassVar[bool] = False
 
     def claims(self) -> tuple[Claim, ...]:
-        """Return the signatures of the deciding quorum and those that they depend on."""
+        """Return all signatures that the node must verify for the certificate to hold."""
         return self.proof
 
     def with_block(self, block: Block) -> Self:
@@ -60,7 +60,7 @@ def read_decided(
     items: list[Item], finality_claims: Callable[[Header, bytes], tuple[Claim, ...]]
 ) -> tuple[Header, bytes, tuple[Claim, ...]]:
     """Decode a `Decided` message into header, certificate and claims. Raises DecodeError."""
-    header_item, certificate_item = expect(items, 2)
+    header_item, certificate_item = expect(items, 2)  # checks the number of items
     header, certificate = read_header(as_bytes(header_item)), as_bytes(certificate_item)
     try:
         return header, certificate, finality_claims(header, certificate)

@@ -43,7 +43,7 @@ class LogEnd:
 
 
 def log_files(folder: Path, first: int = 0) -> list[Path]:
-    """Return the logs in `folder` from number `first` on, oldest first."""
+    """Return the logs in `folder` from number `first` on, oldest first. Hidden files are ignored."""
     found = [file for file in visible(folder, "*.log") if file.stem.isdigit() and number_of(file) >= first]
     return sorted(found, key=number_of)
 
@@ -64,6 +64,7 @@ def find_log_end(logs: Sequence[Path], before: int | None = None, until: int | N
         data = log.read_bytes()
         offset = 0
         for end, first, count in _records(data):
+            # Stop at a gap in the sequence numbers, or beyond `until`.
             if (last is not None and first != last + 1) or (until is not None and first > until):
                 return LogEnd(last, ending.log, ending.offset, whole=False)
             last, offset = first + count - 1, end
@@ -79,7 +80,7 @@ def _records(data: bytes) -> Iterator[tuple[int, int, int]]:
     # `head` collects the batch header, which may span pieces. `in_record` is true while more pieces must follow.
     position, size, head, in_record = 0, len(data), b"", False
     while position + PIECE.size <= size:
-        left = BLOCK_BYTES - position % BLOCK_BYTES
+        left = BLOCK_BYTES - position % BLOCK_BYTES  # bytes up to the block's end
         if left < PIECE.size:
             position += left
             continue

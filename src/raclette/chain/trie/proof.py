@@ -45,7 +45,7 @@ def verify_proof(
         used += 1
         return proof[used - 1]
 
-    value = _follow(root, path_of(key), next_node)
+    value = _follow(root, path_of(key), next_node)  # `path_of` splits the key into nibbles
     if used != len(proof):
         raise InvalidProof("proof-trailing", f"{len(proof) - used} spare nodes")
     return value

@@ -98,7 +98,10 @@ def _load_coins(outpoints: Iterable[bytes], state: StateReader) -> Iterator[Coin
 
 
 class _OwnerIndex(Protocol):
-    """Working copy of one owner's index. `total` is the sum of the owner's unspent outputs."""
+    """Working copy of one owner's index. `total` is the sum of the owner's unspent outputs.
+
+    A copy serves either for listing or for changing: a listing need not show the changes that are not yet written.
+    """
 
     total: int
 
@@ -112,7 +115,7 @@ class _OwnerIndex(Protocol):
         """
 
     def change(self, outpoint: bytes, amount: int) -> None:
-        """Add an output of `amount`. To remove an output, pass its amount with a minus sign."""
+        """Add an output of `amount`, which must not be 0. To remove an output, pass its amount with a minus sign."""
 
     def write(self, state: StateWriter) -> None:
         """Write the records that changed."""
@@ -266,8 +269,8 @@ class Unspent:
         """Write each changed record once."""
         for outpoint, output in self._outputs.items():
             _write_if_changed(self._state, _OUTPUT_PREFIX + outpoint, None if output is None else encode_output(output))
-        for owner in self._owner_indexes.values():
-            owner.write(self._state)
+        for index in self._owner_indexes.values():
+            index.write(self._state)
 
     def _index_of(self, output: Output) -> _OwnerIndex:
         owner = owner_of(output.lock)

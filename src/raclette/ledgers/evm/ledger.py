@@ -88,6 +88,7 @@ _PARAMETERS = (
     "rollByStake",
     "targetGasLimit",
 )
+# The keys of an account in the genesis file's `alloc`.
 _ACCOUNT_KEYS = ("balance", "nonce", "code", "storage", "name", "publicKey", "node")
 # The number of header fields that each fork after London added.
 _ADDED_HEADER_FIELDS = {Fork.SHANGHAI: 1, Fork.CANCUN: 3, Fork.PRAGUE: 1}
@@ -146,6 +147,7 @@ class Evm(SimulatedCalls, Bank):
             if key not in _PARAMETERS:
                 suggestion = did_you_mean(key, _PARAMETERS)
                 raise ConfigError(f"config.ledger.{key} is unknown; {suggestion}accepted: {', '.join(_PARAMETERS)}")
+        # `_forks.forks` lists the chain's forks, newest first. `_forks.at` returns the one scheduled for a block.
         self._forks = timetable_of(unread_parameters.pop("fork", ASSUMED_FORK.name))
         self._has_fork_fields = _pop_flag(unread_parameters, "forkFields")
         self._base_fee_moves, self._burns_base_fee = (
@@ -155,6 +157,7 @@ class Evm(SimulatedCalls, Bank):
         # A moving base fee must also fall on an idle chain, which takes empty blocks. The node checks every
         # `idle_seconds` whether one is due (`node.consensus.idle`): each second with a moving fee, else never (0).
         self.idle_seconds = int(self._base_fee_moves)
+        # `quantity` parses an integer of the genesis file and checks its range.
         self._trader_count = quantity(
             unread_parameters.pop("market", 0), "config.ledger.market", high=market.TRADERS_MAX
         )
@@ -171,14 +174,16 @@ class Evm(SimulatedCalls, Bank):
         lowest_base_fee = 0 if self._base_fee_moves else base_fee
         highest_gas_limit = max(gas_limit, self._target_gas_limit)
         super().__init__(chain_id, base_fee=lowest_base_fee, gas_limit=highest_gas_limit, parameters=unread_parameters)
-        if self.free_gas and self._base_fee_moves:
+        if self.free_gas and self._base_fee_moves:  # `Bank` sets `free_gas` from the parameter FREE_GAS
             raise ConfigError(
                 f"config.ledger.movingBaseFee raises the fee after full blocks, so it cannot be used with {FREE_GAS}; "
                 "remove one of the two"
             )
         lowest_gas_limit = min(gas_limit, self._target_gas_limit)
         # The most gas that a transaction can ask for and still fit into any block of this chain.
+        # `gas_per_transaction` is the fork's own cap, or None if it has none.
         self.transaction_gas_max = min(lowest_gas_limit, prices_of(newest).gas_per_transaction or lowest_gas_limit)
+        # The transaction types (EIP-2718) that `decode` accepts.
         self._types = [kind for kind in types_of(newest) if kind != BLOB or self.blobs_per_block]
         # The factory of machines. If None, `best_machine` chooses it on first use.
         self._make = machine
@@ -202,6 +207,7 @@ class Evm(SimulatedCalls, Bank):
         return self._with_market(state | genesis_roll(alloc) | first_permissions(self.permission_rules, alloc))
 
     def _with_market(self, state: dict[bytes, bytes]) -> dict[bytes, bytes]:
+        """Return the genesis state with the sample market deployed, if the chain has one."""
         if not self._trader_count:
             return state
         writable = DictState(state)
@@ -262,12 +268,13 @@ class Evm(SimulatedCalls, Bank):
         for kind, sender, receiver, _ in receipt.moves:
             yield Mention(MET, sender)
             yield from _creation_mentions(receiver) if kind in (CREATE, CREATE2) else (Mention(MET, receiver),)
-        for number, log in enumerate(receipt.logs):
+        for log_index, log in enumerate(receipt.logs):
             yield Mention(MET, log.address)
-            yield from token_mentions(log, number)
+            yield from token_mentions(log, log_index)
 
     def message(self, sender: bytes, detail: EthereumTransaction) -> Message:
         """Build the interpreter's message. Raises Refused for an invalid directory or registry request."""
+        # A request to either service costs extra gas, the surcharge. The parsing only validates the request.
         surcharge = 0
         if detail.to == directory.DIRECTORY_ADDRESS:
             directory.parse_registration(detail.data, sender)
@@ -297,6 +304,7 @@ class Evm(SimulatedCalls, Bank):
         if message.unlocked:
             return standing
         code_hash = read_account(state, transaction.sender).code_hash
+        # An EIP-7702 delegation does not count as code.
         if code_hash != EMPTY_CODE_HASH and delegate_of(read_code(state, code_hash)) is None:
             raise Refused("sender-has-code", f"sender not an eoa: address {checksum_address(transaction.sender)}")
         return standing
@@ -316,6 +324,7 @@ class Evm(SimulatedCalls, Bank):
         Without it, for building a block, such a transaction is left out and listed in `refused`. One that only exceeds
         the block's remaining gas is skipped without being refused.
         """
+        # A lazy iterable never equals [], so it takes the general path even if it is empty.
         if transactions == [] and self._execute_idle(context, state):
             return Execution()
         fork, machine = self.open_block(context, state)  # also records the parent's hash (EIP-2935)
@@ -326,6 +335,7 @@ class Evm(SimulatedCalls, Bank):
         skipped_count = 0
         for transaction in transactions:
             is_supported_type = transaction.detail.type in types
+            # The outcome is a `Result` if the transaction is valid, even if it reverts; otherwise a reason code.
             outcome = machine.transact(transaction.prepared) if is_supported_type else "type-not-supported"
             if isinstance(outcome, Result):
                 result.gas_used += outcome.gas_used
@@ -343,7 +353,7 @@ class Evm(SimulatedCalls, Bank):
             machine.credit(context.beneficiary, context.reward)
         changes = machine.changes()
         # The sum of balances fell by the destroyed money and rose by the minted reward, so add the reward back.
-        burnt = _balance_decrease(changes, state) + context.reward
+        burnt = _balance_decrease(changes, state) + context.reward  # must precede `write_changes`
         write_changes(changes, state)
         registry.write()
         if fork > self._recorded_fork(state):
@@ -364,7 +374,7 @@ class Evm(SimulatedCalls, Bank):
     def machine(self, context: BlockContext, state: StateReader) -> Machine:
         """Create the interpreter for this block and state."""
         machine = self._machine(self.fork_of(context, state), context, state)
-        return restrict_creations(machine, self.permission_rules, state)
+        return restrict_creations(machine, self.permission_rules, state)  # enforces who may deploy contracts
 
     def on_node_start(self) -> None:
         """Load the interpreter now: compiling it takes seconds, in which a running node would not vote."""
@@ -377,7 +387,7 @@ class Evm(SimulatedCalls, Bank):
         return self._make is not None and self._make.is_quick
 
     def fork_of(self, context: BlockContext, state: StateReader) -> Fork:
-        """Return the block's fork. The state records the newest one, so a fork never ends.
+        """Return the block's fork. The state records the newest one, so the chain never returns to an older fork.
 
         Miners' clocks can go back by minutes, and undoing a fork would break the contracts created under it.
         """
@@ -407,7 +417,7 @@ class Evm(SimulatedCalls, Bank):
             # Without blobs the fee stays at its minimum of 1 wei; only a simulated call can override it.
             blob_base_fee=context.blob_base_fee if isinstance(context, SimulatedContext) else 1,
             burns=self._burns_base_fee,
-            code_max=self.code_max,
+            code_max=self.code_max,  # a custom limit on a contract's size; 0 for the fork's
         )
 
     def terms_after(self, parent: Header) -> GasTerms:
@@ -478,7 +488,7 @@ def _pop_flag(parameters: dict[str, Any], key: str) -> bool:
 def _register_and_build_receipt(
     transaction: Transaction, outcome: Result, registry: Registry, cumulative_gas: int
 ) -> Receipt:
-    """Apply any directory or registry request, and build the receipt."""
+    """Apply any directory or registry request, and build the receipt, which fails if that request does."""
     detail: EthereumTransaction = transaction.detail
     succeeded = outcome.succeeded
     if detail.to == directory.DIRECTORY_ADDRESS:
@@ -489,7 +499,7 @@ def _register_and_build_receipt(
 
 
 def _balance_decrease(changes: Changes, state: StateReader) -> int:
-    """Return by how much the changes reduce the sum of balances."""
+    """Return by how much the changes reduce the sum of balances. A deleted account's `account` is None."""
     before = sum(read_account(state, address).balance for address in changes.accounts)
     return before - sum(change.account.balance for change in changes.accounts.values() if change.account is not None)
 
@@ -508,7 +518,7 @@ def _write_genesis_account(owner: bytes, entry: Any, path: str, state: dict[byte
         _parse_word(slot, f"{path}.storage"): _parse_word(value, f"{path}.storage.{slot}")
         for slot, value in (entry.get("storage") or {}).items()
     }
-    # A contract's nonce begins at 1 (EIP-161).
+    # A contract's nonce begins at 1 (EIP-161). The upper bound leaves room for one increment (EIP-2681).
     nonce = quantity(entry.get("nonce", 1 if code else 0), f"{path}.nonce", high=2**64 - 2)
     if any(storage.values()) and not (nonce or code):
         raise ConfigError(f"{path}: an account with storage must also have code or a nonce above 0")
@@ -540,6 +550,7 @@ def _parse_word(value: Any, path: str) -> int:
             number = int(digits or "0", 16)
         except ValueError:
             number = -1
+        # `isalnum` rules out the signs, spaces and underscores that `int` accepts.
         if len(digits) <= 2 * HASH_BYTES and number >= 0 and digits.isalnum():
             return number
     return quantity(value, path)

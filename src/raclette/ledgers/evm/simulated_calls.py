@@ -5,8 +5,10 @@
 `advance` replays the start of a block.
 
 A *machine* is an EVM interpreter for one block: either the compiled one, or the *plain* one in Python, which can report
-each step to a *watcher*. A `free` message pays no fee and skips the checks of its sender. An `unlocked` one may come
-from a contract.
+each step to a *watcher*. A machine buffers its writes; `write_changes(machine.changes(), state)` applies them.
+
+For a `free` message, the machine charges no fee and does not check the sender's nonce, code or funds; the methods here
+check the funds themselves. An `unlocked` message may come from a contract. `authorizations` are those of EIP-7702.
 """
 
 from abc import ABC, abstractmethod
@@ -37,8 +39,8 @@ if TYPE_CHECKING:
 # Addresses of the BN254 and BLAKE2b precompiles. In Python, one call of them can take minutes and cannot be
 # interrupted. Traces do not show their internals, so a traced call can leave them to the compiled interpreter.
 _SLOW_PRECOMPILES = tuple(number.to_bytes(20) for number in (6, 7, 8, 9))
-# Gas for a precompile that `delegate_slow_precompiles` hands to another machine. The traced call has already paid, so
-# this only has to exceed any price.
+# Gas for a precompile that `delegate_slow_precompiles` hands to another machine. The tracing machine has already
+# charged the precompile's price, so this only has to exceed any price.
 _PRECOMPILE_GAS = 2**40
 # The gas limit of `call_if_brief`: at most 4 ms on the compiled interpreter. A token transfer uses half of it.
 BRIEF_GAS = 100_000
@@ -52,10 +54,10 @@ _NO_FALL_THROUGH = frozenset({Op.STOP, Op.JUMP, Op.RETURN, Op.REVERT, Op.INVALID
 def ignores_gas(code: bytes) -> bool:
     """Return whether the code behaves the same with any sufficient gas. Cached: long code takes milliseconds.
 
-    A call with the default gas limit can run for a second. If such code finishes within `BRIEF_GAS`, it has the same
-    result as with that limit, so `call_if_brief` can return it.
+    That is so if no reachable opcode depends on the remaining gas. If such code finishes within `BRIEF_GAS`, it has the
+    same result as with the caller's gas limit, under which a call could run for a second.
     """
-    if delegate_of(code) is not None:  # another account's code runs
+    if delegate_of(code) is not None:  # an EIP-7702 delegation: another account's code runs
         return False
     offset, is_reachable = 0, True
     while offset < len(code):
@@ -88,10 +90,10 @@ def _transact_or_raise(machine: Machine, message: Message, fork: Fork) -> Result
 
 def delegate_slow_precompiles(fork: Fork, make: Callable[[], Machine]) -> Mapping[bytes, Precompile]:
     """Return the fork's precompiles; the slow ones run on a machine that `make` creates on first use."""
-    machine = cache(make)
+    get_machine = cache(make)
 
     def run(address: bytes, data: bytes) -> bytes | None:
-        result = machine().transact(
+        result = get_machine().transact(
             Message(sender=bytes(20), nonce=0, to=address, value=0, data=data, gas=_PRECOMPILE_GAS, free=True)
         )
         return result.output if isinstance(result, Result) and result.succeeded else None
@@ -144,6 +146,7 @@ class SimulatedCalls(ABC):
 
     def call_if_brief(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
         """Execute like `call` if that surely takes only milliseconds; return None otherwise, or on a refusal."""
+        # The gas limit is lowered to BRIEF_GAS, which must not change the result. A creation's code is not analysed.
         # With a gas price, the funds that the sender needs depend on the gas limit, so the limit cannot be lowered.
         if message.to is None or message.max_fee or not self.is_quick or not ignores_gas(self.code(message.to, state)):
             return None
@@ -174,7 +177,7 @@ class SimulatedCalls(ABC):
             result, machine = self._call_free(message, context, state, watcher)
         write_changes(machine.changes(), state)
         if not strict:
-            # The machine does not consume a free message's nonce unless it has authorizations.
+            # Consume the nonce here: for a free message, the machine does so only if there are authorizations.
             sender = read_account(state, message.sender)
             after = AccountChange(sender._replace(nonce=max(sender.nonce, message.nonce + 1)), storage={})
             write_changes(Changes({message.sender: after}, codes={}), state)
@@ -194,8 +197,9 @@ class SimulatedCalls(ABC):
         With `strict`, base fee and nonce are enforced. Raises Refused before writing.
         """
         sender = read_account(state, message.sender)
-        is_free = not (strict or message.max_fee)
+        is_free = not strict and not message.max_fee
         if not strict:
+            # Use the account's own nonce, capped at the highest that a valid transaction may have (EIP-2681).
             message = message._replace(nonce=min(sender.nonce, NONCE_MAX))
         # The machine would top up the sender of a free message, so check its funds here.
         if is_free and sender.balance < message.value:
@@ -207,7 +211,7 @@ class SimulatedCalls(ABC):
         write_changes(machine.changes(), state)
         if is_free and not message.authorizations:  # with authorizations, the machine has raised the nonce
             sender = read_account(state, message.sender)
-            after = sender._replace(nonce=(sender.nonce + 1) % 2**64)
+            after = sender._replace(nonce=(sender.nonce + 1) % 2**64)  # wraps, since a nonce has 64 bits
             write_changes(Changes({message.sender: AccountChange(after, storage={})}, codes={}), state)
         return result
 
@@ -239,7 +243,7 @@ class SimulatedCalls(ABC):
         if isinstance(context, SimulatedContext) and context.precompiles is not None:
             precompiles = {address: precompiles[original] for address, original in context.precompiles.items()}
         machine = PlainMachine(fork, self.environment(context), reader, watcher, precompiles)
-        return restrict_creations(machine, self.permission_rules, state)
+        return restrict_creations(machine, self.permission_rules, state)  # enforces who may deploy contracts
 
     def _call_free(
         self, message: Message, context: BlockContext, state: StateReader, watcher: "ExecutionObserver | None" = None

@@ -198,7 +198,8 @@ def begin(election: Election, voters: tuple[bytes, ...], state: StateWriter, hei
     else:
         write_names(state, [*read_names(state), election.name])
     if election.is_timed:
-        # Ask for a block at the end of each phase, since the chain's time advances only with blocks.
+        # Ask for a block at the end of each phase, since the chain's time advances only with blocks. Voting ends at
+        # `closes`, and revealing at `reveals`.
         change_deadlines(state, add=(election.closes, election.reveals))
     enrol(election.name, voters, state)
 

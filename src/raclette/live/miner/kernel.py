@@ -82,7 +82,7 @@ class VectorKernel:
 
         `write(lanes)` builds the LLVM IR module; the default is `sha256_ir.search_module`.
         """
-        load_llvm()
+        load_llvm()  # raises KernelUnavailable before the import below can fail
         from raclette.live.miner.sha256_ir import FUNCTION, search_module
 
         self.lanes = lanes
@@ -103,7 +103,7 @@ class VectorKernel:
         while nonce < stop:
             end = min(stop, (nonce | (LOW_SPAN - 1)) + 1)  # the high half is fixed within a call
             words = (ctypes.c_uint32 * 9)(*prehash_words, nonce >> LOW_BITS)  # the prehash and the nonce's high half
-            groups = -(-(end - nonce) // self.lanes)
+            groups = -(-(end - nonce) // self.lanes)  # rounded up
             # The compiled code compares only the top 32 bits of each hash. It returns the first group with a candidate,
             # or -1, so that group's nonces are checked in full below.
             group = self._function(words, nonce & (LOW_SPAN - 1), groups, target_top_word)

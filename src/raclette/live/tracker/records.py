@@ -14,7 +14,7 @@ from raclette.live.transport.controls import check_host, check_peer_name
 from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.keys import COMPRESSED_KEY_BYTES, address_of
 from raclette.primitives.signing import NODE_ID_BYTES, Claim, Ed25519Verifier, Signer, Verifier, digest_of
-from raclette.primitives.spelling import name_key as name_key
+from raclette.primitives.spelling import name_key as name_key  # re-exported
 
 # Domain separators, so that a signature of one kind of message is invalid for any other.
 RECORD_DOMAIN = "raclette/peer-record"

@@ -62,7 +62,9 @@ class Download:
         try:
             # First poll until the peer has its snapshot ready. Then download under a timeout that progress extends.
             async with asyncio.timeout(PREPARE_SECONDS):
-                await self._fetch(lambda: bool(self._size), PART_BYTES_MIN, lambda size: None)
+                await self._fetch(
+                    is_done=lambda: bool(self._size), count=PART_BYTES_MIN, extend_deadline=lambda _: None
+                )
             async with progress_timeout(SILENCE_SECONDS) as extend_deadline:
                 # Parts of a snapshot have the same size limit as those of the genesis file.
                 await self._fetch(lambda: self._received == self._size, GENESIS_PART_BYTES_MAX, extend_deadline)
@@ -122,7 +124,7 @@ class Download:
         """Adopt the id and size of the first part; discard earlier downloads unless the part continues one."""
         if part.size > self._bytes_max:
             raise PeerFault("too-large", f"it has {part.size:,} bytes, more than {self._bytes_max // MEBIBYTE:,} MiB")
-        self.is_resumed = part.id == self._id and 0 < self._received == part.offset
+        self.is_resumed = part.id == self._id and self._received > 0 and part.offset == self._received
         if not self.is_resumed:
             discard_downloads(self._folder)
             self._id, self._received = part.id, 0

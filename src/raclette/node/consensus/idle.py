@@ -11,9 +11,10 @@ them. `IdleHandler` then makes the chain report pending work (`Chain.due` is the
 The engine proposes, or *suspects* and replaces its leader, as for a transaction; so it needs no timer of its own.
 `IdleFrame` is the engine's *frame*, the hook that it asks whether a block may be empty.
 
-Each node measures from the moment at which it adopted its head. If it relied on timestamps alone, a block from a clock
-that was an hour ahead would stall the chain for an hour. A leader that proposes as early as it may can make two empty
-blocks per interval on average. Empty blocks do not count as progress while transactions wait.
+Each node measures the interval from the moment at which it adopted its head. If it relied on timestamps alone, a block
+from a clock that was an hour ahead would stall the chain for an hour. An empty block is accepted once either the node's
+timer or the timestamps show a full interval, so a leader that always proposes at the earliest moment can average two
+empty blocks per interval. Empty blocks do not count as progress while transactions wait.
 
 A *term* is the period of one validator set. MYS-n are rules of spec/mysticeti.md, and REP-n of spec/repetition.md.
 """
@@ -42,7 +43,7 @@ from raclette.protocols.parameters import parse_parameters
 OWNER = "idle"
 # Timers for a block that the ledger awaits, and for one that is due by the interval alone.
 AWAITED, INTERVAL = "block", "interval"
-# Unanswered requests for an awaited block before the leader is suspected.
+# From this request for an awaited block on, the engine may suspect the leader.
 REQUESTS_BEFORE_SUSPICION = 5
 # Seconds after a deadline in which the leader is not suspected, since its clock may be behind this node's.
 CLOCK_GRACE_S = 15
@@ -64,7 +65,7 @@ def is_awaited(chain: ChainView, ledger: Ledger, parent: Header | None) -> bool:
     """Return whether the ledger needs a block on `parent`, even an empty one."""
     if parent is None:
         return False
-    optional = optional_members(ledger)
+    optional = optional_members(ledger)  # the ledger's optional attributes, with defaults for those that it lacks
     if optional.awaits_block is not None and optional.idle_seconds is not None:
         return optional.awaits_block(chain.state(parent.hash)) or fee_falls(ledger, parent)
     return fee_falls(ledger, parent)
@@ -110,11 +111,12 @@ def frame_of(chain: Chain, ledger: Ledger, interval: int) -> Frame:
 
 
 class IdleHandler:
-    """The timers for empty blocks at one node."""
+    """The timers for empty blocks at one node. `interval` is in nanoseconds, and 0 if the chain has none."""
 
     def __init__(
         self, port: EnginePort, chain: Chain, out: Outbound, links: Links, interval: int, protocol: str
     ) -> None:
+        # `port` queues events for the engine, `out` has the timers and the event's time, and `links` tracks the peers.
         self._port, self._chain, self._out, self._links = port, chain, out, links
         self._poll_seconds = optional_members(chain.ledger).idle_seconds or 0
         self._interval = interval
@@ -133,12 +135,13 @@ class IdleHandler:
         The head's age is deducted from the first interval, but up to a second remains, so that links can come up.
         """
         self.head_moved()
+        # `time_of_day` converts the event's time, which never goes back, to the wall clock that timestamps use.
         age = time_of_day(self._chain, self._out.now) - self._chain.head.timestamp * SECOND
         self._set_timer(INTERVAL, max(min(self._interval, SECOND), self._interval - max(0, age)))
         if age > 0:
             # Where all validators propose, a block has the time of the round before it (MYS-33). The head's timestamp
             # can thus precede the last idle pause, and be a whole interval too old.
-            intervals = 1 if self._has_grace else 2
+            intervals = 1 if self._has_grace else 2  # `_has_grace` is false where all validators propose
             self._interval_end = self._chain.head.timestamp * SECOND + intervals * self._interval
 
     def due_since(self) -> int | None:
@@ -172,7 +175,7 @@ class IdleHandler:
         self._set_timer(INTERVAL, self._interval)
 
     def _set_timer(self, name: str, delay: int) -> None:
-        if delay:
+        if delay:  # 0 means that this timer is disabled
             self._out.set_timer(OWNER, name, delay)
 
     def fired(self, name: str) -> None:
@@ -180,21 +183,22 @@ class IdleHandler:
         if name == INTERVAL:
             self._is_interval_over = True
             self._demand_block(suspect_from=1)
-            self._set_timer(INTERVAL, min(self._interval, SECOND))
+            self._set_timer(INTERVAL, min(self._interval, SECOND))  # ask again until the head moves
         elif is_awaited(self._chain, self._chain.ledger, self._chain.head):
             self._demand_block(REQUESTS_BEFORE_SUSPICION)
             self._set_timer(AWAITED, self._poll_seconds * SECOND)
         elif (deadline := deadline_after(self._chain, self._chain.ledger, self._chain.head)) is not None:
             # The clock is read again each time, since a long timer would miss a correction of it.
-            overdue = time_of_day(self._chain, self._out.now) // SECOND - deadline
-            if overdue >= 0 and not self._has_grace:
+            overdue_s = time_of_day(self._chain, self._out.now) // SECOND - deadline
+            # From the deadline on, ask for a block. The engine may suspect the leader only once any grace is over.
+            if overdue_s >= 0 and not self._has_grace:
                 # Allow no grace: a block can have the time of an earlier round (MYS-33), so an election would count
                 # ballots that were cast after its deadline.
                 self._chain.mark_due()
                 self._port.enqueue(Pending(self._out.now))
-            elif overdue >= CLOCK_GRACE_S:
+            elif overdue_s >= CLOCK_GRACE_S:
                 self._demand_block(REQUESTS_BEFORE_SUSPICION)
-            elif overdue >= 0:
+            elif overdue_s >= 0:
                 self.request()
             self._set_timer(AWAITED, self._poll_seconds * SECOND)
 
@@ -215,11 +219,12 @@ class IdleHandler:
     def _is_cut_off(self) -> bool:
         """Return whether too few validators were heard since the block became due.
 
-        The others may then be making blocks, and suspecting the leader alone would sideline this node until the next
-        view. Validators that are in reach send their status every few seconds (REP-2).
+        The others may then be making blocks, and as the only one to suspect the leader, this node would sit out
+        until the next view. Validators that are in reach send their status every few seconds (REP-2).
         """
         validators = self._port.engine.validators()
         others = [node_id for node_id in validators if node_id != self._links.node_id]
+        # `links.heard` has the time of each peer's last message.
         heard = sum(self._links.heard.get(node_id, 0) > self._first_request_at for node_id in others)
         # The threshold is f, the tolerated number of faulty validators, but at least one.
         return heard < min(len(others), max(1, (len(validators) - 1) // 3))

@@ -4,8 +4,9 @@ The host collects `Facts` about once a second and calls `Conditions.look`. Rules
 active one is the node's health state. Without one, also on an idle chain, the state is `level` for programs and
 `healthy` in text.
 
-A condition starts after its rule has matched for `begins_after` and ends after it has not for `ends_after`; thresholds
-also differ while it is active (`past.stands`). This hysteresis hides peer restarts and bursts of blocks.
+A *condition* is a reported problem. It starts after its rule has matched for `begins_after` ns, and ends after the rule
+has not matched for `ends_after` ns. A rule may also use other thresholds while its condition is active
+(`FactHistory.stands`). This hysteresis hides peer restarts and bursts of blocks.
 
 A new health state needs a field of `Facts` with a neutral default, a rule at the position of its severity, a row in
 docs/reference/health-rules.md, and an alert in examples/raclette-alerts.yml.
@@ -70,8 +71,8 @@ class OpenReset(NamedTuple):
 class Unreached(NamedTuple):
     """The peers that the tracker lists while this node has no link.
 
-    `listed` is their number, and `some` has the names and addresses of a few. The node listens at `port`. If its user
-    has configured another address than the one from which it reaches the tracker, these are `announced` and `actual`.
+    `listed` is their number, and `some` has the names and addresses of a few. The node listens at `port`. `actual` is
+    the address from which it reaches the tracker. `announced` is its configured address if that differs, else empty.
     """
 
     listed: int
@@ -93,7 +94,7 @@ class LeaderChanges(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """Snapshot of a node. Times in nanoseconds; counts since the process started. Defaults are neutral."""
+    """Snapshot of a node. Times in nanoseconds; counts since the process started. Defaults show no problem."""
 
     now: int = 0
     # Why the node stopped itself (empty while it runs), and the description of database damage if that is the cause.
@@ -114,10 +115,10 @@ class Facts:
     peers_expected: int = 0
     # The reasons for which this node's attempts to connect have failed, the most frequent first.
     refusals: tuple[str, ...] = ()
-    # How often another process with its key connected; the peers that say they have met one; and the peers whose own
-    # key two processes use.
+    # A *twin* is another process with this node's key. How often one connected, and the peers that report one.
     twins: int = 0
     twin_witnesses: frozenset[bytes] = frozenset()
+    # The peers that themselves run more than once with the same key.
     cloned: frozenset[bytes] = frozenset()
     # Why the tracker is unreachable (empty if unknown); None if it is reachable or there is none.
     tracker: str | None = None
@@ -134,7 +135,7 @@ class Facts:
     # The node ids of the validators, and whether committees are drawn from them by lot.
     voters: tuple[bytes, ...] = ()
     draws: bool = False
-    # Whether this node is an active validator; whether its configuration expects that; and the votes that it has sent.
+    # Whether this node is an active validator that signs; whether its configuration expects that; its count of votes.
     has_vote: bool = False
     wants_vote: bool = False
     votes_cast: int = 0
@@ -142,7 +143,7 @@ class Facts:
     has_seat: bool = False
     seats: Mapping[bytes, int] = field(default_factory=dict)
     linked: frozenset[bytes] = frozenset()
-    # The setting `active` of its configuration.
+    # The setting `active` of node.toml. If it is false, the node only follows the chain.
     is_active: bool = True
     # Whether this node signs, and the linked validators that say that they do not.
     signs: bool = True
@@ -150,7 +151,7 @@ class Facts:
     # The current term's number, and this node's key in `ROLES`; None and "" under protocols without terms.
     term: int | None = None
     role: str = ""
-    # Why this release cannot follow the term, and what to install; empty if it can.
+    # Why this release of the software cannot follow the term, and what to install; empty if it can.
     stopped: str = ""
     # The peers that appear to be in a later term.
     peers_ahead: frozenset[bytes] = frozenset()
@@ -158,7 +159,7 @@ class Facts:
     # `can_renew` says whether the other validators that sign are a quorum, which a renewal needs.
     code: str = ""
     can_renew: bool = False
-    # Whether a renewal has given its seat to another database.
+    # Whether a renewal has given this node's seat to a node with another database.
     is_replaced: bool = False
     # Whether this node has abandoned a leader that the others still follow. It votes again when they change theirs.
     stands_aside: bool = False
@@ -166,7 +167,7 @@ class Facts:
     mines_slowly: bool = False
     # Whether the mined chain contradicts a final block of this node. Only where mining elects the committee.
     is_forked: bool = False
-    # The peers whose certificates contradict its final blocks.
+    # The peers whose certificates contradict this node's final blocks.
     fork: Fork | None = None
     # Node id -> its label in messages: its name and, if it is unreachable or does not sign, the reason.
     names: Mapping[bytes, str] = field(default_factory=dict)
@@ -174,6 +175,7 @@ class Facts:
     unlinked: tuple[bytes, ...] = ()
     reach: int = 0
     quorum: int = 0
+    # How many leaders the protocol has given up, and since which height.
     turn: LeaderChanges = field(default_factory=LeaderChanges)
     # The id of the node that used the data folder before, and the highest final block that the folder has held.
     former_id: bytes = b""
@@ -193,14 +195,14 @@ class Facts:
     cut_links: int = 0
     # This node's reset, until its term has a final block.
     reset: OpenReset | None = None
-    # The peers that its tracker lists, while it has no link with any.
+    # The peers that the tracker lists, while this node has no link with any.
     unreached: Unreached | None = None
     # For how long the database's running fsync has not returned, and the database's folder.
     sync_age: int = 0
     data_folder: str = ""
     # Whether voters need a stake, and none has one at the head, or in the state that decides the next block's voters.
     lacks_stake: bool = False
-    # Whether the node has got any approval or withdrawal for the next term, also one that no longer counts.
+    # Whether the node has got any approval for the next term or a withdrawal of one, even if it no longer counts.
     has_seen_proposal: bool = False
 
 
@@ -321,6 +323,7 @@ class Conditions:
     def look(self, facts: Facts) -> tuple[Change, ...]:
         """Evaluate all rules; return the conditions that started or ended."""
         elapsed = self._extend_history(facts)
+        # Each entry of `_facts` is (time, facts), so `then` are the oldest facts kept.
         then, first, is_long = self._facts[0][1], self._first or facts, self._time >= LOOKBACK
         changes: list[Change] = []
         for rule, state in self._rules:
@@ -333,7 +336,7 @@ class Conditions:
             if change is not None:
                 changes.append(change)
         if facts.heard and facts.highest - facts.height <= IN_SYNC_BLOCKS:
-            self._was_level = True
+            self._was_level = True  # here "level" means in sync with the peers, not free of problems
         return tuple(changes)
 
     def _extend_history(self, facts: Facts) -> int:
@@ -342,8 +345,8 @@ class Conditions:
         elapsed = min(TIME_STEP_MAX, max(0, facts.now - before.now))
         # `_unvoted` counts evaluations, not blocks, since many blocks may arrive by download without needing our vote.
         is_behind = facts.highest - facts.height > IN_SYNC_BLOCKS
-        is_new = not self._facts or facts.term != before.term
-        if is_new or is_behind or facts.votes_cast != self._voted.votes_cast:
+        is_first_of_term = not self._facts or facts.term != before.term
+        if is_first_of_term or is_behind or facts.votes_cast != self._voted.votes_cast:
             self._voted, self._unvoted = facts, 0
         elif facts.final > before.final:
             self._unvoted += 1
@@ -352,6 +355,7 @@ class Conditions:
         self._time += elapsed
         self._first = self._first or facts
         self._facts.append((self._time, facts))
+        # Drop the oldest entry only while the next one is also at least LOOKBACK old.
         while len(self._facts) > 1 and self._facts[1][0] <= self._time - LOOKBACK:
             self._facts.popleft()
         return elapsed
@@ -367,7 +371,7 @@ def _needs_block(facts: Facts) -> bool:
 def _update(rule: Rule, state: _RuleState, facts: Facts, elapsed: int, detail: str | None, delay: int) -> Change | None:
     """Start or end the rule's condition once the rule's result, `detail`, has disagreed with it for `delay` ns."""
     active = state.condition
-    if (detail is None) == (active is None):
+    if (detail is None) == (active is None):  # they agree: both show a problem, or neither does
         state.disagreed_ns = None
         if active is not None and detail is not None:
             state.condition = active._replace(detail=detail, helps=rule.helps_with(facts))

@@ -66,7 +66,7 @@ class EarlyTransactions:
     """The early transactions of all peers. Each waits for a *cause*: a parent's hash, or else its sender."""
 
     def __init__(self, validators: Callable[[], Collection[bytes]] = tuple) -> None:
-        self._validators = validators
+        self._validators = validators  # returns the current validators' node ids; by default none
         self._buffers: dict[bytes, _PeerBuffer] = {}
 
     def __len__(self) -> int:
@@ -77,7 +77,7 @@ class EarlyTransactions:
         return peer not in self._validators(), self._buffers[peer].size
 
     def keep(self, peer: bytes, transaction: Transaction, cause: bytes) -> None:
-        """Keep a refused transaction, in place of the peer's earlier one with the same sender and nonce."""
+        """Keep a refused transaction, in place of the peer's earlier one with the same cause and nonce."""
         buffer = self._buffers.setdefault(peer, _PeerBuffer())
         if transaction.hash in buffer.hashes:
             return

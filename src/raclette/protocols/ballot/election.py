@@ -1,8 +1,8 @@
 """Vote counting for the ballot protocol: the result of a round, and which candidates remain possible without one.
 
 All functions are pure. A *candidate* is a block that stands for election, named by its hash. `register` has the voters
-and their weights, and `fault_bound` is the fraction of the weight that may be
-Byzantine. BAL-n are rules of spec/ballot.md.
+and their weights, and `fault_bound` is the fraction of the weight that may be Byzantine. BAL-n are rules of
+spec/ballot.md.
 """
 
 from collections.abc import Mapping
@@ -49,7 +49,7 @@ def tally(votes: Votes, register: Register, quorum: Fraction) -> Outcome | None:
     More than the quorum must have voted. The heaviest candidate wins, and the lower hash breaks a tie. With a quorum of
     1/2 or more, the winner itself needs more than the quorum of the total weight.
     """
-    if not register.has_turnout(votes, quorum):  # BAL-22, BAL-46
+    if not register.has_turnout(votes, quorum):  # by number of voters (BAL-22) or by stake (BAL-46)
         return None
     weights = support(votes, register)
     elected = min(weights, key=lambda block_hash: (-weights[block_hash], block_hash))  # BAL-23
@@ -74,7 +74,7 @@ def possibly_elected(votes: Votes, register: Register, quorum: Fraction, fault_b
     total = register.total
 
     def may_have_quorum(weight: int) -> bool:
-        # weight + missing + liars * total > needed * total, in integers. A fraction is `part` / `whole`.
+        # weight + missing + fault_bound * total > quorum * total, in integers. A fraction is `part` / `whole`.
         scaled_support = (weight + missing) * fault_bound.whole + fault_bound.part * total
         return scaled_support * quorum.whole > quorum.part * total * fault_bound.whole
 

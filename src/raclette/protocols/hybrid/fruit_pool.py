@@ -1,7 +1,8 @@
-"""Selection and validation of the fruits in snail blocks, by the rules of `fruits`.
+"""Selection and validation of the fruits in snail blocks, by the rules of fruits.py.
 
 Snail blocks form the hybrid protocol's proof-of-work chain. A *fruit* is an easier proof of work that competes for a
 committee seat. It names an earlier block, its *pointer*, and may be included once, within `freshness` blocks after it.
+One fruit in `expected` wins a *lottery*, a separate hash of its nonce, and is then also a block.
 
 `lookup` returns a header by hash, and `fruits_of` the fruit hashes in a block. HYB-n are rules of spec/hybrid.md.
 """
@@ -22,7 +23,7 @@ from raclette.protocols.hybrid.fruits import (
     rejection_reason,
 )
 
-# Most fruits in a miner's pool (held by `snail`), about a kilobyte each; beyond this the oldest are dropped. Included
+# Most fruits in a miner's pool (held in snail.py), about a kilobyte each; beyond this the oldest are dropped. Included
 # fruits stay until they expire, in case of a reorganisation.
 WAITING_MAX = 8_192
 
@@ -91,6 +92,7 @@ class FruitRules:
         pointer = lookup(fruit.pointer)
         if not self.expected or pointer is None or not self.has_work(fruit, pointer):
             return False
+        # A pointer on another branch may lie above our head. The fruit is then judged for the pointer's child.
         return not rejection_reason(fruit, max(head.number, pointer.number) + 1, self.freshness, lookup, included=())
 
     def _is_expired(self, fruit: Fruit, number: int, lookup: Lookup) -> bool:

@@ -4,8 +4,8 @@ It tolerates f Byzantine replicas out of 3f + 1. In each round the leader propos
 and `GiveUp` if the round times out. A quorum of either ends the round. A replica that sees a quorum of votes and has
 not given up sends `Confirm`. A quorum of confirmations makes the block final. The protocol is safe because no honest
 replica sends both `GiveUp` and `Confirm` in one round: a final block's round can never be skipped.
-
-Start reading at `advance`. The base class `Replica` handles signing, encoding, storage and retransmission.
+Start reading at `advance`. The base class `Replica` handles signing, encoding, storage and retransmission. Its
+`draft` builds a block, `accepts` validates and stores a proposed one, and `header_of` fetches a missing one.
 
 Source: Benjamin Chan and Rafael Pass, "Simplex Consensus: A Simple and Fast Consensus Protocol", TCC 2023.
 """
@@ -39,7 +39,7 @@ from raclette.protocols.kit import (
 class Parameters(kit.Parameters):
     """Protocol parameters, set in the genesis file."""
 
-    # The timeout doubles while messages are slow and shrinks again as blocks become final.
+    # `adapt` makes the timeout double while messages are slow, and shrink again as blocks become final.
     patience_ms: int = Field(1_500, ge=20, le=600_000, description="Initial round timeout, in milliseconds.")
 
 
@@ -183,7 +183,7 @@ class Example(Replica):
         return proof.word.block_hash
 
 
-# The steps of the safety proof, which the exam and the hunt check.
+# The steps of the safety proof, checked in simulations. `history` has what honest replicas signed earlier.
 
 
 def parent_of(vote: Vote, history: History) -> Header | None:

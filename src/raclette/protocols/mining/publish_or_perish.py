@@ -50,6 +50,7 @@ class PublishOrPerish(mining.Rule):
         return sum(1 + sum(map(self.is_in_time, block.references)) for block in branch if self.is_in_time(block))
 
     def compare(self, ours: Branch, theirs: Branch) -> int:
+        """Return above 0 to keep our branch and below 0 to switch: by length from a lead of k, else by weight."""
         lead = len(ours) - len(theirs)
         return lead if abs(lead) >= self.parameters.k else self.weight(ours) - self.weight(theirs)
 

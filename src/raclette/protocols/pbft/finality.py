@@ -6,6 +6,10 @@ A view's *base* is the block that its first new proposal extends; `core.tip` is 
 `core.active` is False during a view change, and `core.me` is None on an observer, which has no vote. A proof's `top` is
 the block that its COMMITs name. An *enclosing engine* runs PBFT inside itself, for example to change validators. PBFT-n
 are rules of spec/pbft.md.
+
+A `Certificate` is a *statement* (what the COMMITs sign) with the votes for it. A `certificate` in bytes is an encoded
+`FinalityProof`, which adds the `descendants`: the headers above the proven block, up to `top`. *Claims* are signatures
+in the form in which the node verifies them. The *window* is the number of heights that may be voted on at a time.
 """
 
 from raclette.chain.block import Block
@@ -60,6 +64,7 @@ class Finality:
     def _is_redundant(self, header: Header, certificate: bytes) -> bool:
         """Return whether the block is already final and its view is not newer: the usual case for backups."""
         core = self.core
+        # During a view change, even a final block's certificate may let a replica enter the view (`_follow_view`).
         if header.number > core.final.number or (core.me is not None and not core.active):
             return False
         return core.codec.finality_view(certificate) <= core.view and not self._tip_is_stale()
@@ -69,8 +74,10 @@ class Finality:
         core = self.core
         # PBFT-47: a block without a certificate is imported only while a request is open, and within the window.
         # `import_synced` calls `finalize` for a certified block. It returns False if the certificate is malformed.
+        # `take_finality` decodes the certificate, or takes the decoded proof out of the codec's cache.
         if not import_synced(core, block, certificate, core.codec.take_finality, self.finalize, core.window):
             return
+        # The block for which we already hold a quorum of COMMITs may be known now.
         if self.missing is not None and core.chain.header(self.missing.block_hash) is not None:
             commits, self.missing = self.missing, None
             self.on_quorum(commits)
@@ -92,14 +99,14 @@ class Finality:
 
     def adopt_external_final(self) -> None:
         """Adopt a block that an enclosing engine finalised; continue from it unless the base is higher (PBFT-76)."""
-        core, final = self.core, self.core.overtaken_by()
+        core, final = self.core, self.core.overtaken_by()  # that block's header, or None if there is no such block
         if final is None:
             return
         # If the block is on another branch, pass an empty path, so that no CHECKPOINT is signed: this replica may have
         # signed others for the same heights.
         self._on_new_final(final, core.path_from_final(final) or [])
         if core.me is not None and self._tip_is_stale():
-            core.tip = final if core.base_height <= final.number else None
+            core.tip = final if core.base_height <= final.number else None  # None: wait for the view's base
 
     def _on_new_final(self, final: Header, path: list[Header]) -> None:
         """Advance to the new final block and drop the state of the blocks on `path` (oldest first)."""
@@ -107,7 +114,7 @@ class Finality:
         core.final = final
         # At the end of the event, this flag makes the engine adapt the view timeout.
         core.progressed = True
-        core.forget_bodies(final.number)
+        core.forget_bodies(final.number)  # deletes the copies of blocks that were stored for a restart
         for header in path:
             core.wanted.pop(header.hash, None)  # cancel any request for this block
         if self.missing is not None and self.missing.height <= core.final.number:
@@ -123,18 +130,18 @@ class Finality:
         certificate = b""
         if len(descendants) <= core.parameters.window:
             certificate = core.codec.encode_finality(proof.statement, proof.votes, descendants)
-        core.emit(Adopt(header.hash), Finalize(header.hash, certificate))
+        core.emit(Adopt(header.hash), Finalize(header.hash, certificate))  # the node makes it the head, then final
         if core.is_primary and proof.view == core.view and certificate:
             # PBFT-48: the deciding view's primary announces the block to observers.
             top = descendants[-1] if descendants else header
-            digest = core.committee.commit_digest(proof.statement.for_block(top))
+            digest = core.committee.commit_digest(proof.statement.for_block(top))  # what each COMMIT signed
             claims = core.committee.claims(digest, proof.votes)
             core.emit(Publish(Committed(header, certificate, claims, core.chain.block(header.hash))))
 
     def enter_last_certified_view(self) -> None:
-        """Enter the view of the last certificate after a restart, if it is newer than the records (PBFT-43).
+        """Enter the view of the last certificate after a restart, if it is newer than the stored view (PBFT-43).
 
-        This happens if the crash preceded the record, or the chain was copied without records.
+        This happens if the node crashed before it stored the view, or the chain was copied without PBFT's records.
         """
         core = self.core
         # PBFT-74: skip the block from which this committee started. Its certificate, if any, is an earlier committee's.
@@ -150,11 +157,12 @@ class Finality:
             return
         top = proof.top
         if proof.view > core.view or (proof.view == core.view and not core.active):
-            # PBFT-37: a quorum committed in that view, so we may enter it without its NEW-VIEW, based on that block.
+            # PBFT-37: a quorum committed in that view, so we may enter it without its NEW-VIEW, with `top` as base.
             if top.number >= core.final.number:
                 enter_view(core, proof.view, base_height=top.number, base_hash=top.hash, new_view=None)
         elif proof.view == core.view and top is header and header.hash == core.final.hash and self._tip_is_stale():
-            # PBFT-15: a block committed in this view replaces the proposal that we missed.
+            # PBFT-15: a block committed in this view replaces the proposal that we missed. It must be our last final
+            # block, and the COMMITs must name it directly (`top is header`), not through a descendant.
             core.tip = header
 
     def _tip_is_stale(self) -> bool:

@@ -40,6 +40,7 @@ class Core(CommitteeCore):
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         # The base class supplies `me` (this replica's number, or None on an observer: SIM-7), `persist` (SIM-40),
         # `frame` (an enclosing engine: SIM-70) and `start` (the starting block's number: SIM-74).
+        # With `alternate`, a weighted replica's turns as leader are spread out instead of consecutive.
         committee = Committee(
             parameters.node_ids, setup.chain.chain_id, parameters.weights, alternate=parameters.alternate
         )
@@ -50,7 +51,7 @@ class Core(CommitteeCore):
         # The current iteration and our votes in it.
         self.promises = Promises()
         # The iterations between our last FINALIZE before start-up and the first one since; None until that is sent.
-        # This database sent no FINALIZE in them, so one with our key shows that the voting record is outdated.
+        # This database sent no FINALIZE in them, so if a peer shows one with our key, our stored votes are outdated.
         self.missed: range | None = None
         self.final_iteration = self.iteration_of(self.final)
         # Finalization of `final` itself, if known; a proposal on top of it carries this.
@@ -104,7 +105,7 @@ class Core(CommitteeCore):
         return max(self.final_iteration, self.iteration - self.parameters.window)
 
     def in_window(self, iteration: int) -> bool:
-        """Return whether votes of `iteration` are kept (SIM-51)."""
+        """Return whether votes of `iteration` are kept: it is not final, and near the current one (SIM-51)."""
         return self.low < iteration <= self.iteration + self.parameters.window
 
     def slot(self, iteration: int) -> Slot:
@@ -121,7 +122,7 @@ class Core(CommitteeCore):
             del self.slots[iteration]
         for notarizations in (self.notarized, self.dummies):
             for iteration in [known for known in notarizations if known <= final]:
-                self.forget(records.proof_key(notarizations.pop(iteration)))
+                self.forget(records.proof_key(notarizations.pop(iteration)))  # deletes the stored copy
         # Delete the stored blocks by iteration, not by height: a block on an abandoned branch may have any height.
         self.forget_bodies(final)
 

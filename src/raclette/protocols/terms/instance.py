@@ -7,6 +7,9 @@ announces it, in a *handover*. A *reset* is an operator's order to end the term 
 Translation keeps terms apart. After term 0, timer names and the keys of *records* (database rows) get a prefix,
 certificates and evidence get the term's *label* (its identifying bytes), and messages are wrapped in `Enveloped`.
 TERM-n are rules of spec/terms.md.
+
+An engine does no I/O: it returns *effects*, which the *host*, the node, carries out. `Adopt` moves the head, `Finalize`
+makes a block final, and `Certify` only stores a certificate. The header nonces in `END_NONCES` mark a border or filler.
 """
 
 from collections.abc import Callable, Container, Mapping
@@ -37,7 +40,8 @@ from raclette.protocols.terms.messages import Enveloped, envelop
 
 # Prefix of timer names. Only the instance of term 0 sets its timers without it.
 TIMER_PREFIX = "terms/"
-# After term 0, an instance's database keys begin with this prefix and the term's label.
+# After term 0, an instance's database keys begin with this prefix and the term's label. `TERMS` is the prefix of all
+# records that belong to validator changes.
 RECORDS = TERMS + b"instance/"
 # TERM-27: the maximum number of messages that are kept for validators that start the term later.
 OPENING_MAX = 64
@@ -76,16 +80,19 @@ class Instance:
         """
         self.term = term
         self._chain, self._reset_blocks = setup.chain, resets
+        # The engine calls its frame to mark the blocks that it builds as borders or fillers, and to check such marks.
         self.frame = TermFrame(term.base, setup.frame, approved)
         self._prefix = RECORDS + term.label if term.number else b""
         self._timer_prefix = f"{TIMER_PREFIX}{term.number}/" if term.number else ""
         records = self._own(setup.records)
         self.keys = {self._prefix + key for key in records}
         # The engine sees the previous border (`base`) as its genesis block, and the term's `domain` as its chain id, so
-        # that its signatures count in no other term.
+        # that its signatures count in no other term. `unlabelled` strips the label from the certificates that it reads.
         view = cast(ChainView, TermView(setup.chain, term.base, term.domain, self.frame, unlabelled, on_border))
         setup = setup._replace(chain=view, records=records, frame=self.frame)
         if term.number:
+            # `term.record` is the term's definition, not a database row. Without an `archive` to read rows on demand,
+            # the engine finds all of them in `records`.
             setup = setup._replace(parameters=term.record.parameters, archive=None)
         self.engine = term.protocol.make(setup)
         # The engine's optional method that describes a message as a vote, so that the host can count it; or None.
@@ -97,7 +104,7 @@ class Instance:
         self.opening: list[Broadcast | Send] | None = [] if term.number else None
 
     def _own(self, records: Mapping[bytes, bytes]) -> dict[bytes, bytes]:
-        """Return this term's records under the instance's keys (TERM-25)."""
+        """Return this term's records without their key prefix, as the engine wrote them (TERM-25)."""
         if not self._prefix:
             return {key: value for key, value in records.items() if not key.startswith(TERMS)}
         return {key[len(self._prefix) :]: value for key, value in records.items() if key.startswith(self._prefix)}
@@ -127,23 +134,25 @@ class Instance:
     def _unwrap(self, message: Message) -> Message | None:
         """Return the message without its envelope, or None if it belongs to another term (TERM-7).
 
-        That includes a *closed* message, which the outer engine left undecoded, and one decoded before the term
-        changed.
+        A message of another term is either *closed*, which means that the outer engine left it undecoded, or was
+        decoded before the term changed.
         """
         if isinstance(message, Enveloped):
             return message.inner if message.term.label == self.term.label else None
-        return None if self.term.number or is_closed(message) else message
+        return None if self.term.number or is_closed(message) else message  # only term 0 uses no envelopes
 
     # --- effects ----------------------------------------------------------------------------------------------------
 
     def is_ordinary(self, effects: tuple[Effect, ...]) -> bool:
-        """Return whether term 0's effects need no translation, and note the records that they write."""
+        """Return whether term 0's effects need no translation, and update `keys` for the records that they write.
+
+        The outer engine's fast path runs `engine` directly, and calls `translate` only if this returns False.
+        """
         for effect in effects:
             if type(effect) is Persist:
-                (self.keys.discard if effect.value is None else self.keys.add)(effect.key)
+                (self.keys.discard if effect.value is None else self.keys.add)(effect.key)  # None deletes the record
             elif type(effect) is Finalize or type(effect) is Certify:
                 header = self._chain.header(effect.block_hash)
-                # `END_NONCES` holds the two nonces that mark a border and a filler.
                 if header is not None and header.nonce in END_NONCES:
                     return False
         return True
@@ -154,6 +163,7 @@ class Instance:
         Once the instance has stopped, only `Certify` effects pass, which store the certificates of earlier blocks. So
         its records stay as if it had crashed at that point (TERM-24).
         """
+        # Translating an effect can stop the instance, so `is_stopped` is read again for each one.
         passed = (self._translated(effect) for effect in effects if not self.is_stopped or isinstance(effect, Certify))
         return [effect for effect in passed if effect is not None]
 
@@ -167,7 +177,7 @@ class Instance:
                 return None if announces_end(effect.message) else self._wrap_outgoing(effect)
             case SetTimer() | CancelTimer():
                 return effect._replace(name=self._timer_prefix + effect.name)
-            case Accuse():
+            case Accuse():  # reports a node's misbehaviour
                 return effect._replace(evidence=self.term.labelled(effect.evidence))
             case Adopt() | Finalize() | Certify():
                 return self._on_finality(effect)
@@ -195,11 +205,11 @@ class Instance:
         return effect._replace(certificate=self.term.labelled(effect.certificate))
 
     def _withholds(self, header: Header) -> bool:
-        """TERM-23: the instance makes neither a border nor a filler final."""
+        """Return whether this is the term's border or a filler, which the instance must not finalise (TERM-23)."""
         return self.frame.has_ended(header)
 
     def _record_decision(self, witness: Header, certificate: bytes) -> None:
         """Stop at the first certificate of a border or of a filler above it (TERM-24)."""
-        border = self._chain.header(border_below(witness))
+        border = self._chain.header(border_below(witness))  # the witness itself, if it is the border
         if self.decision is None and border is not None:
             self.decision, self.is_stopped = Decision(border, witness, certificate), True

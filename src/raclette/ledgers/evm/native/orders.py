@@ -18,6 +18,7 @@ from raclette.ledgers.evm.native.layout import Order as OrderRecord
 from raclette.ledgers.evm.native.regions import encode_word, field_layout
 
 # The `struct.Struct` of each record, from its first to its last field. It pads a 20-byte address to a word.
+# `field_layout` returns (offset, struct).
 _HEAD = field_layout(OrderRecord, "sender", "data_length")[1]
 _ACCESS = field_layout(Access, "address", "is_slot")[1]
 _DELEGATION = field_layout(Delegation, "chain_id", "nonce")[1]

@@ -1,7 +1,8 @@
 """Validation of the actions of secret elections against the state. SEC-n are rules of spec/belenios.md.
 
 Validation has two steps. `examine` applies the quick rules, and returns the slow verification of proofs as a deferred
-call, a *claim*. `VERDICTS` runs claims and caches their results, so a node can verify proofs ahead in another thread.
+call, a *claim*: `ProofCheck(function, arguments)`. `VERDICTS.settle` runs a claim and caches its result, so a node can
+verify proofs ahead in another thread. `VERDICTS.require` also raises Refused if the proofs are false.
 
 *Trustees*, numbered from 1, generate the election's key in a *ceremony*; the record "election" exists once it is
 complete. After voting, they send *factors*, their partial decryptions of the ballots' sum. A *link* is the account that
@@ -9,7 +10,8 @@ the organiser gives a voter or trustee. A *credential* is the key that signs a v
 ballot's hash.
 
 `Records` reads one election's state: its fixed `terms`, its end time and counters (`progress`), and its trustees
-(`committee`).
+(`committee`). `Records.get(label, ...)` returns a raw record, empty if it is absent; records.py lists the labels. An
+action's `name` is that of its election.
 """
 
 from collections.abc import Callable
@@ -68,6 +70,7 @@ def secret_obstacle(action: SecretAction, sender: bytes, state: StateReader) -> 
     except Refused as refused:
         if isinstance(action, (Contribute, Cast, Decrypt)):
             raise
+        # Both the organiser and the trustees may publish the result, so the sender decides which rule applies.
         if isinstance(action, Publish) and not _is_organiser(action.name, sender, state):
             raise
         return refused.reason, str(refused)
@@ -147,11 +150,12 @@ def _require_phase(records: Records, *allowed: str) -> None:
 def _examine_announcement(action: Announce, sender: bytes, state: StateReader) -> None:
     """Require an organiser, a name that no election of any kind has, and an end in the future (SEC-7)."""
     name = action.name.decode()
-    if state.get(organiser_key(sender)) is None:
+    if state.get(organiser_key(sender)) is None:  # this record is the right to open elections
         raise Refused("no-organiser", f"{checksum_address(sender)} may not open elections")
+    # `exists` finds elections with secret ballots, and `read_election` those of the other kinds.
     if exists(action.name, state) or read_election(action.name, state) is not None:
         raise Refused("election-exists", f"there is an election {name} already")
-    if action.closes <= (time := read_time(state)):
+    if action.closes <= (time := read_time(state)):  # the chain's time: its greatest block timestamp so far
         raise Refused("election-closed", f"{name} would close at time {action.closes}, but it is already {time}")
 
 
@@ -180,7 +184,7 @@ def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend
             if (weight := progress.weight + sum(weight for _, weight in voters)) > WEIGHT_MAX:
                 raise Refused("too-much-weight", f"{name} would have weight {weight}; the limit is {WEIGHT_MAX}")
         case Replace(_, links):  # SEC-11
-            new_links = [account for _, account in links]
+            new_links = [new for _, new in links]
             for old, _ in links:
                 _require_unused(old, records)
         case Remove(_, accounts):  # SEC-27
@@ -190,10 +194,10 @@ def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend
             if closes <= progress.closes:
                 message = f"{name} would end at time {closes}; accepted: a time after {progress.closes}"
                 raise Refused("not-later", message)
-        case Restart():  # SEC-9
+        case Restart():  # SEC-9: begins a new attempt at the ceremony
             if records.get("election"):
                 raise Refused("election-open", f"{name} has its key, which cannot change; open another election")
-        case Close():  # SEC-17
+        case Close():  # SEC-17: ends voting early, if the announced minimum of voters have voted
             if progress.voted < (minimum := records.terms().announced.minimum):
                 raise Refused("too-few-ballots", f"{name} has {progress.voted} ballots, but needs {minimum} to close")
         case _:
@@ -210,7 +214,7 @@ def _ballots_of(account: bytes, records: Records) -> int:
         raise Refused("not-enrolled", f"{checksum_address(account)} is not a voter of {name}")
     if voter.removed:
         raise Refused("link-removed", f"the organiser of {name} has removed the link {checksum_address(account)}")
-    if not voter.weight:
+    if not voter.weight:  # replacing a link sets its weight to 0
         raise Refused("link-replaced", f"the organiser of {name} has replaced the link {checksum_address(account)}")
     return voter.ballots
 
@@ -230,6 +234,7 @@ def _examine_contribution(action: Contribute, sender: bytes, records: Records) -
         expected = f"round {ceremony.round} of attempt {attempt}"
         detail = f"this message is for round {action.round} of attempt {action.attempt}; expected {expected}"
         raise Refused("wrong-round", detail)
+    # `messages` has a row for each round, with an entry for each trustee. Rounds count from 1, too.
     if ceremony.messages[action.round - 1][action.trustee - 1]:
         raise Refused("wrong-round", f"trustee {action.trustee} has already sent its message of round {action.round}")
     if action.round > 1 and action.account != sender:
@@ -239,7 +244,7 @@ def _examine_contribution(action: Contribute, sender: bytes, records: Records) -
     # A missing message is "". Only the check of a round's last message can need the others of that round. Blank them
     # otherwise, so that the claim's cache key stays the same when another trustee's message arrives first.
     current = ceremony.messages[action.round - 1]
-    if current.count("") > 1:
+    if current.count("") > 1:  # this is not the round's last message
         blank = ("",) * len(current)
         ceremony = ceremony._replace(messages=tuple(blank if row is current else row for row in ceremony.messages))
     return ProofCheck(claims.contribution_holds, (ceremony, action))
@@ -251,10 +256,11 @@ def _examine_ballot(action: Cast, sender: bytes, records: Records) -> ProofCheck
     _require_phase(records, VOTING)
     voter, election = records.voter(sender), records.get("election").decode()
     assert voter is not None
-    # `voter.last` is the link's previous action. Whoever else has the link lacks its credential, and so cannot
+    # `voter.last` is the link's last `Cast`, encoded. Whoever else has the link lacks its credential, and so cannot
     # overwrite the vote.
     if ballots and decode_stored(voter.last).ballot.credential != ballot.credential:
         raise Refused("link-used", "this link is already used; voting again needs the credential from its receipt")
+    # The records "credential" and "receipt" exist for each credential and ballot that has been used.
     if not ballots and records.get("credential", ballot.credential):
         raise Refused("duplicate-credential", "this credential belongs to another link")
     if ballots >= BALLOTS_MAX:
@@ -272,6 +278,7 @@ def _examine_decryption(action: Decrypt, sender: bytes, records: Records) -> Pro
     _require_phase(records, CLOSED)
     if records.get("decryption", action.trustee):
         raise Refused("duplicate-decryption", f"trustee {action.trustee} already decrypted {action.name.decode()}")
+    # The factors are verified against the trustee's public key share and "sum", the encrypted tally.
     key = verification_keys(records.ceremony())[action.trustee - 1]
     return ProofCheck(claims.decryption_holds, (records.get("election").decode(), records.get("sum"), key, action))
 
