@@ -69,14 +69,15 @@ class Outcome:
 
 
 class Executor:
-    """Runs a block's transactions on its parent's state and computes the roots. It only caches the hashes of keys."""
+    """Runs a block's transactions on its parent's state and computes the roots. It writes nothing to the store."""
 
     def __init__(self, ledger: Ledger, decode: Callable[[bytes], Transaction], limits: ChainLimits) -> None:
         self._ledger = ledger
+        # The methods that a ledger may omit, with defaults.
         self._ledger_hooks = optional_members(ledger)
         self.decode = decode
         self._limits = limits
-        self._paths = PathCache()
+        self._paths = PathCache()  # saves hashing a state key again
         # Returns the hash of a block's ancestor at a height; set by the chain.
         self.hash_before: Callable[[bytes, int], bytes] = lambda block_hash, number: ZERO_HASH
 
@@ -139,6 +140,7 @@ class Executor:
             mix_hash=draft.mix_hash,
             nonce=draft.nonce,
             base_fee=context.base_fee,
+            # The number of header fields from Ethereum's forks after London.
             later=self._ledger_hooks.later_fields(context.number, draft.timestamp),
             blob_gas=self._ledger_hooks.blob_gas_of(result.included),
         )

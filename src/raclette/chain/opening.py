@@ -106,7 +106,7 @@ def put_genesis(batch: Batch, genesis: Block, chain_id: int) -> None:
 
 
 def reopen(archive: Archive) -> tuple[Header, Header, Header, Header]:
-    """Return the stored genesis, head, finalized and base headers. Raises StoreDamaged."""
+    """Return the stored genesis, head, finalized and base headers. Raises StoreDamaged if one is missing."""
     keys = (records.GENESIS_KEY, records.HEAD_KEY, records.FINALIZED_KEY, records.BASE_KEY)
     genesis, head, finalized, base = (archive.need_header(archive.need_hash(Table.META, key)) for key in keys)
     return genesis, head, finalized, base

@@ -191,7 +191,7 @@ class LightChain:
             self.finalized = header
 
     def keep_certificate(self, block_hash: bytes, certificate: bytes) -> None:
-        """Keep a proof with a known block, final or not."""
+        """Keep a certificate with a block, final or not. Raises KeyError if the block is unknown."""
         self._certificates[self._blocks[block_hash].hash] = certificate
 
     def durable_copy(self) -> "LightChain":

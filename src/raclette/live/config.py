@@ -125,6 +125,7 @@ def _valid_history(text: str) -> str:
     if text.lower() == ALL:
         return ALL
     number = parse_number(text)
+    # `number % 1` is non-zero for a fraction.
     if number is None or number % 1 or not HISTORY_DEFAULT <= number < HISTORY_ALL:
         raise ValueError(f'accepted: "{ALL}", or a number of blocks from {HISTORY_DEFAULT} on')
     return str(int(number))
@@ -610,7 +611,8 @@ def load_config(model: type[F], path: Path | None) -> F:
         except OSError as error:
             raise ConfigError(f"{path}: cannot be read: {error.strerror}") from error
     base = path.parent if path is not None else Path()
-    # Key path, such as ("rpc", "listen") -> the name of the environment variable that overrides it.
+    # Key path, such as ("rpc", "listen") -> the name of the environment variable that overrides it. The sections of
+    # both files are passed, so that a variable for the other program is not taken for a typo.
     variables = dict(variables_for(model, {*NodeConfigFile.model_fields, *TrackerConfigFile.model_fields}))
     # Write each environment variable over the file's value. If the file has a plain value in place of the
     # table, skip the variable: validation reports that mistake.
@@ -619,12 +621,14 @@ def load_config(model: type[F], path: Path | None) -> F:
         for table_name in tables:
             table = table.setdefault(table_name, {}) if isinstance(table, dict) else table
         if isinstance(table, dict):
+            # `read_variable` gets the file's value so that it can refuse an empty variable that would erase it.
             table[key] = read_variable(name, table.get(key, ""), f"{'.'.join((*tables, key))} of {path}")
     # Omitted keys get the defaults of this file's model: a tracker's limits differ from those of `LimitsSection`.
     for section, field in model.model_fields.items():
         if isinstance(overrides := values.get(section), dict):
             values[section] = field.default.model_dump(exclude_unset=True) | overrides
     try:
+        # The validators of `Section` get the file's folder as their context.
         config = model.model_validate(values, context=base)
     except ValidationError as error:
         where = str(path) if path is not None else "configuration"
@@ -666,6 +670,7 @@ def _hint_for_unknown_key(model: type[BaseModel], location: list[str]) -> str:
     for program, other in (("node", NodeConfigFile), ("node tracker", TrackerConfigFile)):
         if len(location) == 1 and location[0] in other.model_fields:
             return f"it is for `raclette {program}`; accepted: {', '.join(known)}"
+    # Find the sections that have this key, ignoring the names of database tables (`TableSection`) under [storage].
     elsewhere = [
         f"[{name}]"
         for name, section in sections.items()

@@ -78,6 +78,7 @@ def _is_journal(stream: TextIO) -> bool:
 def _for_journal(logger: Any, method: str, text: Any) -> str:
     """Prefix each line with its priority for `journalctl -p`. Drop a plain line's timestamp: the journal has one."""
     prefix = f"<{_SYSLOG_PRIORITIES.get(method, _SYSLOG_PRIORITIES['error'])}>"
+    # A JSON line begins with "{". In a plain line, the first word is the timestamp.
     body = text if text.startswith("{") else text.partition(" ")[2]
     return prefix + str(body).replace("\n", "\n" + prefix)
 
@@ -138,6 +139,7 @@ class _StandardError:
 
 
 _STANDARD_ERROR = _StandardError()
+# A logger class that drops all below a warning. `as_sentence` renders an event as prose for people.
 _WARNINGS_ONLY: Any = structlog.make_filtering_bound_logger(logging.WARNING)
 _DEFAULT_PROCESSORS = (structlog.processors.add_log_level, structlog.processors.format_exc_info, as_sentence)
 

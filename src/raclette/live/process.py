@@ -138,8 +138,8 @@ def _tracker_client(
         store,
         is_validator=node.is_needed,  # also true for nodes that are about to become validators
         configured=configured,
-        usefulness=host.usefulness,
-        places=config.network.max_peers,
+        usefulness=host.usefulness,  # counts a peer's frames that brought new blocks or transactions
+        places=config.network.max_peers,  # how many peers are dialled
     )
 
 
@@ -182,16 +182,17 @@ def _open_checking_votes(config: NodeConfig, store: Store, data_dir: Path, genes
     names that code (a *renewal*). The first start after a loss draws the salt, so that two machines cloned from one
     disk image get different codes.
     """
+    # The folder's metadata and the *stamp*, a row of the database, each name the node that last ran there.
     metadata, (last_node_id, _) = read_metadata(data_dir, genesis_hash), read_stamp(store)
     if _warn_if_outdated(store, metadata):
         require_renewal(store)
     node = open_node(config, store)
-    # The ids that the database may belong to: by the folder's metadata, or else by the database's own stamp.
+    # The ids that the database may belong to. `former_id` is the node's id before a change of its key.
     owners = (last_node_id or node.node_id,) if metadata is None else (metadata.node_id, metadata.former_id)
     if node.node_id not in owners and node.node_id in node.engine.validators():
         require_renewal(store)
     elif node.record.salt and not is_drawn_by_node(store):
-        # The record is already marked as lost, but a command or an earlier release drew the salt, so draw a new one. An
+        # The voting record is already marked as lost, but a command or an earlier release drew the salt: draw anew. An
         # earlier release that ran here may have shown the old code to the operator, and a renewal that names it may be
         # under way. In that case the old code stays valid too.
         may_be_shown = bool(last_node_id) or has_run(data_dir, genesis_hash)
@@ -221,7 +222,7 @@ async def prepare_process(
     database = open_database(
         config.node.genesis, config.node.data_dir, with_chain=True, options=config.storage.options(), disk=disk
     )
-    store, chain = database.store, database.chain
+    store, identity = database.store, database.chain  # the chain's id and genesis hash, not its blocks
     async with AsyncExitStack() as cleanup:
         cleanup.callback(store.close)
         if isinstance(store, RocksStore) and store.dropped_bytes:
@@ -246,19 +247,19 @@ async def prepare_process(
             joined=config.node.joined,
         )
         if disk.saves_changes:
-            node = _open_checking_votes(core_config, store, config.node.data_dir, chain.genesis_hash)
+            node = _open_checking_votes(core_config, store, config.node.data_dir, identity.genesis_hash)
             # Let the ledger (the chain's application) do slow preparations now, before the node has to vote.
             optional_members(node.ledger).on_node_start()
         else:
             # Skip the check if a running node holds the database. That node keeps updating the folder's metadata, so
             # our read-only view of its database would look outdated.
             if disk.running_pid is None:
-                _warn_if_outdated(store, read_metadata(config.node.data_dir, chain.genesis_hash))
+                _warn_if_outdated(store, read_metadata(config.node.data_dir, identity.genesis_hash))
             node = open_node(core_config, store)
         resets = follow_resets(node, config.node.data_dir)  # applies the reset files in the data folder
         transport = TlsTransport(
             secret_key,
-            chain,
+            identity,
             listen=parse_host_port(config.network.listen),
             advertise=_advertised(config),
             name=config.node.name,
@@ -266,6 +267,7 @@ async def prepare_process(
             awaits_address=True,  # the machine may get its IP address only later
         )
         tracker_id = parse_peer(config.network.tracker).node_id if config.network.tracker else None
+        # The rule for which peers may connect; None admits all.
         transport.admission = node_admission(
             node,
             configured={peer.node_id for peer in config.peers},
@@ -280,6 +282,7 @@ async def prepare_process(
             data_dir=watched_dir,
             peer_budget=config.limits.peer_budget(),
             shared_genesis=shared_genesis,
+            # A child process then verifies the certificates of long block downloads.
             signature_process=CAN_PASS_SOCKETS and usable_cores() > 1,
         )
         host = LiveHost(
@@ -302,12 +305,13 @@ async def prepare_process(
         cleanup.push_async_callback(metrics.stop)
         indexing = Indexing(host)
         cleanup.push_async_callback(indexing.stop)
+        # The finder exchanges addresses with other validators, so that they can all link with each other.
         host.finder = finder = ValidatorAddresses(node, transport, signer, store)
         cleanup.callback(finder.stop)
         if disk.saves_changes:
             # Count each fsync in the database and in the folder, so that a later start can detect an old copy.
-            host.watch.stamp_with(Stamper(store, config.node.data_dir, node.node_id, chain.genesis_hash))
-        host.start_node()
+            host.watch.stamp_with(Stamper(store, config.node.data_dir, node.node_id, identity.genesis_hash))
+        host.start_node()  # only the state machine; the network follows in `_start`
         if config.node.keep_blocks and disk.saves_changes and isinstance(store, RocksStore):
             compaction = Compaction(host, store)
             cleanup.push_async_callback(compaction.stop)
@@ -318,7 +322,7 @@ async def prepare_process(
             # Serve the genesis file, peers' addresses and snapshots to new nodes.
             transport.bootstrap = Bootstrap(
                 config.node.genesis,
-                chain,
+                identity,
                 node.engine.validators,
                 transport,
                 config.peers,
@@ -340,7 +344,7 @@ async def prepare_process(
             parameters = terms.current.record.parameters
         for caution in find_protocol(database.genesis.protocol).cautions(parameters):
             _log.warning("unsafe-genesis", what=caution)
-        process = NodeProcess(config, node, host, transport, store, tracker, chain.genesis_hash)
+        process = NodeProcess(config, node, host, transport, store, tracker, identity.genesis_hash)
         yield PreparedProcess(process, partial(_start, process, metrics, finder, indexing))
 
 
@@ -394,7 +398,7 @@ def _listed_addresses(machine: TrackerMachine) -> list[PeerAddress]:
 async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
     """Run a tracker within the block. Raises as `open_process`."""
     database = open_database(config.tracker.genesis, config.tracker.data_dir, with_chain=False)
-    store, chain = database.store, database.chain
+    store, identity = database.store, database.chain
     try:
         secret_key = load_or_create_key(config.key_path)
         limits = TrackerLimits(
@@ -403,10 +407,10 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
         policy = NeighbourPolicy.parse(config.tracker.neighbours)
         # For the choice of neighbours and for retry jitter. Peers see these, so they must not depend on the key.
         random = Random(secrets.randbits(64))
-        machine = TrackerMachine(store, chain.chain_id, policy, random, limits)
+        machine = TrackerMachine(store, identity.chain_id, policy, random, limits)
         transport = TlsTransport(
             secret_key,
-            chain,
+            identity,
             listen=parse_host_port(config.network.listen),
             name=config.tracker.name,
             role=Role.TRACKER,
@@ -424,7 +428,7 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
                 address = PeerAddress(transport.node_id, parse_host_port(config.network.listen)[0], transport.port)
                 transport.bootstrap = Bootstrap(
                     config.tracker.genesis,
-                    chain,
+                    identity,
                     tuple,  # returns the validators, of which a tracker knows none
                     transport,
                     tracker=str(address),
@@ -444,7 +448,7 @@ async def run_node(config: NodeConfigFile) -> None:
     async with open_process(config) as process:
         call_on_shutdown(process.host.end)
         with exit_if_removed(config.node.data_dir / "db"):
-            report_ready()
+            report_ready()  # to systemd
             await process.host.wait()
     if process.host.failure is not None:
         raise process.host.failure

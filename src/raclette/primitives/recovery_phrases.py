@@ -38,6 +38,7 @@ _PATH = re.compile(r"(?<!\w)m((?:/\d+['’′h]?)+)", re.IGNORECASE)
 # The BIP-44 derivation path of the first Ethereum account, without and with the final address index.
 _FIRST_ACCOUNT_PATHS = ("/44'/60'/0'/0", "/44'/60'/0'/0/0")
 _NONZERO_INDEX = re.compile(r"index\W{1,4}0*[1-9]", re.IGNORECASE)
+# A line such as "BIP39 passphrase: x" or "25th word = x". Captures the value, unless that is "none" or the like.
 _PASSPHRASE = re.compile(
     r"^\W*(?:(?:bip-?39|mnemonic|seed|recovery|extra|hidden|optional)[ _-]?)*(?:pass[ _-]?phrase|(?:13|25)th word)"
     r"[ \t]*[:=][ \t]*(?!(?:none|no|empty|null|n/a)\b)(?=[^\n]*\w)([^\n]+)",
@@ -109,13 +110,14 @@ def _phrase_of(lines: list[str]) -> str:
     lines = _without_heading(lines)
     tokens = _tokens(lines)
     words = _words(tokens)
-    if len(words) < len(tokens):  # the words are numbered
+    is_numbered = len(words) < len(tokens)
+    if is_numbered:
         words = _sort_by_numbers(tokens)
     if len(words) not in WORD_COUNTS and (len(words), words[0]) != (BACKUP_LENGTH, FORMAT_1):
         accepted = ", ".join(map(str, WORD_COUNTS)) + f', or {BACKUP_LENGTH} backup words that begin with "{FORMAT_1}"'
         raise Misuse(f"not a recovery phrase: it has {len(words)} words; accepted: {accepted}")
     # A reading is a possible order of the words. Numbered words have only one.
-    readings = [words] if len(words) < len(tokens) else [words, *_read_down_columns(lines)]
+    readings = [words] if is_numbered else [words, *_read_down_columns(lines)]
     valid = {" ".join(reading) for reading in readings if _is_valid(reading)}
     if len(valid) > 1:
         raise Misuse("its columns are two recovery phrases, one read across and one read down: write one word per line")
@@ -134,10 +136,8 @@ def _without_heading(lines: list[str]) -> list[str]:
     # Then skip each line of which over half the words are not in BIP-39, as long as a whole phrase can remain.
     while start < len(lines) - 1:
         words = _words(_tokens([lines[start]]))
-        if (
-            2 * len(_unknown_word_indexes(words)) <= len(words)
-            or len(_words(_tokens(lines[start + 1 :]))) < WORD_COUNTS[0]
-        ):
+        is_mostly_known = 2 * len(_unknown_word_indexes(words)) <= len(words)
+        if is_mostly_known or len(_words(_tokens(lines[start + 1 :]))) < WORD_COUNTS[0]:
             break
         start += 1
     return lines[start:]
@@ -151,9 +151,8 @@ def _sort_by_numbers(tokens: Sequence[str]) -> list[str]:
     positions = [int(number) for run in number_runs for number in run]
     first = min(positions)
     # Each word needs exactly one number, and the numbers must be consecutive. They may begin with 0 or 1.
-    if [len(run) for run in number_runs] != [len(run) for run in word_runs] or sorted(positions) != list(
-        range(first, first + len(positions))
-    ):
+    are_paired = [len(run) for run in number_runs] == [len(run) for run in word_runs]
+    if not are_paired or sorted(positions) != list(range(first, first + len(positions))):
         raise Misuse("not a recovery phrase: the words are numbered wrongly; number them 1, 2, 3 and so on")
     if first > 1:
         raise Misuse(f"not a recovery phrase: it begins with word {first}; include all words, from word 1")

@@ -79,6 +79,7 @@ def find(kind: Kind, name: str) -> ModuleType | None:
         if module := _imported_by_program(kind, file, name):
             return module
         if module := _load_if_extension(kind, file, name):
+            # The module may come from the cache, and a namesake may have replaced it in `sys.modules` since.
             _make_current(module)
             return module
     return None
@@ -323,7 +324,7 @@ def _make_current(module: ModuleType) -> None:
 
 @cache
 def _note_sources(module: ModuleType) -> ModuleType:
-    """Hash the module's files now, before an edit, and have their later imports loaded from source."""
+    """Hash the module's files now, before an edit, and have their later imports loaded from source; return it."""
     from raclette.store.sources import sources_of  # not needed by a validator without extensions
 
     # `sources_of` hashes the files of the module and of its helpers, and caches the result. `reached` holds the

@@ -25,6 +25,7 @@ KEY_BITS = 8 * KEY_BYTES
 # Hex-prefix flags of a leaf's path. With an even number of nibbles the flag fills a byte; with an odd number it shares
 # its byte with the first nibble.
 _EVEN, _ODD = b"\x20", 0x30
+# The items of a branch without children.
 _NO_REFS = [EMPTY_REF] * WIDTH
 # Stands for the differing bits between the last key and its missing successor. It gives -1 shared nibbles, which closes
 # every open branch.
@@ -49,11 +50,13 @@ def nodes_of_state(state: Mapping[bytes, bytes]) -> list[tuple[bytes, bytes]]:
             awaiting_root[key] = value
         elif len(key) != ADDRESS_BYTES and is_slot(key):
             # A slot's key is one prefix byte, the account's address and the slot's number.
-            slot = keccak256(key[1 + ADDRESS_BYTES :])
-            slot_rows.setdefault(key[1 : 1 + ADDRESS_BYTES], []).append(slot + encode_bytes(value))
+            hashed_slot = keccak256(key[1 + ADDRESS_BYTES :])
+            slot_rows.setdefault(key[1 : 1 + ADDRESS_BYTES], []).append(hashed_slot + encode_bytes(value))
         else:
             hashed = keccak256(key)
             buckets[hashed[0]].append(hashed + encode_bytes(value))
+    # Build the storage tries first, since the account records need their roots. Each is stored under its account's
+    # path.
     storage_nodes: list[tuple[bytes, bytes]] = []
     for address, record in sorted(awaiting_root.items()):
         hashed = keccak256(address)
@@ -69,44 +72,49 @@ def root_of_state(state: Mapping[bytes, bytes]) -> bytes:
 
 
 def root_of_nodes(nodes: Sequence[tuple[bytes, bytes]]) -> bytes:
-    """Return the root hash of the output of `nodes_of_state`."""
+    """Return the hash of the root's encoding, which comes first in the output of `nodes_of_state`."""
     return keccak256(nodes[0][1]) if nodes else EMPTY_ROOT
 
 
 def nodes_of_rows(rows: Iterable[bytes]) -> list[tuple[bytes, bytes]]:
-    """Return the trie nodes for sorted rows, each a hashed key followed by the RLP of its value."""
-    # Stack of open branches, outermost first: (depth in nibbles, path, children's refs, stored nodes below it).
+    """Return the trie nodes for sorted rows, each a hashed key followed by the RLP of its value.
+
+    Two neighbouring keys part at a branch whose depth is their number of shared nibbles. A branch is *open* while later
+    keys may add children. Each row adds its leaf, and then closes the branches that the next key lies outside of.
+    """
+    # Stack of open branches, outermost first: (depth in nibbles, path, children's refs, stored nodes below it). So
+    # `branches[-1][0]` is the depth of the innermost one.
     branches: list[tuple[int, bytes, list[bytes], list[tuple[bytes, bytes]]]] = []
     nodes: list[tuple[bytes, bytes]] = []
     rows, lookahead = tee(rows)
-    numbers = (int.from_bytes(row[:KEY_BYTES]) for row in lookahead)
+    keys = (int.from_bytes(row[:KEY_BYTES]) for row in lookahead)
     # For each pair of neighbouring keys: the number of bits from their first difference to the end.
-    differing_bits = map(int.bit_length, starmap(xor, pairwise(numbers)))
+    differing_bits = map(int.bit_length, starmap(xor, pairwise(keys)))
     shared_prev = -1
     for row, bits in zip(rows, chain(differing_bits, _FINAL_BITS), strict=False):
         shared = (KEY_BITS - bits) >> 2  # nibbles that this key shares with the next; -1 after the last
         # If the next key parts from this one below all open branches, open a new branch at that depth.
         if shared > shared_prev:
             branches.append((shared, path_of(row[: (shared + 1) >> 1])[:shared], _NO_REFS.copy(), []))
-        if not branches:
+        if not branches:  # the first row is also the last
             return [(b"", _only_leaf(row))]
         # Attach this row's leaf to the innermost open branch.
         depth, path, refs, nodes = branches[-1]
-        fork_byte = depth >> 1
-        slot, slot_path, leaf_prefix = _leaf_prefix(depth, row[fork_byte], len(row))
+        fork_byte = depth >> 1  # the index of the key's byte with the nibble that selects the child
+        child, child_path, leaf_prefix = _leaf_prefix(depth, row[fork_byte], len(row))
         encoded = leaf_prefix + row[fork_byte + 1 :]
         if len(encoded) >= EMBED_BELOW:
-            refs[slot] = b"\xa0" + keccak256(encoded)
-            nodes.append((path + slot_path, encoded))
+            refs[child] = b"\xa0" + keccak256(encoded)
+            nodes.append((path + child_path, encoded))
         else:
-            refs[slot] = encoded
+            refs[child] = encoded
         # Close the branches that the next key does not pass through, and attach each to its parent.
         while branches and branches[-1][0] > shared:
             depth, path, refs, nodes = branches.pop()
             # The parent may not exist yet, if the next key is the first to branch off at its depth.
             if shared >= 0 and (not branches or branches[-1][0] < shared):
                 branches.append((shared, path[:shared], _NO_REFS.copy(), []))
-            # The depth just below the parent's slot; 0 at the root. An extension covers any gap from there to `depth`.
+            # The depth just below the parent branch; 0 at the root. An extension covers any gap from there to `depth`.
             start = branches[-1][0] + 1 if branches else 0
             payload = b"".join(refs)
             encoded = list_prefix(len(payload)) + payload
@@ -116,13 +124,14 @@ def nodes_of_rows(rows: Iterable[bytes]) -> list[tuple[bytes, bytes]]:
             if depth > start:
                 extension = Extension(path[start:], child=None, child_ref=ref)
                 ref = extension.ref
-                if len(ref) == 33 or not start:
+                if len(ref) == 33 or not start:  # hashed, or the root
                     nodes.insert(0, (path[:start], extension.encode()))
-            if start:
+            if start:  # the branch has a parent
                 _, _, parent_refs, parent_nodes = branches[-1]
                 parent_refs[path[start - 1]] = ref
                 parent_nodes.extend(nodes)
         shared_prev = shared
+    # The outermost branch was closed last, and its list has collected all stored nodes.
     return nodes
 
 
@@ -134,12 +143,12 @@ def _only_leaf(row: bytes) -> bytes:
 
 @lru_cache(maxsize=1 << 14)
 def _leaf_prefix(depth: int, byte: int, size: int) -> tuple[int, bytes, bytes]:
-    """Return a leaf's slot, that slot as a path, and the bytes of its RLP that precede the rest of its row.
+    """Return a leaf's index in its branch, that index as a path, and its RLP up to the rest of its row.
 
     `depth` is the branch's depth in nibbles, `byte` the key byte with the next nibble, `size` the row's length.
     """
     high, low = byte >> 4, byte & 0x0F
-    slot, flag = (low, _EVEN) if depth & 1 else (high, bytes((_ODD | low,)))
-    rest = KEY_BYTES - (depth >> 1)  # bytes of the hex-prefixed rest of the key
-    prefix = STRING_PREFIXES[rest] if rest > 1 else b""
-    return slot, bytes((slot,)), list_prefix(len(prefix) + rest + size - KEY_BYTES) + prefix + flag
+    child, flag = (low, _EVEN) if depth & 1 else (high, bytes((_ODD | low,)))
+    path_bytes = KEY_BYTES - (depth >> 1)  # the size of the hex-prefixed rest of the key
+    prefix = STRING_PREFIXES[path_bytes] if path_bytes > 1 else b""  # a lone flag byte is its own RLP
+    return child, bytes((child,)), list_prefix(len(prefix) + path_bytes + size - KEY_BYTES) + prefix + flag

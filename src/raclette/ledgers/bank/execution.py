@@ -40,7 +40,7 @@ class BlockExecutor:
         chain_id: int,
         stake: Callable[[bytes], int] | None = None,
     ) -> None:
-        """Start a block. `stake`, if given, returns stakes before the block, which decide who stays in a full roll."""
+        """Start a block. With `stake` (account -> stake before the block), a full roll can evict its lowest stake."""
         self._context = context
         self._registry = Registry(state, chain_id, stake)  # buffers the changes of both directory and roll
         self._state = state

@@ -136,9 +136,8 @@ def _find_contracts(node: Any, name: str, source: str, depth: int = 0) -> Iterat
         path, _, inner_name = key.rpartition(":")
         # A key is either "src/a.sol:Token", or the two are nested: {"src/a.sol": {"Token": ...}}.
         # In the nested form, `name` is the source file, except at depth 0, where it is only the default name.
-        yield from _find_contracts(
-            inner, inner_name, path or (name if depth and _is_file_name(name) else source), depth + 1
-        )
+        inner_source = path or (name if depth and _is_file_name(name) else source)
+        yield from _find_contracts(inner, inner_name, inner_source, depth + 1)
 
 
 def _is_file_name(name: str) -> bool:
@@ -175,7 +174,7 @@ def _raise_if_build_failed(parsed: Mapping[str, Any]) -> None:
 
 
 def _printable(text: str) -> str:
-    """Shorten a file's text for an error message, with spaces in place of control characters."""
+    """Shorten a file's text for an error message, with spaces in place of control characters (`STEERING`)."""
     return STEERING.sub(" ", text).strip()[:_QUOTED_CHARACTERS_MAX]
 
 

@@ -173,6 +173,7 @@ class TrackerMachine:
         self.limits = limits or TrackerLimits()
         self.chain_id = chain_id
         self.book = PeerBook(reader, chain_id, self.limits.records_max)
+        # The outbox stores each announcement, and resends it until it is acknowledged or expires.
         self.outbox = Outbox(reader, random, self.limits.outbox)
         self._policy = policy
         self._random = random
@@ -188,6 +189,7 @@ class TrackerMachine:
         # Deferred announcements: the subject's node id -> (the network to charge, its latest record).
         self._deferred: dict[bytes, tuple[str, PeerRecord]] = {}
         for entry in self.outbox.entries():
+            # An outbox entry may also be addressed to `AnyPeers`, but an announcement goes to one node id.
             if isinstance(entry.destination, bytes):
                 subject = parse(entry.payload).announce.record.node_id
                 self._unacknowledged[entry.destination, subject] = entry.content_hash
@@ -199,7 +201,7 @@ class TrackerMachine:
         match event:
             case Started():
                 self._complete_at = event.now + (0 if len(self.book) else self.limits.rejoin_time)
-                self.book.discount_downtime(event.now)
+                self.book.discount_downtime(event.now)  # the tracker's downtime must not count as a peer's absence
                 self._emit_outbox(self.outbox.start(event.now))
                 self._effects.append(SetTimer(_SWEEP, self.limits.ping_interval))
             case LinkUp(now, peer, network, source):
@@ -335,6 +337,7 @@ class TrackerMachine:
         holder = record.to_wire() if record is not None else None
         # Namesakes are peers that wanted this name too, and joined with their id appended to it.
         namesakes = [namesake.to_wire() for namesake in self.book.namesakes(request.name)]
+        # The answer repeats `question`, by which the peer matches it to its request.
         self._send(peer, resolved=wire.Resolved(question=request.question, record=holder, namesakes=namesakes))
 
     def _list(self, peer: bytes, request: wire.List) -> None:
@@ -389,6 +392,7 @@ class TrackerMachine:
         """Announce that a peer has joined, changed or left; defer that while its network is over budget."""
         link = self._links.get(record.node_id)
         network = link.network if link is not None else ""
+        # A peer without a link has no network to charge. A peer that is already deferred keeps waiting.
         if record.node_id not in self._deferred and not (network and self._budget.is_spent(network)):
             self._charge_and_announce(network, record)
             return

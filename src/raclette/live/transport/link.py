@@ -143,6 +143,7 @@ class Link(asyncio.Protocol):
         # The start of the current one-second window, and the pings received in it.
         self._pings_since, self._pings_received = 0.0, 0
         self._abort_timer: asyncio.TimerHandle | None = None
+        # Whether a requested part of the genesis file or a snapshot waits to be written.
         self._is_part_scheduled = False
         # Whether a request of the peer for a part of the genesis file or a snapshot was accepted.
         self.is_download = False
@@ -199,17 +200,17 @@ class Link(asyncio.Protocol):
         self.received_at = self._loop.time()
         if self._reader.is_inside_frame:
             self._count_progress(self._frame_began, len(data))
-        frames, was_inside_frame = 0, self._reader.is_inside_frame
+        frame_cost, was_inside_frame = 0, self._reader.is_inside_frame
         try:
             # A frame's tag byte marks it as the transport's own (CONTROL_TAG), or names its receiver and lane (TAGS).
             for tag, payload in self._reader.feed(data):
-                frames += 1
+                frame_cost += 1
                 if tag == CONTROL_TAG:
-                    frames += 0 if self._on_control(payload) else UNKNOWN_COST
+                    frame_cost += 0 if self._on_control(payload) else UNKNOWN_COST
                 elif self.state is State.OPENING:
                     raise PeerFault("no-hello", "a frame before the hello")
                 else:
-                    frames += 0 if tag in TAGS else UNKNOWN_COST
+                    frame_cost += 0 if tag in TAGS else UNKNOWN_COST
                     self._owner.on_link_frame(self, tag, payload)
                 if self.is_closed:
                     return
@@ -219,9 +220,9 @@ class Link(asyncio.Protocol):
             self.close(fault.reason, fault.detail)
             return
         # Unless the data only continued an earlier frame, any unfinished frame began with it.
-        if frames or not was_inside_frame:
+        if frame_cost or not was_inside_frame:
             self._frame_began = self.received_at
-        self._charge(len(data), frames)
+        self._charge(len(data), frame_cost)
 
     def pause_writing(self) -> None:
         """Stop writing while the socket's buffer is full."""
@@ -452,6 +453,7 @@ class Link(asyncio.Protocol):
         if self.state is State.UP and reason == "restarted":
             # The peer has seen another process with our key (a *twin*) and takes it for our restart, or it lies.
             reason, detail = "twin", "the peer says that another process uses this node's key"
+        # A detail that compares the two sides' versions or chains may be worded either way round; make "we" mean us.
         detail = from_our_side(reason, detail, self._owner.chain)
         self._mark_closed(reason if self.state is not State.OPENING else f"refused-{reason}", detail)
 
@@ -486,6 +488,7 @@ class Link(asyncio.Protocol):
             data = self._unsent or memoryview(self.lanes.take(WRITE_BYTES))
             if not data:
                 return
+            # An empty slice would keep the whole buffer alive, hence the fresh view.
             self._unsent = data[WRITE_BYTES:] or memoryview(b"")
             self._transport.write(data[:WRITE_BYTES])
         self._schedule_pump()
@@ -510,6 +513,7 @@ class Link(asyncio.Protocol):
         bytes_rate, frames_rate = limits.inbound_bytes_per_second, limits.inbound_frames_per_second
         self._byte_tokens = min(bytes_rate, self._byte_tokens + elapsed_s * bytes_rate) - size
         self._frame_tokens = min(frames_rate, self._frame_tokens + elapsed_s * frames_rate) - frames
+        # A negative balance takes this many seconds to refill. The peer's network has a further, shared limit.
         peer_wait = max(-self._byte_tokens / bytes_rate, -self._frame_tokens / frames_rate)
         wait = peer_wait
         self._uncharged_bytes += size

@@ -101,6 +101,7 @@ class Trials:
         self.until, self._height = now + min(self._length << self._repetitions, TRIAL_MAX), height
 
     def _begin_round(self, suspect: bytes | None, others: list[bytes], group_size: int, height: int) -> None:
+        """List the new round's groups. Its trials are longer if the chain did not grow in the last, else shorter."""
         is_stuck = self._rounds and height <= self._round_height
         self._length = min(2 * self._length, TRIAL_MAX) if is_stuck else max(self._length // 2, TRIAL_FIRST)
         self._rounds, self._round_height = self._rounds + 1, height
@@ -144,7 +145,9 @@ class Muted:
         return now < until + RELAPSE_FACTOR * length
 
     def _mute(self, now: int, name: bytes) -> None:
+        """Mute an author or block, for twice its last length if that muting was recent."""
         length = min(2 * self._mutings[name][1], MUTE_MAX) if self._is_recent(now, name) else MUTE_FIRST
+        # Reinsert the entry, so that the one evicted below is the least recently muted.
         self._mutings.pop(name, None)
         self._mutings[name] = now + length, length
         self.until = max(self.until, now + length)
@@ -164,4 +167,5 @@ class Muted:
         return self._is_muted(event.now, NON_VALIDATORS) and author not in self._validators()
 
     def _is_muted(self, now: int, name: bytes) -> bool:
+        """Return whether the author or block has an unexpired muting, or is in the running trial's group."""
         return now < self._mutings.get(name, (0, 0))[0] or (now < self._trials.until and name in self._trials.group)

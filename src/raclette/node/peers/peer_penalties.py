@@ -57,7 +57,7 @@ class PeerPenalties:
         """Count a fault; disconnect the peer if its score reaches the limit or the fault is `proven` by evidence."""
         if not proven and not self.knows_rules():
             return
-        # Some reasons, such as a timeout, cost none and are only counted.
+        # Some reasons, such as a timeout, cost no points and are only counted.
         has_cost = proven or points_for(reason) > 0
         needed = has_cost and self._is_needed(peer, reason)
         verdict = self._scores.penalise(self._out.now, peer, reason, needed=needed, proven=proven)
@@ -92,6 +92,7 @@ class PeerPenalties:
         if peer not in validators:
             return False
         banned = sum(1 for other in validators if other != peer and self.banned_for(other))
+        # n validators tolerate (n - 1) // 3 faults, and each banned validator uses up one of them.
         return banned >= (len(validators) - 1) // 3
 
     def accused(self, peer: bytes, reason: str, evidence: bytes, *, proven: bool) -> None:

@@ -81,14 +81,16 @@ def _decode_group(chain_id: int, height: int, round_number: int, items: list[rlp
     """Decode the votes for one candidate from [candidate, [[voter, signature]...]]. Raises DecodeError."""
     if len(items) != 2 or not as_list(items[1]):
         raise DecodeError("certificate-group", "a candidate and its voters belong here")
-    block_hash = as_bytes(items[0], 32)
+    candidate_item, voter_items = items
+    block_hash = as_bytes(candidate_item, 32)
     digest = vote_digest(chain_id, height, round_number, block_hash)
     votes = []
-    for item in as_list(items[1]):
+    for item in as_list(voter_items):
         pair = as_list(item)
         if len(pair) != 2:
             raise DecodeError("certificate-vote", "a voter and a signature belong here")
-        claim = Claim(as_bytes(pair[0], NODE_ID_BYTES), digest, as_bytes(pair[1], SIGNATURE_BYTES))
+        voter, signature = pair
+        claim = Claim(as_bytes(voter, NODE_ID_BYTES), digest, as_bytes(signature, SIGNATURE_BYTES))
         votes.append(Vote(height, round_number, block_hash, claim))
     return votes
 

@@ -9,6 +9,9 @@ Further rounds exist only if the quorum is at least 1/2 (`core.is_decisive`, BAL
 once the votes held justify voting in it. In voting version 2 these rounds have two phases: even
 rounds choose a candidate, and odd ones confirm it. A *blank* vote confirms none, and names the head instead.
 `core.fault_bound` is the fraction of the weight that may be Byzantine. BAL-n are rules of spec/ballot.md.
+
+The genesis file chooses the *voting version*: 1 is the original design, and 2 weighs votes by stake. `Core` is the
+state that the engine's parts share; `core.active` is False on a node that only follows the chain.
 """
 
 from collections import Counter
@@ -53,11 +56,12 @@ class Voter:
     def __init__(self, core: Core, polls: Polls, restored: Restored) -> None:
         self._core = core
         self._polls = polls
-        # This node's votes: height -> round -> hash voted for.
+        # This node's votes: height -> round -> hash voted for. `restored` has what was persisted before a restart.
         self._own_votes = restored.votes
-        # Candidates that we voted for, by the key of their record.
+        # Candidates that we voted for, by the database key under which each is persisted.
         self._bodies = {records.body_key(block): block for block in restored.blocks}
         self._head: Header = core.chain.head
+        # When the window of the current head ends.
         self._vote_at_ns = 0
         # Whether this head's window has ended, and whether the short window after a late first candidate runs.
         self._window_ended = self._in_short_window = False
@@ -84,6 +88,7 @@ class Voter:
         # BAL-55: with two phases, a new head undoes only one doubling, since the network may still be slow.
         self._doublings = max(0, self._doublings - 1) if core.two_phase else 0
         self.round = max(self._own_votes.get(head.number + 1, {}), default=0)
+        # While the round timeout is still doubled, the window lasts at least as long.
         window_ms = max(core.parameters.window_ms, self._round_timeout_ms() if self._doublings else 0)
         self._vote_at_ns = core.now + window_ms * MILLISECOND
         core.emit(CancelTimer(ROUND), SetTimer(WINDOW, self._vote_at_ns - core.now))
@@ -91,6 +96,7 @@ class Voter:
     def on_candidate(self, header: Header) -> None:
         """If the window ended without a candidate, wait briefly after the first one for its competitors (BAL-13)."""
         core = self._core
+        # Only the head's first candidate after an empty window starts the short window.
         if (
             self.voting_started
             or self._in_short_window
@@ -99,6 +105,7 @@ class Voter:
         ):
             return
         self._in_short_window = True
+        # A candidate counts as created at most `claim_bound_ms` before its arrival.
         core.emit(SetTimer(WINDOW, core.parameters.claim_bound_ms * MILLISECOND))
 
     def on_window(self) -> None:
@@ -115,6 +122,7 @@ class Voter:
         if self.voting_started or not candidates:
             return
         self.voting_started = True
+        # After a restart, the node may already be past round 0.
         if self.round == 0:
             self._cast(0, self._choose(candidates))
         self._start_round_timer()
@@ -138,13 +146,14 @@ class Voter:
         register = core.register(self._head)
         if not core.active or register is None or core.node_id not in register.weights:
             return
+        # `may_vote` refuses a round that has an own vote, and a height or round that is too old.
         if not records.may_vote(self._own_votes, height, round_number):
             return
         is_blank = block_hash == self._head.hash  # BAL-49
         block = None if is_blank else core.chain.block(block_hash)
         if block is None and not is_blank:
             return
-        records.remember(self._own_votes, height, round_number, block_hash)
+        records.remember(self._own_votes, height, round_number, block_hash)  # updates `_own_votes` in place
         if block is not None:
             self._persist_candidate(block)
         core.emit(Persist(records.vote_key(height), records.encode_votes(height, self._own_votes[height])))
@@ -157,9 +166,8 @@ class Voter:
         if key not in self._bodies:
             core.emit(Persist(key, block.encoded))
         self._bodies[key] = block
-        for old_key in [
-            body_key for body_key, body in self._bodies.items() if body.number <= block.number - HEIGHTS_KEPT
-        ]:
+        expired = [body_key for body_key, body in self._bodies.items() if body.number <= block.number - HEIGHTS_KEPT]
+        for old_key in expired:
             del self._bodies[old_key]
             core.emit(Persist(old_key, None))  # None deletes the record.
 
@@ -169,6 +177,7 @@ class Voter:
         for round_number, block_hash in list(self._own_votes.get(height, {}).items()):
             if self._core.active:
                 vote = self._core.own_vote(height, round_number, block_hash)
+                # Count the vote locally, and gossip it whether or not `add_vote` has done so.
                 self._polls.add_vote(None, vote)
                 self._core.emit(Publish(vote))
 
@@ -179,6 +188,7 @@ class Voter:
         return min(parameters.round_ms << self._doublings, parameters.round_cap_ms)
 
     def _start_round_timer(self) -> None:
+        # `repeat_interval` converts to nanoseconds and enforces a minimum.
         self._core.emit(SetTimer(ROUND, repeat_interval(self._round_timeout_ms())))
 
     def on_round(self) -> None:
@@ -235,9 +245,10 @@ class Voter:
             core.emit(Broadcast(Ballots(own)))
         register = core.register(self._head)
         others = sorted(voter for voter in register.weights if voter != core.node_id) if register is not None else []
-        for voter in [
-            others[(self._next_recipient + i) % len(others)] for i in range(min(RECIPIENTS_PER_TURN, len(others)))
-        ]:
+        recipient_count = min(RECIPIENTS_PER_TURN, len(others))
+        recipients = [others[(self._next_recipient + i) % len(others)] for i in range(recipient_count)]
+        for voter in recipients:
+            # One `Ballots` message holds at most `BALLOTS_MAX` votes.
             for start in range(0, len(votes), BALLOTS_MAX):
                 core.emit(Send(voter, Ballots(tuple(votes[start : start + BALLOTS_MAX]))))
         self._next_recipient += RECIPIENTS_PER_TURN
@@ -285,6 +296,7 @@ class Voter:
 
     def _on_agreed(self, header: Header, round_number: int) -> None:
         """Confirm at once a candidate that more than (1 + fault bound) / 2 of the weight chose in a round (BAL-48)."""
+        # The confirmation belongs to the next round. Skip it if this node is already past that round.
         if header.parent_hash == self._head.hash and round_number >= self.round - 1:
             self.round = max(self.round, round_number + 1)
             self._cast(round_number + 1, header.hash)
@@ -293,6 +305,7 @@ class Voter:
         """Vote in the highest open round. If this node has voted there, try the rounds that it skipped (BAL-51)."""
         polls, height = self._polls, self._head.number + 1
         rounds = polls.rounds(height)
+        # A round after round 0 can be open only if votes are held for it or for the round before.
         for number in sorted({*rounds, *(last + 1 for last in rounds)}, reverse=True):
             if number < self.round:
                 break
@@ -301,7 +314,7 @@ class Voter:
         self._vote_in_skipped_rounds(register)
 
     def _vote_in_skipped_rounds(self, register: Register) -> None:
-        """Vote in the skipped rounds below the highest one: other voters may need their turnout (BAL-51)."""
+        """Vote in skipped rounds, at most `ROUNDS_BEHIND` back: other voters may need their turnout (BAL-51)."""
         for number in range(max(0, self.round - ROUNDS_BEHIND), self.round):
             self._try_vote(register, number)
 

@@ -1,8 +1,8 @@
 """Staging of snail branches that fork far below the head, until they have more work than ours (HYB-9).
 
-The *snail chain* is the hybrid protocol's proof-of-work chain, and the *tree* holds all its accepted blocks. They stay
-there (HYB-5), and old work may be cheap, so a deep branch is first only checked and weighed outside the tree. Evicting
-it later would break the proof-of-work engine, which refers to its blocks by hash. HYB-n are rules of spec/hybrid.md.
+The *snail chain* is the hybrid protocol's proof-of-work chain, and the *tree* holds all its accepted blocks. The tree
+cannot evict a branch (HYB-5), since the proof-of-work engine refers to its blocks by hash. Old work may be cheap, so a
+deep branch is first only checked and weighed outside the tree. HYB-n are rules of spec/hybrid.md.
 
 A branch too long to buffer is downloaded twice, as in Bitcoin Core 24 (pull request 25717, "Implement anti-DoS headers
 sync"). The first pass sums the work and notes the last hash of each `BRANCH_BYTES_MAX` span; the second adds a span to
@@ -16,7 +16,7 @@ from raclette.chain.header import Header
 BRANCH_BYTES_MAX = 1024 * 1024
 # Most branches staged at once, one for each peer that a node can have. The branch with the least work is evicted.
 BRANCHES_MAX = 64
-# Headers that outlive their dropped blocks: checking the next header needs its ancestors' median timestamps.
+# Headers kept after a span is dropped: checking the next header needs its ancestors' median timestamps.
 ANCESTORS_KEPT = 64
 
 

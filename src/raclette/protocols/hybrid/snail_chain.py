@@ -8,6 +8,10 @@ any block of the tree with the data derived from it. HYB-n are rules of spec/hyb
 A snail block has an ordinary header with empty state fields; its transactions root commits to its `records`
 (`fruits.body_root`). The tree keeps the committee schedule after each block and validates records against it.
 Recent blocks are in memory; older ones move to the `SnailArchive`, from which they are read when needed (HYB-5).
+
+A block's records are in `Block.transactions`. A day names its electing block by height (`elected`) and by hash
+(`snail_hash`). A proof's `entry` describes the signed log block; its `election` is the `snail_hash` of the signers'
+day.
 """
 
 from collections.abc import Callable, Container, Iterator
@@ -66,7 +70,10 @@ class SnailChain:
         fill: MakeRecords,
         records: Archive | None = None,
     ) -> None:
-        """Open the tree of the blocks in `records`; the head is the highest indexed one. Raises StoreDamaged."""
+        """Open the tree of the blocks in `records`; the head is the highest indexed one. Raises StoreDamaged.
+
+        Here `records` is the database of archived blocks, not a block's body. `fill` supplies new blocks' bodies.
+        """
         self.chain_id = chain_id
         self.genesis = genesis
         self.finalized = genesis
@@ -75,15 +82,16 @@ class SnailChain:
         self._rules = rules
         self._fruit_rules = fruit_rules
         self._make_records = fill
+        # `expected` is the number of fruits per block, and 0 on a chain without fruits.
         self._heights_in_memory = max(
             RECENT_BLOCKS, SEGMENT_WINDOWS * fruit_rules.freshness if fruit_rules.expected else 0
         )
-        first = rules.first(genesis.hash)  # the schedule at genesis
-        # The archive indexes the head's branch from height `first` (1 unless it is pruned) to `height`.
-        self._archive = SnailArchive(records or Archive(), chain_id, first.day)
+        genesis_schedule = rules.first(genesis.hash)
+        # The archive indexes the head's branch from `_archive.first` (1 unless it is pruned) to `_archive.height`.
+        self._archive = SnailArchive(records or Archive(), chain_id, genesis_schedule.day)
         # Genesis and the blocks that are not archived, and a heap of the latter's (number, hash).
         self._tree_blocks: dict[bytes, TreeBlock] = {
-            genesis.hash: TreeBlock(Block(genesis), body=None, schedule=first, work=0)
+            genesis.hash: TreeBlock(Block(genesis), body=None, schedule=genesis_schedule, work=0)
         }
         self._archive_queue: list[tuple[int, bytes]] = []
         # Number -> hash on the head's branch, where the archive's index does not have it.
@@ -138,7 +146,7 @@ class SnailChain:
         return False
 
     def build(self, parent: Header, draft: Draft) -> Block:
-        """Build an unsealed block. It joins the tree once it is sealed."""
+        """Build a block without proof of work. It joins the tree through `check`, once it is mined."""
         tree_block = self._find(parent.hash)
         if tree_block is None:
             raise Misuse(f"building on unknown snail block {parent.number}")
@@ -173,7 +181,7 @@ class SnailChain:
         except DecodeError as error:
             raise InvalidBlock(error.reason, error.detail) from error
         self._fruit_rules.check(body.fruits, parent.block.header, self.header, self.fruits_of)
-        # The seats are computed only if an election is due.
+        # `step` advances the schedule by this block. It calls `_elect_seats` only if an election is due.
         schedule = self._rules.step(
             parent.schedule, block.hash, body.schedule_records, lambda: self._elect_seats(block, body)
         )
@@ -191,6 +199,7 @@ class SnailChain:
                 self._archive.note_side(number, block_hash)  # The index omits side blocks, but pruning must find them.
             self._archive.add(self._tree_blocks.pop(block_hash))
             moved.append(block_hash)
+        # Hand the same heights of the head's branch over to the archive's index.
         while self._archive.height < upto:
             self._archive.extend(self._canonical.pop(self._archive.height + 1))
         return moved
@@ -203,10 +212,10 @@ class SnailChain:
     def prune(self, needed: int) -> None:
         """Delete a few of the archived blocks that neither block `needed` nor a later one depends on."""
         archive = self._archive
-        # Each call deletes one height. Validating a block may need its `_heights_in_memory` last ancestors, so those
-        # stay.
-        for _ in range(min(PRUNED_AT_ONCE, min(needed, archive.height) - self._heights_in_memory - archive.first)):
-            archive.prune()
+        # Validating a block may need its `_heights_in_memory` last ancestors, so those stay.
+        keep_from = min(needed, archive.height) - self._heights_in_memory
+        for _ in range(min(PRUNED_AT_ONCE, keep_from - archive.first)):
+            archive.prune()  # deletes the lowest height
 
     def is_archived(self, block_hash: bytes) -> bool:
         """Return whether the block is in the archive."""
@@ -214,16 +223,16 @@ class SnailChain:
 
     def check_archive(self) -> None:
         """Derive each indexed block's work and schedule again, and compare its records. Raises StoreDamaged."""
-        parent = self._hash_at(self.lowest_parent)
+        parent_hash = self._hash_at(self.lowest_parent)
         for number in range(self.lowest_parent + 1, self._archive.height + 1):
             block = self._tree_block(self._hash_at(number)).block
             try:
-                if block.parent_hash != parent:
+                if block.parent_hash != parent_hash:
                     raise InvalidBlock("snail-index", "it does not follow the block before it in the index")
                 self._archive.compare(self._validate_and_derive(block))
             except InvalidBlock as error:
                 raise StoreDamaged(f"table consensus, snail block {number}: {error}") from error
-            parent = block.hash
+            parent_hash = block.hash
 
     # --- queries of the hybrid engine -----------------------------------------------------------------------------
 
@@ -235,6 +244,7 @@ class SnailChain:
         while self._hash_at(ancestor.number) != ancestor.hash:
             branch[ancestor.number] = ancestor.hash
             ancestor = self._tree_block(ancestor.parent_hash).block
+        # `ancestor` is now the fork point. Replace the old branch above it, in memory and in the archive's index.
         for number in range(ancestor.number + 1, old_head.number + 1):
             self._canonical.pop(number, None)
         self._archive.truncate(ancestor.number)
@@ -285,6 +295,7 @@ class SnailChain:
     def _proofs_below(self, day: Day, top: bytes) -> Iterator[Proof]:
         """Yield the proofs of `day` in block `top` and its ancestors, highest first."""
         tree_block = self._tree_block(top)
+        # Only genesis has no body.
         while tree_block.body is not None and tree_block.block.number > day.elected:
             proof = tree_block.body.proof
             if proof is not None and proof.entry.election == day.snail_hash:
@@ -320,6 +331,7 @@ class SnailChain:
         if self._hash_at(tip.number) == tip.hash:
             yield from self._after_on_branch(locator, tip.number)
             return
+        # Walk down the side branch until it meets the head's branch or a block that the requester has.
         side: list[Block] = []
         known = set(locator)
         while self._hash_at(tip.number) != tip.hash and tip.hash not in known:

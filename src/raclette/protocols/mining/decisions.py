@@ -76,8 +76,10 @@ def tie(rule: Rule, ours: Branch, theirs: Branch, tied: int = 2) -> Number:
 
 def switch_probability(rule: Rule, ours: Branch, theirs: Branch, tied: int = 2) -> Number:
     """Return the probability that a node on `ours` switches when the last block of `theirs` arrives."""
-    result = compare(rule, ours, theirs)
-    return int(result < 0) if result else tie(rule, ours, theirs, tied)
+    our_lead = compare(rule, ours, theirs)
+    if not our_lead:
+        return tie(rule, ours, theirs, tied)
+    return int(our_lead < 0)
 
 
 def unreferenced(rule: Rule, parent: Block, blocks: Iterable[SomeBlock]) -> list[SomeBlock]:
@@ -97,7 +99,7 @@ def unreferenced(rule: Rule, parent: Block, blocks: Iterable[SomeBlock]) -> list
 def may_reference(rule: Rule, parent: Block, stale: Block) -> bool:
     """Return whether a child of `parent` may reference `stale`, a result of `unreferenced`. Raises RuleError.
 
-    `stale.parent` must be None unless that parent is an ancestor of `parent`.
+    The caller sets `stale.parent` only if that block is an ancestor of `parent`; the default rule relies on this.
     """
     result = _call(rule, rule.may_reference, parent, stale)
     if type(result) is not bool:

@@ -6,6 +6,9 @@ message requests those. A *second* vertex is an equivocation: another one of the
 `core` is the replica's engine. `core.teller` is the peer that sent the current message, and `core.tell` sends to one
 replica. `core.arrivals` buffers incomplete vertices, and `core.order.missing` lists absent ones that final blocks name.
 *Seats* are voting weights, of which f may be Byzantine. MYS-n are rules of spec/mysticeti.md.
+
+Replicas are known by number: `core.me` is ours, and `core.committee.numbers` maps node ids to numbers. A `Ref` names a
+vertex by its round, its author's number and its digest.
 """
 
 from typing import TYPE_CHECKING
@@ -16,8 +19,8 @@ from raclette.protocols.parameters import repeat_interval
 if TYPE_CHECKING:
     from raclette.protocols.mysticeti.engine import MysticetiEngine
 
-# MYS-13: how many equivocating vertices are accepted from one author when only its own vertices depend on them. An
-# honest replica that lost its records may create a few; a Byzantine one can create any number.
+# MYS-13: a count, not a time. So many second vertices are accepted from one author when only its own vertices depend on
+# them. An honest replica that lost its records may create a few; a Byzantine one can create any number.
 SECONDS_MAX = 32
 
 
@@ -37,6 +40,7 @@ class VertexRequests:
         # `is_needed` holds if a final block, or a vertex of another author, depends on `ref`.
         if ref in self._equivocations or core.arrivals.is_needed(ref, core.order.missing):
             return True
+        # Any other second vertex is taken only within its author's quota, and only if we have requested it.
         if sum(other.author == ref.author for other in self._equivocations) >= SECONDS_MAX:
             return False
         is_asked = ref in self._asked
@@ -57,14 +61,14 @@ class VertexRequests:
         """
         core = self._core
         # If the sender is not a validator, ask the vertex's author.
-        sender, repeat_ns = (
-            core.committee.numbers.get(core.teller, top.author),
-            repeat_interval(core.parameters.repeat_ms),
-        )
+        sender = core.committee.numbers.get(core.teller, top.author)
+        repeat_ns = repeat_interval(core.parameters.repeat_ms)
         refs = []
-        for ref in core.arrivals.missing_below(top, sender, core.now, repeat_ns) if sender != core.me else ():
-            recent = [replica for replica, at in self._asked.get(ref, {}).items() if core.now - at < repeat_ns]
-            is_enough = sender in recent or core.committee.weigh(recent) > core.committee.faults
+        # `missing_below` skips the vertices that it has searched for this sender within the last `repeat_ns`.
+        missing = core.arrivals.missing_below(top, sender, core.now, repeat_ns) if sender != core.me else ()
+        for ref in missing:
+            recently_asked = [replica for replica, at in self._asked.get(ref, {}).items() if core.now - at < repeat_ns]
+            is_enough = sender in recently_asked or core.committee.weigh(recently_asked) > core.committee.faults
             if ref.author < core.committee.size and not is_enough:
                 refs.append(ref)
         self._ask(tuple(refs), sender)

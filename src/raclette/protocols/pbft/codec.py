@@ -51,7 +51,7 @@ HEADER_BYTES_MAX = 1_024
 # Besides its statement a vote has kind, number, signature and RLP prefixes. They take about 70 bytes; the rest is
 # spare.
 VOTE_BYTES_MAX = STATEMENT_BYTES_MAX + 109
-# A certificate without the part that grows with the committee.
+# A certificate without the part that grows with the committee; 29 bytes are left for RLP prefixes.
 CERTIFICATE_BASE_BYTES = STATEMENT_BYTES_MAX + 29
 
 # The RLP prefix of a signature. 0x80 is RLP's offset for the length of a string.
@@ -62,7 +62,8 @@ ALIKE_MAX = 256
 # queue of blocks that sync has downloaded.
 AWAITED_VOTES_MAX = 16_384
 
-# The kind bytes. `frame(kind, items)` puts one before the RLP of a message's fields.
+# The kind bytes. `frame(kind, items)` puts one before the RLP of a message's fields. `read` checks kind and size, and
+# calls the kind's decoder, in which `expect(items, n)` raises DecodeError unless there are exactly n items.
 PRE_PREPARE, PREPARE, COMMIT, CHECKPOINT, VIEW_CHANGE, NEW_VIEW, COMMITTED, STATUS = range(1, 9)
 
 # A vote's statement as a plain tuple: a cache key that is several times faster to build than `Vote.statement`.
@@ -73,9 +74,10 @@ _signed_fields = attrgetter(*Statement._fields)
 def _vote_template(fields: tuple[Any, ...], signature_size: int) -> tuple[bytes, bytes]:
     """Return the bytes of an encoded vote between kind and sender, and those between sender and signature.
 
-    Both are the same for all votes with the statement `fields`, given that the sender's number takes one byte.
+    Both are the same for all votes with the statement `fields`. The sender's number always takes one byte, since a
+    committee has at most 128 replicas.
     """
-    statement = joined_items(Statement(*fields))
+    statement = joined_items(Statement(*fields))  # the RLP of its fields, without a list prefix
     signature_prefix = encode_length(signature_size, 0x80)
     return list_prefix(len(statement) + 1 + len(signature_prefix) + signature_size) + statement, signature_prefix
 
@@ -117,6 +119,7 @@ class Codec(Immutable):
         # Each signer takes a signature and, rounded up, one byte of the bit field. The 4 and 8 below cover RLP
         # prefixes.
         certificate_max = committee.size * (SIGNATURE_BYTES + 1) + CERTIFICATE_BASE_BYTES
+        # A VIEW-CHANGE has two certificates: of a checkpoint, and of a prepared block.
         view_change_max = 2 * certificate_max + VOTE_BYTES_MAX
         # PBFT-52: kind byte -> (largest payload in bytes, decoder of its RLP items).
         self._kinds: dict[int, tuple[int, Callable[[list[Item]], Message]]] = {
@@ -126,6 +129,7 @@ class Codec(Immutable):
             CHECKPOINT: (VOTE_BYTES_MAX, self._decode_checkpoint),
             VIEW_CHANGE: (view_change_max, self._view_change),
             NEW_VIEW: (committee.size * (view_change_max + 8) + VOTE_BYTES_MAX, self._decode_new_view),
+            # The decided block's header, and room for the `window + 1` headers that `_parse_finality` allows for.
             COMMITTED: ((window + 2) * (HEADER_BYTES_MAX + 4) + certificate_max, self._decode_committed),
             STATUS: (VOTE_BYTES_MAX, self._decode_status),
         }
@@ -140,8 +144,8 @@ class Codec(Immutable):
             before_sender, after_sender = _vote_template(_signed_fields(message), len(signature))
             return bytes((kind,)) + before_sender + _encode_number(number) + after_sender + signature
         if isinstance(message, PrePrepare):
-            # A statement has `ITEMS` RLP items. The short form (`SHORT_ITEMS`) omits height and hash, which the header
-            # has.
+            # The short form of a statement omits height and hash, which the header has. It has `SHORT_ITEMS` RLP items,
+            # and the full form `ITEMS`.
             short = message.vote.statement.encode_short()
             return frame(PRE_PREPARE, [*short, message.header.encoded, message.claim.signature])
         if isinstance(message, CheckpointVote):
@@ -162,6 +166,8 @@ class Codec(Immutable):
         if isinstance(message, Committed):
             return frame(COMMITTED, [message.header.encoded, message.certificate])
         if isinstance(message, Status):
+            # `active` is False during a view change. Then come the heights of the last final block, of the last
+            # accepted block, and of the low watermark.
             numbers = (message.view, int(message.active), message.final, message.tip, message.low)
             return frame(STATUS, [int_to_bytes(number) for number in numbers])
         raise Misuse(f"not a message of pbft: {type(message).__name__}")
@@ -205,6 +211,7 @@ class Codec(Immutable):
             phase, statement, digest = cached
             return phase(*statement, sender, Claim(self.committee.ids[sender], digest, suffix[3:]))
         message = read("pbft", self._kinds, payload)
+        # Equal senders confirm that the fast path has cut this vote at the right place.
         if isinstance(message, Vote) and sender == message.sender:
             if len(self._vote_cache) >= ALIKE_MAX:
                 self._vote_cache.clear()
@@ -229,6 +236,7 @@ class Codec(Immutable):
         if proofs is not None and (proof := proofs.get(key)) is not None:
             return proof.claims
         proof = self.decode_finality(header, certificate)
+        # `take_finality` could not reuse a proof with descendants, whose `top` is another header.
         if proofs is not None and not proof.descendants:
             proofs[key] = proof
             if len(proofs) * self.committee.quorum > AWAITED_VOTES_MAX:
@@ -237,7 +245,7 @@ class Codec(Immutable):
 
     def take_finality(self, header: Header, certificate: bytes) -> FinalityProof:
         """Return `decode_finality` for a block's import, and drop it from the cache. Raises InvalidCertificate."""
-        proofs = self._proof_cache = self._proof_cache or {}
+        proofs = self._proof_cache = self._proof_cache or {}  # enables the cache if it is disabled
         proof = proofs.pop((header.hash, certificate), None)
         # The engine tests `proof.top is header`, so a proof cached for an equal but distinct header object is unusable.
         return proof if proof is not None and proof.top is header else self.decode_finality(header, certificate)
@@ -338,14 +346,14 @@ class Codec(Immutable):
         committee = self.committee
         digest = committee.view_change_digest(self.view_change_content(view, checkpoint, prepared))
         claim = Claim(committee.ids[sender], digest, signature)
-        proof = [claim]
+        claims = [claim]
         if checkpoint is not None:
-            proof += committee.claims(
+            claims += committee.claims(
                 committee.checkpoint_digest(checkpoint.height, checkpoint.block_hash), checkpoint.votes
             )
         if prepared is not None:
-            proof += committee.claims(committee.prepare_digest(prepared.statement), prepared.votes)
-        return ViewChange(view, checkpoint, prepared, sender, claim, tuple(proof))
+            claims += committee.claims(committee.prepare_digest(prepared.statement), prepared.votes)
+        return ViewChange(view, checkpoint, prepared, sender, claim, tuple(claims))
 
     def _decode_new_view(self, items: list[Item]) -> NewView:
         view_item, changes_item, signature = expect(items, 3)
@@ -353,14 +361,18 @@ class Codec(Immutable):
         return self.make_new_view(u64(view_item), changes, as_bytes(signature, SIGNATURE_BYTES))
 
     def make_new_view(self, view: int, changes: tuple[ViewChange, ...], signature: bytes) -> NewView:
-        """Assemble a NEW-VIEW with all its claims, without duplicates."""
+        """Assemble a NEW-VIEW with all its claims, without duplicates.
+
+        The `proof` of a VIEW-CHANGE is its own claim and those of its certificates.
+        """
         sender = self.committee.primary(view)
         digest = self.committee.new_view_digest(view, b"".join(change.claim.signature for change in changes))
         claim = Claim(self.committee.ids[sender], digest, signature)
-        proof = dict.fromkeys((claim, *(inner for change in changes for inner in change.proof)))
-        return NewView(view, changes, sender, claim, tuple(proof))
+        claims = dict.fromkeys((claim, *(inner for change in changes for inner in change.proof)))
+        return NewView(view, changes, sender, claim, tuple(claims))
 
     def _decode_committed(self, items: list[Item]) -> Committed:
+        """Decode the announcement of a final block into its header, certificate and claims."""
         return Committed(*read_decided(items, self.finality_claims))
 
     def _decode_status(self, items: list[Item]) -> Status:

@@ -8,6 +8,9 @@ shortened to an `Excuse`, and their highest lock. A lock's *rank* is its round p
 
 Decoding verifies no signature. It attaches *claims* (author, digest, signature) and *lots* (claims for outputs of a
 verifiable random function), which the node verifies afterwards. SENATE-n are rules of spec/senate.md.
+
+An ENTRY is a ticket in the directors' lottery, and an INQUIRY a stalled node's request for a final block. `Statements`
+computes the digests that are signed. A message's `proof` is the tuple of all its claims.
 """
 
 from collections.abc import Callable, Mapping
@@ -242,6 +245,7 @@ class Codec(Immutable):
         if justification is None:
             return ()
         digest_of = self.statements.timeout_digest
+        # The TIMEOUTs that start a round were signed in the round before.
         excuses = tuple(
             Claim(e.sender, digest_of(height, justification.round - 1, e.lock_rank, e.lock_hash), e.signature)
             for e in justification.excuses
@@ -271,8 +275,10 @@ class Codec(Immutable):
         digest = self.statements.candidate_digest(height, header.hash)
         # The author of a header's lots is its director.
         director_claims = (Claim(lots[0].author, digest, director_signature),) if director_signature else ()
-        reason = hash_justification(justification)
-        claim = Claim(sender, self.statements.proposal_digest(height, round_number, header.hash, reason), signature)
+        justification_hash = hash_justification(justification)
+        claim = Claim(
+            sender, self.statements.proposal_digest(height, round_number, header.hash, justification_hash), signature
+        )
         proof = (claim, *director_claims, *lots, *self.justification_claims(height, justification))
         return Proposal(round_number, header, justification, director_signature, sender, claim, proof)
 

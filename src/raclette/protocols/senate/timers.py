@@ -1,7 +1,7 @@
 """Senate timers, adapted to the measured voting latency.
 
 They are the delay before a lottery entry ("entry"), the entry window ("window"), the leader timeout ("round"),
-retransmission ("repeat"), empty blocks ("idle") and the inquiry after a stall ("doubt").
+retransmission ("repeat"), empty blocks ("idle") and a stalled node's request for the final block ("doubt").
 
 Stakeholders announce their lottery tickets in *entries*. When the window closes, the winner builds a *candidate* block,
 which the round's leader proposes to the voters (*senators*). A *hop* is one message delay, and `core.work` the state of
@@ -41,6 +41,7 @@ class Timers:
 
     def __init__(self, core: Core) -> None:
         self.core = core
+        # The names of the running timers. A dict, unlike a set, cancels them in a deterministic order.
         self._running: dict[str, None] = {}
         # Nanoseconds from our PREPARE to the decision, at the last heights that we helped to decide.
         self._latencies_ns: deque[int] = deque(maxlen=LATENCY_SAMPLES)
@@ -55,11 +56,9 @@ class Timers:
         """
         prepared_at = self.core.work.prepared_at
         if prepared_at is not None:
-            longest = (
-                max(self.core.parameters.round_timeout_cap_ms * MILLISECOND, self.round_timeout_ns)
-                // LATENCIES_PER_ROUND
-            )
-            self._latencies_ns.append(min(self.core.now - prepared_at, self.round_timeout_ns, longest))
+            timeout_max_ns = max(self.core.parameters.round_timeout_cap_ms * MILLISECOND, self.round_timeout_ns)
+            latency_max_ns = timeout_max_ns // LATENCIES_PER_ROUND
+            self._latencies_ns.append(min(self.core.now - prepared_at, self.round_timeout_ns, latency_max_ns))
 
     @property
     def voting_latency_ns(self) -> int:

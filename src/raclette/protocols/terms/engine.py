@@ -11,6 +11,10 @@ After term 0, an instance's messages and certificates carry a *label* that names
 with its label. A term's *judge* is an engine that only decodes and checks. `setup.records` are rows of the database,
 not term records. `mark(...)` flags a rare branch for the coverage of randomised tests.
 
+A header's `nonce` marks it as a `BORDER` or `FILLER`. `term.committee.numbers` is keyed by the validators' node ids.
+`term.problem` says why this release of Raclette cannot follow the term, and is normally empty. `term.border` is the
+border that began the term (None in term 0), not the one that ends it.
+
 Source: Lamport, Malkhi and Zhou, "Reconfiguring a State Machine" (MSR-TR-2008-192): one state machine is stopped by its
 own last command, and that command starts the next. TERM-n are rules of spec/terms.md.
 """
@@ -74,7 +78,8 @@ from raclette.protocols.terms.promise_reader import term_reader
 from raclette.protocols.terms.record import BORDER, FILLER, RULES_KNOWN, Approvals, Border, TermRecord, approve
 
 # Prefixes of database keys. `RESETS` is followed by a term's number. `APPROVED` is followed by `COMPLETE` and a
-# record's hash, by `WITHDRAWN` and a signer, or by the signers of approvals that were submitted to this node.
+# record's hash, by `WITHDRAWN` and a signer who took its approval back, or by the signers of approvals that were
+# submitted to this node.
 APPROVED, RESETS = TERMS + b"approvals/", TERMS + b"reset/"
 COMPLETE, WITHDRAWN = b"complete/", b"withdrawn/"
 # Written just before a border becomes final. It makes the host raise the database's format version.
@@ -126,6 +131,8 @@ class TermsEngine:
     ) -> None:
         self._setup, self._chain = setup._replace(records={}), setup.chain
         self._frame_of, self._is_ready, self._is_linked = frame_of, is_ready, is_linked
+        # `_is_active` says whether the node is configured to sign; `_setup.active` whether it signs in the current
+        # term.
         self._is_active, self._may_sign, self._is_silent = setup.active, may_sign, is_silent
         self._now = 0
         self._effects: list[Effect] = []
@@ -137,6 +144,7 @@ class TermsEngine:
         # The resets that the operator has ordered, by term, and the block hashes of those that are still ahead.
         self._resets: dict[int, Border] = {}
         self._reset_blocks: set[bytes] = set()
+        # Restore the resets first: the terms depend on them, and the approvals on the current term.
         read_records({key: value for key, value in setup.records.items() if key.startswith(RESETS)}, self._read_reset)
         genesis_terms = Terms.first(protocol, setup.parameters, self._chain.chain_id, self._chain.genesis)
         self._enter_term(genesis_terms.restored(self._chain, self._resets.values()))
@@ -146,7 +154,7 @@ class TermsEngine:
         self.inner: Engine = self._make(setup.records)
         self.name = self.inner.name
         instance_keys = self.instance.keys if self.instance is not None else ()
-        # The records of earlier terms, which are deleted when this one has started.
+        # The database keys of earlier terms, which are deleted when the current term has started.
         self._stale_keys = {key for key in setup.records if key not in instance_keys and key not in self._saved_keys}
         self._stale_keys -= {key for key in self._stale_keys if key.startswith(RESETS) or key == TERMS_BEGUN}
         # True between the end of a term and `_start_instance`; meanwhile `instance` is still that of the ended term.
@@ -167,6 +175,7 @@ class TermsEngine:
 
     def _read_approvals(self, key: bytes, value: bytes) -> None:
         approvals = Approvals.decode(value)
+        # Approvals count only if their record is for the term right after the current one.
         if self.book.term.precedes(approvals.record):
             self._saved_keys.add(key)
             # No event has supplied the time yet. At time 0, no approval counts as expired.
@@ -176,6 +185,7 @@ class TermsEngine:
         """Make the last of `terms` the current one. Its instance starts with the next event."""
         self.terms, self.book = terms, ApprovalBook(terms.current)
         self._setup = self._setup._replace(active=self._is_active and self._may_sign(terms))
+        # Tracks the signs of life of a proposed set.
         self._presence = Presence(terms.current, self._is_linked_and_signing, self._is_not_signing)
         # `attempts` makes this node pause before it proposes a border again that has failed.
         self.attempts = BorderAttempts(self._chain)
@@ -201,7 +211,7 @@ class TermsEngine:
         If this release cannot follow the term, there is no instance, and term 0's judge stands in (TERM-40).
         """
         term, setup = self.terms.current, self._setup._replace(records=records)
-        if term.problem:  # the reason why this release cannot run the term; normally empty
+        if term.problem:
             self.instance = None
             return self.terms.all[0].judge
         if term.number and self._frame_of is not None:
@@ -218,6 +228,7 @@ class TermsEngine:
 
         With `to_propose`, return only those whose border it may also propose now (TERM-20).
         """
+        # `book.complete` maps a record's hash to its complete approvals; `approved` and `due` select such hashes.
         if not self.book.complete:
             return []
         now = self._seconds(self._now)
@@ -246,15 +257,15 @@ class TermsEngine:
         self._now = event.now
         instance = self.instance
         # Whether the outer engine must look at the event even in term 0.
-        is_own = type(event.message) in _OUTER_MESSAGES if type(event) is Received else isinstance(event, _OUTER_EVENTS)
-        if self._fast_path and instance is not None and not is_own:
+        for_us = type(event.message) in _OUTER_MESSAGES if type(event) is Received else isinstance(event, _OUTER_EVENTS)
+        if self._fast_path and instance is not None and not for_us:
             effects = instance.engine.handle(event)
             # Effects are ordinary unless they finalise or certify a border or filler.
             if not effects or instance.is_ordinary(effects):
                 return effects
             self._fast_path = False
             self._effects += instance.translate(effects)
-        elif is_own or self._resets or self._start_pending or isinstance(event, TimerFired):
+        elif for_us or self._resets or self._start_pending or isinstance(event, TimerFired):
             self._route(event)
         else:
             self._feed_instance(event)
@@ -274,7 +285,7 @@ class TermsEngine:
             self._start_instance()
         if isinstance(event, BlockReceived):
             self._on_block(event)
-        elif isinstance(message, SignsOfLife):
+        elif isinstance(message, SignsOfLife):  # a subclass of `Approvals`, so it must be tested first
             if message.record.hash in self.book.complete:
                 self._presence.add(message, self._seconds(self._now))
         elif isinstance(event, Received) and isinstance(message, Approvals):
@@ -284,6 +295,7 @@ class TermsEngine:
         elif isinstance(event, Received) and isinstance(message, Closed):
             self._on_other_term(event.peer, message.term)
         elif isinstance(event, TimerFired) and event.name in (BEGIN, TICK):
+            # `BEGIN` needs no handler: its event has started the instance above.
             if event.name == TICK:
                 self._tick()
         elif not isinstance(event, Started) and not isinstance(message, Reset):
@@ -305,7 +317,7 @@ class TermsEngine:
     def _on_approvals(self, approvals: Approvals, *, is_local: bool) -> None:
         """Record verified approvals and act on new ones. `is_local` means submitted to this node or signed by it."""
         old_version, old_withdrawals = self.book.version, dict(self.book.withdrawals)
-        complete = self.book.add(approvals, self._seconds(self._now))
+        newly_complete = self.book.add(approvals, self._seconds(self._now))
         if self.book.version == old_version:
             return
         for signer, withdrawal in self.book.withdrawals.items():
@@ -315,11 +327,11 @@ class TermsEngine:
         if is_local:
             self._save(b"".join(sorted(approvals.signers)), approvals)
             self._send_to_members(approvals, approvals.record.validators)
-        if complete is not None:
+        if newly_complete is not None:
             # TERM-14: the approvals must be on disk before we vote for the border, and be sent to the validators
             # before we propose it.
-            self._save(COMPLETE + complete.record.hash, complete)
-            self._effects.append(Broadcast(complete))
+            self._save(COMPLETE + newly_complete.record.hash, newly_complete)
+            self._effects.append(Broadcast(newly_complete))
             # Wake the instance to propose or accept the border. `patient` means: do not suspect the leader yet.
             self._feed_instance(Pending(self._now, patient=True))
         self._approve_as_newcomer()
@@ -347,7 +359,7 @@ class TermsEngine:
             if is_needed and not term.shortfall(record, {*approvals.signers, *newcomers}) and self._can_serve(record):
                 mark("newcomer-approves")
                 self._on_approvals(approve(record, signer, now, NEWCOMER_LIFETIME_S), is_local=True)
-                return
+                return  # `_on_approvals` calls this method again for any further record
 
     def _can_serve(self, record: TermRecord) -> bool:
         """Return whether this release knows the rules that the record names, and the node is ready to join."""
@@ -364,6 +376,7 @@ class TermsEngine:
         self._tick_timer_runs = False
         if self._setup.signer.public_key in self.terms.current.committee.numbers:
             self._effects += map(Broadcast, self.book.complete.values())
+        # Add the held approvals again, since the book's judgement of them depends on the time.
         for approvals, _ in self.book.proposals(self._seconds(self._now)):
             self._on_approvals(approvals, is_local=False)
         for key in self.book.approved(self._seconds(self._now)):
@@ -402,7 +415,7 @@ class TermsEngine:
 
     def _on_ancestor(self, block: Block) -> None:
         """Import a decided block that has no certificate. The next certified one makes it final (TERM-36)."""
-        # `problem` is non-empty if this release cannot follow the term.
+        # `import_block` validates the block and adds it to the chain's tree; `Adopt` later makes it the head.
         if self.terms.current.problem or not import_block(self._chain, block):
             return
         if block.hash in self._reset_blocks:
@@ -410,6 +423,7 @@ class TermsEngine:
             # TERM-42: the operator's hash stands in for the certificate.
             self._effects += Adopt(block.hash), Finalize(block.hash, b""), SetTimer(BEGIN, 0)
             return
+        # Collect the block and its ancestors that are not final, newest first.
         unfinalized_hashes: list[bytes] = []
         header: Header | None = block.header
         while header is not None and header.number > self._chain.finalized.number:
@@ -443,7 +457,8 @@ class TermsEngine:
         proof = read_border(block.header, certificate)
         if block.number <= self._chain.finalized.number or not import_block(self._chain, block):
             return
-        # The witness is the block that the protocol certified: the border itself, or a filler above it.
+        # The witness is the block that the protocol's own certificate, `proof.inner`, is for: the border itself, or a
+        # filler above it.
         if proof.witness.hash == block.hash:
             self._feed_instance(BlockReceived(self._now, peer, block, proof.inner))
         self._end_term(Border(block.header, proof.approvals.record, certificate))
@@ -470,7 +485,7 @@ class TermsEngine:
         self._effects.append(SetTimer(BEGIN, 0))
 
     def _start_instance(self) -> None:
-        """Start the current term's instance, and delete the records of earlier terms (TERM-25)."""
+        """Start the current term's instance, and delete the database rows of earlier terms (TERM-25)."""
         if self._start_pending:
             self.inner = self._make({})
         self._start_pending = False
@@ -482,6 +497,7 @@ class TermsEngine:
         self._hand_over()
         self._feed_instance(Started(self._now))
         if self.terms.current.number:
+            # Make the new instance look for transactions that are left from the ended term.
             self._feed_instance(Pending(self._now))
         self._keep_ticking()
 
@@ -535,6 +551,8 @@ class TermsEngine:
             mark("reset-below-final")
             last = f"{final.number}:0x{final.hash.hex()}"
             raise Refused("reset-block", f"the reset is at block {header.number}; the last final block here is {last}")
+        # A reset at the last final block must begin the very next term. A reset at a higher block may begin any later
+        # term, since other terms may begin before that block.
         if header.hash == final.hash and record.number > term.number + 1:
             raise Refused(
                 "reset-skips",
@@ -620,6 +638,7 @@ class TermsEngine:
         # `can_check` says whether the header can be judged now. That excludes a filler of an ended term, and any other
         # block above a border or reset that this node has not passed.
         if header.nonce == FILLER:
+            # A filler's `mix_hash` is its border's hash. If that border is our base, the filler's term has ended.
             can_check = term is self.terms.current and header.mix_hash != term.base.hash
         else:
             can_check = parent.number <= term.base.number or not self.ends_term(parent)
@@ -641,6 +660,7 @@ class TermsEngine:
         Only the current term is checked, without the certificates of its border and fillers (TERM-58).
         """
         term = self.terms.current
+        # `announces_end` means that the message declares a border or filler final.
         if term.problem or node_id not in term.committee.numbers or announces_end(message):
             return False
         if isinstance(message, Synced):  # a certificate that sync has downloaded
@@ -711,8 +731,8 @@ class TermsEngine:
             # stop instead of misjudging the block. Term 0 may be over by now, if the proposer is a quorum by itself;
             # the approved record is then that of term 1.
             approved = [self.terms.all[1].record.hash] if self.terms.current.number else self.book.complete
-            is_marked = approved and carries_block(message) and message.header.mix_hash in approved
-            return ENVELOPE + first_term.label + payload if is_marked else payload
+            is_border = approved and carries_block(message) and message.header.mix_hash in approved
+            return ENVELOPE + first_term.label + payload if is_border else payload
         if isinstance(message, Approvals):
             return (SIGNS_OF_LIFE if isinstance(message, SignsOfLife) else APPROVALS) + message.encode()
         if isinstance(message, Handover):
@@ -728,6 +748,7 @@ class TermsEngine:
         terms, kind = self.terms, payload[:1]
         term, inner_payload = terms.all[-1], payload
         if kind == APPROVALS or payload.startswith(SIGNS_OF_LIFE):
+            # The prefix `APPROVALS` has one byte, and `SIGNS_OF_LIFE` two.
             approvals = Approvals.decode(payload[1:]) if kind == APPROVALS else SignsOfLife.decode(payload[2:])
             is_relevant = term.precedes(approvals.record) and _is_of_members(term, approvals)
             return approvals if is_relevant else Closed(payload, approvals.record.number - 1)

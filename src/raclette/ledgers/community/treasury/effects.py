@@ -40,7 +40,7 @@ def apply(sender: bytes, action: Action, state: StateWriter, due: int) -> tuple[
                 # `until` 0 withdraws invitations, and skips tickets that are unknown, used or already withdrawn.
                 if until or is_withdrawable(ticket, state):
                     state.set(records.TICKET + ticket, records.Invitation(sender, until, amount).encode())
-        case Join(member):
+        case Join(member):  # sent by the ticket
             return _join(sender, member, state)
         case Recover(old, new, not_before):
             due = max(due, not_before or 0)
@@ -51,7 +51,7 @@ def apply(sender: bytes, action: Action, state: StateWriter, due: int) -> tuple[
             state.set(records.RECOVERY + sender, None)
         case Cancel(old):  # an administrator withdraws a recovery
             state.set(records.RECOVERY + old, None)
-        case Claim(old, public_key):
+        case Claim(old, public_key):  # sent by the new key
             return _claim(old, sender, public_key, state)
         case _:
             assert_never(action)

@@ -91,7 +91,8 @@ _EMPTY_HASH = EMPTY_CODE_HASH[::-1]
 # copy what the call's gas could pay for: a longer input runs out of gas on that prefix already.
 DATA_BYTES_MIN, DATA_BYTES_PER_GAS = 1_024, 32
 
-# Byte offsets (`_AT`) and struct formats of runs of adjacent record fields, each given by its first and last field.
+# `field_layout` describes a run of adjacent record fields, given its first and last field. It returns the run's byte
+# offset (`_AT`) and its `struct` format; `[1]` takes only the format.
 _BLOCK_AT, _BLOCK = field_layout(Machine, "number", "precompiles")
 _RESULT_AT, _RESULT = field_layout(Machine, "gas_used", "logs_next")
 _REQUEST_AT, _REQUEST = field_layout(Machine, "wanted", "about")
@@ -121,7 +122,7 @@ class Kernels:
 
 
 def _cache_key() -> str:
-    """Return the key under which the machine code is cached on disk."""
+    """Return the key under which the machine code is cached on disk. It changes with these modules' sources."""
     return identity(_KERNEL_MODULES, layout, forks, opcodes)
 
 
@@ -150,7 +151,7 @@ def _opcode_rules(fork: Fork) -> Region:
         rule = 0xFFFF << 32  # this impossible minimum marks an opcode that the fork lacks
         if opcode is not None:
             max_items = STACK_MAX - max(0, opcode.leaves - opcode.takes)  # items pushed minus items popped
-            rule = opcode.gas | 32 * opcode.takes << 32 | 32 * max_items << 48
+            rule = opcode.gas | ((32 * opcode.takes) << 32) | ((32 * max_items) << 48)
         region.write(region.address + 8 * index, rule.to_bytes(8, "little"))
     return region
 
@@ -169,6 +170,7 @@ def _fork_constants(fork: Fork) -> tuple[int, ...]:
     )
 
 
+# Code hash -> the result of `_analyse_code`, oldest first.
 _ANALYSED_CODES: OrderedDict[bytes, Region] = OrderedDict()
 
 
@@ -235,6 +237,7 @@ class NativeMachine:
             machine_memory.give_back()
 
     def _pack_block(self) -> bytes:
+        """Return the shared record's fields from `number` to `precompiles`, which are fixed for the block."""
         block, fork = self._environment, self._fork
         randao_or_difficulty = int.from_bytes(block.random) if fork >= Fork.PARIS else block.difficulty
         return _BLOCK.pack(
@@ -246,7 +249,7 @@ class NativeMachine:
             encode_word(randao_or_difficulty),
             encode_word(block.chain_id),
             encode_word(block.blob_base_fee),
-            block.burns,
+            block.burns,  # whether the base fee is burnt instead of paid to the beneficiary
             fork,
             self._rules.address,
             *_fork_constants(fork),
@@ -266,13 +269,14 @@ class NativeMachine:
         status = self._run(self._kernels.transact, packed)
         if status != layout.DONE:
             return _REFUSALS[status]
-        gas_used, gross_gas, ending, returned, returned_end, _, logs_start, logs_end = _RESULT.unpack_from(
+        # `gross_gas` is the gas before refunds. Output and logs are ranges of addresses in the kernels' memory.
+        gas_used, gross_gas, ending, output_start, output_end, _, logs_start, logs_end = _RESULT.unpack_from(
             self._memory.control.bytes, _RESULT_AT
         )
         if not message.free:
             self._gas_left -= gas_used
         error = _ERROR_BY_ENDING[ending]
-        output = ctypes.string_at(returned, returned_end - returned) if returned != returned_end else b""
+        output = ctypes.string_at(output_start, output_end - output_start) if output_start != output_end else b""
         logs, moves = (
             _read_logs(ctypes.string_at(logs_start, logs_end - logs_start)) if logs_start != logs_end else ((), ())
         )
@@ -318,7 +322,10 @@ class NativeMachine:
         return status
 
     def _serve_requests(self, kernel: Callable[[int, bytes], int], packed: bytes) -> int:
-        """Call the kernel and answer its requests until it returns DONE or a refusal code."""
+        """Call the kernel and answer its requests until it returns DONE or a refusal code.
+
+        An answer includes the request's ASK_* code, from which the resumed kernel learns what has been answered.
+        """
         shared = self._memory
         while True:
             status = kernel(shared.address, packed)
@@ -386,19 +393,19 @@ class NativeMachine:
         changed: dict[bytes, AccountChange] = {}
         codes: dict[bytes, bytes] = {}
         accounts = _ACCOUNT.iter_unpack(self._memory.gather(self._kernels.gather_accounts))
-        for key, balance, code_hash, nonce, code, exists, storage, wiped in sorted(accounts):
+        # In these records, address and code hash are big-endian.
+        for key, balance, code_hash, nonce, code_at, exists, storage, wiped in sorted(accounts):
             address = key[12:]  # the last 20 bytes of a big-endian word
             before, slots = self._accounts_before[address], storages.get(storage, {})
             after = AccountRecord(nonce, decode_word(balance), code_hash) if exists else None
             is_wiped = bool(wiped) and before is not None  # deleted in this block, so its stored slots must go
             if after != before or slots or is_wiped:
                 changed[address] = AccountChange(after, slots, is_wiped)
-            # Collect new code. `code` points to a `Code` record and can outlast the code's removal, so test the hash
-            # too.
-            if not code or after is None or code_hash == EMPTY_CODE_HASH:
+            # Collect new code. `code_at` points to a `Code` record even after the code's removal, so test the hash too.
+            if not code_at or after is None or code_hash == EMPTY_CODE_HASH:
                 continue
             if before is None or before.code_hash != code_hash:
-                codes[code_hash] = _bytecode_at(code)
+                codes[code_hash] = _bytecode_at(code_at)
         return Changes(changed, codes)
 
 
@@ -413,6 +420,7 @@ def _read_logs(data: bytes) -> tuple[tuple[Log, ...], tuple[Move, ...]]:
     moves: list[Move] = []
     offset = 0
     while offset < len(data):
+        # Addresses and topics are big-endian words here, so an address is a word without its first 12 bytes.
         address, topic_count, length = _LOG.unpack_from(data, offset)
         start = offset + _LOG.size
         # For a move, this field holds MOVE plus its kind, and two words follow: receiver and value.
@@ -424,10 +432,10 @@ def _read_logs(data: bytes) -> tuple[tuple[Log, ...], tuple[Move, ...]]:
         data_start = start + 32 * topic_count
         topic_values = tuple([data[topic : topic + 32] for topic in range(start, data_start, 32)])
         logs.append(Log(address[12:], topic_values, data[data_start : data_start + length]))
-        offset = data_start + length + 7 & ~7  # rounded up to a multiple of 8
+        offset = (data_start + length + 7) & ~7  # rounded up to a multiple of 8
     return tuple(logs), tuple(moves)
 
 
 def _bytecode_at(record_address: int) -> bytes:
-    length, bytecode_at = _CODE.unpack(ctypes.string_at(record_address, _CODE.size))[2:4]
+    _, _, length, bytecode_at, _, _ = _CODE.unpack(ctypes.string_at(record_address, _CODE.size))
     return ctypes.string_at(bytecode_at, length)

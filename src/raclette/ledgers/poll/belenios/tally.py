@@ -9,6 +9,7 @@ sum. Enough factors together give r * K, and so m * G. SEC-n are rules of spec/b
 
 From `group`: `base_times(x)` is x * G, `times(x, P)` is x * P, and `total` adds points. `text_of` and `point_of`
 convert a point to and from hex. `cut` splits bytes into equal pieces, so [::2] of the points are the alphas.
+`invalid` creates a `Refused` error.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -121,7 +122,8 @@ def check_decryption(election: Parameters, ciphertexts: bytes, key: bytes, decry
     sizes, expected = tuple(map(len, decryption)), tuple(unit * len(alphas) for unit in units)
     if sizes != expected:
         raise invalid(f"factors, proofs and bindings have {sizes} bytes; accepted: {expected}")
-    for number, (alpha, factor, proof, binding) in enumerate(zip(alphas, *map(cut, decryption, units), strict=True), 1):
+    factors, proofs, bindings = map(cut, decryption, units)
+    for number, (alpha, factor, proof, binding) in enumerate(zip(alphas, factors, proofs, bindings, strict=True), 1):
         # `check_point` refuses the identity. But voters can choose their r so that they add up to 0, and then alpha and
         # the true factor are the identity.
         if factor != IDENTITY:

@@ -4,6 +4,9 @@ The *committee* of trustees generates the election's key in a *ceremony*. Voters
 trustees decrypt only the sum. A *link* is the account that the organiser gives a voter or trustee, and the *roll* lists
 the voters' current links by number. A *credential* is the key that signs a voter's ballots, and a *receipt* is a
 ballot's hash. SEC-n are rules of spec/belenios.md.
+
+`name` is the election's name. `write(state, name, label, value)` stores one of its records, or deletes it if the value
+is None; `Records` reads them. Trustees and the ceremony's rounds are numbered from 1, and voters from 0.
 """
 
 from typing import assert_never
@@ -59,15 +62,15 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
     # of the ceremony; otherwise it is empty.
     proof_check = examine(action, sender, state)
     check_output = b"" if proof_check is None else VERDICTS.require(proof_check)
-    name, data, records, link_count = action.name, encode_secret(action), Records(action.name, state), 0
+    name, data, records = action.name, encode_secret(action), Records(action.name, state)
+    link_count = 0  # for the log: how many voters' links the action affects
     # `progress` has the election's end time and counters. It is stored at the end, after the action has updated it.
     progress = Progress(action.closes) if isinstance(action, Announce) else records.progress()
     match action:
         case Announce():
             _announce(action, sender, data, state, chain_id)
         case Restart(_, threshold, trustees):
-            # Delete the abandoned attempt's messages. `write` stores a value under an election and a label; None
-            # deletes.
+            # Delete the messages of the abandoned ceremony.
             for round_, texts in enumerate(records.ceremony().messages, 1):
                 for trustee in range(1, len(texts) + 1):
                     write(state, name, ("message", round_, trustee), None)
@@ -89,7 +92,8 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
                 _enrol(name, new, voter, state)
             progress = progress._replace(replaced=progress.replaced + link_count)
         case Close():
-            # Voting ends now, at the chain's time, so no block needs to be scheduled for the former end.
+            # The chain's time advances only with blocks, so even an idle chain makes a block at each *deadline*. Voting
+            # ends now, so the former end needs none.
             change_deadlines(state, remove=progress.closes)
             progress = progress._replace(closes=read_time(state))
         case Remove(_, accounts):
@@ -97,6 +101,7 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
             for account in accounts:
                 progress = _remove(account, progress, records, state)
         case Extend(_, closes):
+            # Keep an idle chain going until the new end, which is a time (`is_timed`) and not a height.
             require_blocks_until(closes, state, is_timed=True)
             change_deadlines(state, add=[closes], remove=progress.closes)
             progress = progress._replace(closes=closes, extended_to=closes)
@@ -115,9 +120,10 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
             assert_never(action)
     # Ballots go to the log `CASTS`, and all other actions to `TRACE`. A log's name is also the field of `Progress` that
     # holds its length.
-    log, kind = CASTS if isinstance(action, Cast) else TRACE, FIRST_KIND + KINDS.index(type(action))
-    # The first field is the event's sequence number across both logs; `kind` is the number of the action's type.
-    event = Event(progress.casts + progress.trace, height, read_time(state), sender, keccak256(data), kind, link_count)
+    log = CASTS if isinstance(action, Cast) else TRACE
+    kind = FIRST_KIND + KINDS.index(type(action))  # the number of the action's type
+    sequence = progress.casts + progress.trace  # counts across both logs
+    event = Event(sequence, height, read_time(state), sender, keccak256(data), kind, link_count)
     write(state, name, (log, getattr(progress, log)), event)
     write(state, name, ("progress",), progress._replace(**{log: getattr(progress, log) + 1}))
 
@@ -132,6 +138,7 @@ def _announce(action: Announce, sender: bytes, data: bytes, state: StateWriter, 
     count = count_elections(state)
     write(state, b"", ("name", count), action.name)
     write(state, b"", ("count",), count + 1)
+    # Even an idle chain must make a block at the closing time, or the voting would not end.
     require_blocks_until(action.closes, state, is_timed=True)
     change_deadlines(state, add=[action.closes])
 
@@ -153,6 +160,7 @@ def _remove(account: bytes, progress: Progress, records: Records, state: StateWr
     """Remove a link (SEC-27). The last voter takes its number, so that the roll has no gap."""
     name, voter, remaining = records.name, _require_voter(account, records), progress.voters - 1
     last_link = records.get("roll", remaining)
+    # If the removed voter is the last one, the two writes after this call undo it.
     _enrol(name, last_link, _require_voter(last_link, records)._replace(number=voter.number), state)
     write(state, name, ("roll", remaining), None)
     write(state, name, ("voter", account), voter._replace(weight=0, removed=1))
@@ -194,6 +202,7 @@ def _cast(action: Cast, sender: bytes, data: bytes, added: bytes, records: Recor
         write(state, name, ("credential", action.ballot.credential), sender)
         progress = progress._replace(voted=progress.voted + 1, voted_weight=progress.voted_weight + voter.weight)
     write(state, name, ("sum",), ciphertexts)
-    write(state, name, ("receipt", receipt_of(parameters_of(records.get("election").decode()), action.ballot)), sender)
+    election = parameters_of(records.get("election").decode())
+    write(state, name, ("receipt", receipt_of(election, action.ballot)), sender)
     write(state, name, ("voter", sender), voter._replace(ballots=voter.ballots + 1, last=data))
     return progress
