@@ -1,6 +1,9 @@
 """Per-key history of the state, for reading states that are older than the undo records.
 
-    "history/" | state key | block number (8 bytes)  ->  value before that block, if any
+The *base* is the block whose state is on disk, as a plain key-value table: the *flat* state. An *undo record* holds all
+values that one block overwrote. The history has the same values, in one row each:
+
+    "history/" | state key | block number (8 bytes)  ->  value before that block; empty if the key did not exist
 
 A key's value after block N is in the key's first row with a number above N. If there is none, the key has not changed
 since, and its value is in the flat state. A read thus takes one seek at any age, whereas undo records take one step per
@@ -9,9 +12,6 @@ base's trie and the changes since.
 
 The rows share the table of undo records, because RocksDB cannot open a database with unknown tables and older versions
 must still open it. Those versions read that table by hash only.
-
-The *base* is the block whose state is on disk, as a plain key-value table: the *flat* state. An *undo record* holds all
-values that one block overwrote. In a history row, an empty value means that the key did not exist.
 """
 
 from collections.abc import Callable, Iterator
@@ -27,7 +27,7 @@ from raclette.store.contract import Batch, Reader, Table
 
 # The key prefix of all rows.
 ROW = b"history/"
-_ROWS_END = end_of(ROW)
+_ROWS_END = end_of(ROW)  # the first key after all that have this prefix
 NUMBER_BYTES = 8
 # Sorts after all rows of a key.
 _LAST_SUFFIX = b"\xff" * NUMBER_BYTES
@@ -79,7 +79,7 @@ def changes_by_block(reader: Reader, first: int) -> Iterator[tuple[int, Changes]
 
     The rows are ordered by key, so this scans the whole history once for every `ROWS_HELD_MAX` of them.
     """
-    end = 1 << 8 * NUMBER_BYTES
+    end = 1 << (8 * NUMBER_BYTES)  # above every block number; each scan lowers it
     while end > first:
         end, by_block = _highest_changes(reader, first, end)
         for number in sorted(by_block, reverse=True):
@@ -131,26 +131,28 @@ class History:
         # A history that does not end at the base is unusable until `begin` completes it.
         if end_hash != base.hash:
             self.first = None
-        # Whether new rows are written: only if states are wanted beyond those that undo records serve.
+        # Both depths count blocks below the base: those whose state may be read, and those that undo records serve.
+        # New rows are written only if the undo records do not suffice.
         self._is_enabled = limits.history_depth > limits.undo_depth
         # Whether each move of the base deletes expired rows, and the key at which that scan continues.
         self._needs_sweep, self._sweep_cursor = False, ROW
 
     def _read_extent(self) -> tuple[int | None, bytes]:
-        """Return the lowest block number and the hash of the base up to which the history is complete."""
+        """Return the stored history's first block number and last block hash; (None, b"") without a history."""
         record = self._archive.store.get(Table.META, HISTORY_KEY) or b""
         return int.from_bytes(record[:NUMBER_BYTES]) if record else None, record[NUMBER_BYTES:]
 
     def begin(self, base: Header, undo_from: int, undo_of: Callable[[Header], Changes]) -> None:
         """Fill in missing rows from the undo records from block `undo_from` on. Call once, before the base moves.
 
-        Rows are missing if the history was just enabled, or if an older version has moved the base.
+        Rows are missing if the history was just enabled, or if an older release has moved the base. `undo_of` reads a
+        block's undo record. Raises StoreDamaged if the archive lacks one of these blocks.
         """
         if not self._is_enabled:
             # Rows that are left from an earlier setting are deleted gradually.
             self._needs_sweep = not self.has_fewer_rows(1)
             return
-        self._needs_sweep = self._limits.history_depth < HISTORY_ALL
+        self._needs_sweep = self._limits.history_depth < HISTORY_ALL  # with HISTORY_ALL, no row expires
         first, end_hash = self._read_extent()
         header = self._archive.header(end_hash) if end_hash else None
         # Start over unless the stored history ends at a canonical block from which the undo records continue.
@@ -205,6 +207,7 @@ class History:
         for row in rows:
             if _number_of(row) < oldest:
                 batch.delete(Table.UNDO, row)
+        # Continue just after the last scanned key, or start over if the scan has reached the end.
         self._sweep_cursor = rows[-1] + b"\0" if len(rows) == count else ROW
         # A disabled history needs only one pass through the table.
         self._needs_sweep = self._is_enabled or self._sweep_cursor != ROW

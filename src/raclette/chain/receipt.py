@@ -66,7 +66,7 @@ def _bloom_bits(entry: bytes) -> int:
     hashed = keccak256(entry)
     bits = 0
     for offset in (0, 2, 4):
-        bits |= 1 << (int.from_bytes(hashed[offset : offset + 2]) & 8 * BLOOM_BYTES - 1)
+        bits |= 1 << (int.from_bytes(hashed[offset : offset + 2]) & (8 * BLOOM_BYTES - 1))  # the low 11 bits
     return bits
 
 

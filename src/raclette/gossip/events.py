@@ -1,8 +1,8 @@
 """Input events and output effects of the gossip state machine (`machine.py`), which implements Plumtree.
 
 The node passes events to the machine and carries out the effects that it returns. An *eager* link carries payloads at
-once; a *lazy* link carries only announcements of their ids. A link is eager or lazy separately for each *origin*, the
-peer from which the forwarding node received an item.
+once; a *lazy* link carries only announcements of their ids. An item's *origin* is the peer from which the forwarding
+node received it. One link can be eager for the items of one origin, and lazy for those of another.
 
 An *item* is a transaction or a block message. Its 32-byte id is a hash, computed by the receiver so that it cannot be
 forged. The machine sees only ids: the node validates, stores and serves the payloads. `peer` is a node id, and `now` is

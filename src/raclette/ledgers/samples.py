@@ -33,7 +33,7 @@ class Demand:
     seed: int
     accounts: int
     value_max: int = 1_000
-    values: Sequence[int] = ()
+    values: Sequence[int] = ()  # if given, the amount of each transaction in order
     outputs: tuple[int, int] = ONE_OUTPUT
     calls: Sequence["Call"] = ()
 
@@ -83,6 +83,7 @@ def kit_of(ledger: str) -> SampleKit | None:
     """Return a ledger's workload, or None if it has none."""
     if ledger in SAMPLES:
         return SAMPLES[ledger]
+    # The ledger is not built in, but its module may still define a workload.
     return _kit_from_module(ledger) if hasattr(module_of(ledger), "sample_transactions") else None
 
 

@@ -38,7 +38,7 @@ class Copies(NamedTuple):
     problem: str = ""  # why the last attempt failed; it names paths and hosts, so it is only for the operator
     read_back: int = 0  # time at which an upload was last verified by reading it
     # A *rival* is another server that uploads this chain to the same repository. The field has one of two times:
-    # - that of the rival's latest upload, if the upload names no final block and is within a day of ours;
+    # - that of the rival's latest upload, if it is within a day of ours and names no final block to compare by;
     # - that at which we last saw that the rival has replaced this server.
     # It is 0 if neither applies.
     rival: int = 0

@@ -50,7 +50,9 @@ class PeerNames:
         link_names = {link["node_id"]: link["name"] for link in host.get("links", ())} if tracker else {}
         for peer in tracker.get("peers", ()):
             node_id = peer.get("node_id", "")
-            self._add(peer, link_names.get(node_id), peer["name"].removesuffix(f"-{node_id[:NAME_ID_DIGITS]}"))
+            link_name = link_names.get(node_id)
+            requested_name = peer["name"].removesuffix(f"-{node_id[:NAME_ID_DIGITS]}")
+            self._add(peer, link_name, requested_name)
 
     def called(self, name: str) -> Sequence[Meaning]:
         """Return the accounts of the peers that claim a name, ignoring case."""

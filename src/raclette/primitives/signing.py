@@ -114,7 +114,7 @@ class Ed25519Signer:
         self._vrf_key = vrf.vrf_key(seed)
 
     def sign(self, digest: bytes) -> bytes:
-        return crypto_sign(digest, self._secret)[:SIGNATURE_BYTES]
+        return crypto_sign(digest, self._secret)[:SIGNATURE_BYTES]  # NaCl appends the message to the signature
 
     def draw(self, alpha: bytes) -> bytes:
         proof = vrf.prove(self._vrf_key, alpha)

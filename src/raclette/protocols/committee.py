@@ -83,7 +83,7 @@ class Committee(Immutable):
         self.weights = tuple(weights) or (1,) * self.size
         if len(self.weights) != self.size or min(self.weights, default=1) < 1:
             raise Misuse(f"got the weights {self.weights} for {self.size} replicas; each needs one weight of 1 or more")
-        self.equal = all(weight == 1 for weight in self.weights)
+        self.equal = all(weight == 1 for weight in self.weights)  # if so, counting replicas is counting seats
         # The leaders' replica numbers for one rotation, which has one turn for each seat.
         self.turns = _interleaved_turns(self.weights) if alternate else _consecutive_turns(self.weights)
         self.seats = len(self.turns)
@@ -185,6 +185,7 @@ def _consecutive_turns(weights: Sequence[int]) -> tuple[int, ...]:
 
 def _interleaved_turns(weights: Sequence[int]) -> tuple[int, ...]:
     """Spread seats by nginx's smooth weighted round robin, so that another leader soon follows a crashed one."""
+    # In each turn, every replica earns its weight in points. The one with most points leads, and pays the total weight.
     points, total, turns = [0] * len(weights), sum(weights), list[int]()
     for _ in range(total):
         points = [current + weight for current, weight in zip(points, weights, strict=True)]
@@ -256,7 +257,7 @@ class CommitteeParameters(ProtocolParameters):
     @classmethod
     def _fits(cls, weights: list[int], info: ValidationInfo) -> list[int]:
         """Check that there is one weight for each validator, or none, and at most `SEATS_MAX` seats in all."""
-        validators = info.data.get("validators", weights)
+        validators = info.data.get("validators", weights)  # absent if that field is invalid; then any count passes
         if weights and len(weights) != len(validators):
             raise ValueError(f"{len(weights)} weights for {len(validators)} validators; give one weight per validator")
         if sum(weights) > SEATS_MAX:
@@ -298,7 +299,7 @@ class CommitteeParameters(ProtocolParameters):
         """Warn of too few validators, of one with too many seats, and of one that leads many turns in a row."""
         weights = self.weights or [1] * len(self.validators)
         if (thresholds := self.faults_and_quorum(sum(weights))) is not None:
-            # The protocol has its own thresholds: (tolerated faulty seats, quorum).
+            # The protocol has its own thresholds, of which the first is the number of faulty seats it tolerates.
             if max(weights) > thresholds[0]:
                 cause = f"weights {max(weights)}" if max(weights) > 1 else f"validators {len(weights)}"
                 tolerated = f"this protocol tolerates {thresholds[0]} faulty of {sum(weights)} seats"

@@ -3,8 +3,8 @@
 `~`, `$HOME` and `file://` are expanded. Taken literally they would create new folders, and a node would silently start
 with a new key.
 
-Each helper is one step of the expansion. Where a helper takes `path` and `text`, it expands the first and quotes the
-second, the user's input, in errors.
+The expansion has four steps, one helper each: URL scheme, backslashes, variables, home folder. A helper's `path` is the
+result so far, and `text` is the user's input, which errors quote.
 """
 
 import os
@@ -38,7 +38,7 @@ def parse_path(text: str, base: Path = _HERE) -> Path:
     """
     if len(text) > PATH_MAX:
         raise ConfigError(f"{text[:SHOWN_MAX]!r}…: {len(text):,} characters; accepted: a path of at most {PATH_MAX:,}")
-    # `bare` strips white space and invisible characters.
+    # `bare` strips white space and invisible characters. A leading ~ or $ is expanded even if the literal path exists.
     if bare(text) and text[:1] not in ("~", "$") and _exists(base / text):
         return Path(text)
     original, text = text, text.strip()

@@ -85,7 +85,7 @@ def read_workbook(data: bytes) -> list[Sheet]:
 def _with_usual_namespaces(archive: zipfile.ZipFile) -> bytes:
     """Return a "Strict Open XML" workbook with the usual namespaces, the only ones that openpyxl knows."""
     with zipfile.ZipFile(data := io.BytesIO(), "w") as copy:
-        for name in dict.fromkeys(archive.namelist()):
+        for name in dict.fromkeys(archive.namelist()):  # an archive may list a name twice
             copy.writestr(name, _STRICT_NAMESPACE.sub(rb"schemas.openxmlformats.org/\1/2006", archive.read(name)))
     return data.getvalue()
 
@@ -101,15 +101,20 @@ def _read_row_looks(archive: zipfile.ZipFile) -> dict[str, dict[int, str]]:
     }
     looks: dict[str, dict[int, str]] = {}
     for _, sheet in _elements(archive, "xl/workbook.xml", "sheet"):
-        line, look, looks[sheet["name"]] = 0, "", {}
-        for tag, attrs in _elements(archive, posixpath.join("/xl", targets.pop(sheet["id"]))[1:], "row", "strike"):
+        line, look = 0, ""
+        looks[sheet["name"]] = {}
+        # A target is absolute or relative to /xl, and names in the archive have no leading slash. With `pop`, a second
+        # sheet that names the same id is an error.
+        sheet_path = posixpath.join("/xl", targets.pop(sheet["id"]))[1:]
+        for tag, attrs in _elements(archive, sheet_path, "row", "strike"):
             # Elements arrive at their end tags, so a `strike` comes before the `row` that contains it.
             if tag == "row":
                 # `r` is the row's number, which may be omitted, and `ht` its height in points.
                 line = int(attrs.get("r", line + 1))
                 is_hidden = attrs.get("hidden") in _TRUE or float(attrs.get("ht", _HEIGHT_MIN_PT)) < _HEIGHT_MIN_PT
-                looks[sheet["name"]][line], look = HIDDEN if is_hidden else look, ""
-            elif attrs.get("val", "1") in _TRUE:
+                looks[sheet["name"]][line] = HIDDEN if is_hidden else look
+                look = ""
+            elif attrs.get("val", "1") in _TRUE:  # a `strike` element, which applies unless `val` turns it off
                 look = STRUCK
     return looks
 
@@ -120,12 +125,13 @@ def _elements(archive: zipfile.ZipFile, path: str, *names: str) -> Iterator[tupl
 
     with archive.open(path) as file:
         for _, element in iterparse(file):
-            if (name := element.tag.rpartition("}")[2]) in names:
+            if (name := element.tag.rpartition("}")[2]) in names:  # the parser writes "{namespace}name"
                 yield name, {key.rpartition("}")[2]: value for key, value in element.items()}
             element.clear()
 
 
 def _sheets(data: bytes, looks: dict[str, dict[int, str]]) -> Iterator[Sheet]:
+    """Yield each sheet with its non-empty rows. `looks` is the result of `_read_row_looks`."""
     from openpyxl import load_workbook
 
     # openpyxl gives either the formulas or their stored results. Finding a formula without a result needs both.
@@ -137,7 +143,7 @@ def _sheets(data: bytes, looks: dict[str, dict[int, str]]) -> Iterator[Sheet]:
     for sheet, formula_sheet in zip(values.worksheets, formulas.worksheets, strict=True):
         rows = []
         for line, (row, formula_row) in enumerate(zip(_rows(sheet), _rows(formula_sheet), strict=True), 1):
-            cell_count += len(row) + 1
+            cell_count += len(row) + 1  # an empty row counts too
             if cell_count > CELLS_MAX:
                 raise TextError(f"is a workbook of more than {CELLS_MAX} cells; {_ADVICE}")
             texts = list(map(_text_of, row, formula_row))
@@ -147,7 +153,7 @@ def _sheets(data: bytes, looks: dict[str, dict[int, str]]) -> Iterator[Sheet]:
             if texts:
                 look = looks[sheet.title].get(line) or (STRUCK if is_struck else "")
                 rows.append(SheetRow(line, tuple(texts), look))
-        yield Sheet(sheet.title, rows, sheet.sheet_state != "visible")
+        yield Sheet(sheet.title, rows, is_hidden=sheet.sheet_state != "visible")
 
 
 def _rows(sheet: Any) -> Iterator[Any]:
@@ -157,6 +163,7 @@ def _rows(sheet: Any) -> Iterator[Any]:
 
 def _is_struck(cell: Any) -> bool:
     """Return whether the cell is struck out, or a part of its text that has a format of its own."""
+    # A cell with mixed formats has a list as its value: plain strings, and runs of text with their own font.
     runs = [run for run in cell.value if not isinstance(run, str)] if isinstance(cell.value, list) else []
     return any(part.font.strike for part in (cell, *runs))
 
@@ -170,7 +177,7 @@ def _text_of(cell: Any, formula_cell: Any) -> str:
 
     value = cell.value
     if value is None:
-        # Type "f" is a formula. Without a result the cell has the default type "n", unlike with an empty text.
+        # Type "f" is a formula. A missing result has the default type "n"; a result that is empty text has another.
         return NO_RESULT if formula_cell.data_type == "f" and cell.data_type == "n" else ""
     if isinstance(value, datetime):
         return value.isoformat(" ", "seconds").removesuffix(" 00:00:00")

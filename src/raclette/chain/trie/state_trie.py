@@ -1,6 +1,6 @@
 """The state trie together with the storage tries of its accounts.
 
-Each block's state is one *version* of the trie. The *base* is the version on disk (`table`); later versions are in
+Each block's state is one *version* of the trie. The *base* is the version on disk (table.py); later versions are in
 memory, and hold only the storage tries that differ from the base's. A *path* is a hashed key with one byte per nibble.
 On disk, storage nodes are keyed by the account's full path followed by their own.
 
@@ -22,7 +22,10 @@ PATHS_REMEMBERED_MAX = 100_000
 
 
 class StateTrie(Trie):
-    """One version of the state trie. `storages` holds the changed storage tries by account path."""
+    """One version of the state trie. `storages` has the changed storage tries by account path.
+
+    `source` loads the nodes that are not in memory.
+    """
 
     __slots__ = ("storages",)
 
@@ -104,7 +107,7 @@ def updated(trie: StateTrie, changes: Changes, paths: PathCache) -> StateTrie:
             # A slot's key is one prefix byte, the account's address and the slot's number.
             owner, slot = key[1 : 1 + ADDRESS_BYTES], key[1 + ADDRESS_BYTES :]
             slots.setdefault(paths.of(owner), []).append((paths.of(slot), value))
-        elif not is_code(key):
+        elif not is_code(key):  # any other record of the ledger goes into the state trie itself
             writes.append((paths.of(key), value))
     storages = trie.storages
     if slots:

@@ -7,11 +7,15 @@ An expression becomes a `Value`: its `text` is an IR name (`%…`) or a literal,
 marks an untyped constant, which is folded here or takes the other operand's width. A variable `x` is in the slot
 `%x.at`.
 
-From the base classes: `_emit` emits an instruction and returns its result; `_coerce` requires a width, and
-`_cast` converts to one; `_resolve` looks up a name at compile time; `_fail` raises KernelError. The second argument of
-`_emit` and of `Value` is the width. `_pointer` turns an integer address into an IR pointer. `_shared` holds the tables,
-signatures and declarations of all functions, and `_lists` the length of each list `x = [0] * n`, whose elements are
-separate variables.
+The base classes supply:
+
+- `_emit(instruction, bits, record)` emits an instruction, and returns its result as a `Value` of that width. If the
+  result is the address of a record, `record` is its class. A `Kind` is such a type, (bits, record), without a value.
+- `_coerce(value, bits)` gives a constant that width and requires it of other values; `_cast` converts between widths.
+- `_resolve` returns the Python object that a name means at compile time, or None. `_fail` raises KernelError.
+- `_pointer` turns an integer address into an IR pointer.
+- `_shared` holds what all functions share. Its method `table` registers a table and returns the IR name.
+- `_lists` has the length of each list `x = [0] * n`, whose elements are separate variables.
 """
 
 import ast
@@ -24,6 +28,7 @@ from raclette.compiler.kernels.writer import Kind, Signature, Value, Writer, res
 from raclette.primitives import kernel
 from raclette.primitives.kernel import WIDTHS, Record
 
+# Python operator -> IR opcode.
 _ARITHMETIC = ARITHMETIC | {ast.RShift: "lshr", ast.FloorDiv: "udiv", ast.Mod: "urem"}
 # How to evaluate an operator at compile time, if both operands are untyped constants.
 _FOLDED: dict[type[ast.operator], Callable[[int, int], int]] = {
@@ -50,6 +55,7 @@ _FOLDED_COMPARISONS: dict[type[ast.cmpop], Callable[[int, int], bool]] = {
 }
 # Widest division that LLVM has an instruction for on every processor.
 _DIVIDED_BITS_MAX = 64
+# The last parameter of both functions is LLVM's flag `isvolatile`, which the calls below set to 0.
 _DECLARATIONS = {
     "memmove": "declare void @llvm.memmove.p0.p0.i64(ptr, ptr, i64, i1)",
     "memset": "declare void @llvm.memset.p0.i64(ptr, i8, i64, i1)",
@@ -60,6 +66,7 @@ class Expressions(Writer):
     """The expression translator. Each `_get_…` handles one kind of AST node."""
 
     def _truth(self, node: ast.expr) -> str:
+        """Translate a condition, and return it as an IR operand."""
         return self._condition(node).text
 
     def _condition(self, node: ast.expr) -> Value:
@@ -70,6 +77,7 @@ class Expressions(Writer):
         return self._emit(f"icmp ne i{value.bits} {value.text}, 0", bits=1)
 
     def _value(self, node: ast.expr) -> Value:
+        """Translate any expression. Unless it names a constant, `_get` dispatches it to a `_get_…` method."""
         static = self._resolve(node)
         if isinstance(static, int):
             return Value(str(int(static)), bits=0)
@@ -168,7 +176,7 @@ class Expressions(Writer):
             if value.bits == 1:
                 self._fail("~ on a bool: use `not`")
             return self._binary(ast.BitXor(), value, Value("-1", bits=0))
-        return value
+        return value  # unary plus
 
     def _get_compare(self, node: ast.Compare) -> Value:
         if isinstance(node.ops[0], (ast.In, ast.NotIn)):
@@ -178,7 +186,7 @@ class Expressions(Writer):
         return Value(self._all_of(self._comparisons(node), len(node.ops)), bits=1)
 
     def _comparisons(self, node: ast.Compare) -> Iterator[str]:
-        """Yield each comparison of a chain such as `a < b < c`."""
+        """Emit the comparisons of a chain such as `a < b < c` one by one, so that `_all_of` can short-circuit them."""
         left = self._value(node.left)
         for operator, comparator in zip(node.ops, node.comparators, strict=True):
             right = self._value(comparator)
@@ -186,7 +194,7 @@ class Expressions(Writer):
             left = right
 
     def _is_one_of(self, value: Value, among: ast.expr, negated: bool) -> Value:
-        """Translate `x in (A, B)` over constants."""
+        """Translate `x in (A, B)` over constants, or `not in` if `negated`."""
         if not isinstance(among, ast.Tuple):
             self._fail("`in` needs a literal tuple of constants")
         any_equal = Value("0", bits=1)
@@ -207,6 +215,7 @@ class Expressions(Writer):
         return self._emit(f"icmp {_PREDICATES[type(operator)]} i{bits} {left.text}, {right.text}", bits=1)
 
     def _get_boolop(self, node: ast.BoolOp) -> Value:
+        # This must stay a generator: each operand's instructions belong after the branch on the previous operand.
         conditions = (self._coerce(self._condition(value), 1).text for value in node.values)
         # Evaluation stops at the first true operand of `or`, or at the first false one of `and`.
         return Value(self._short_circuit(conditions, stop_at=isinstance(node.op, ast.Or)), bits=1)
@@ -216,8 +225,9 @@ class Expressions(Writer):
         condition = self._condition(node.test)
         if not condition.bits:
             return self._value(node.body if int(condition.text) else node.orelse)
-        kinds = [self._kind_of_value(side) for side in (node.body, node.orelse)]
-        bits, record = kinds[0].bits or kinds[1].bits or 64, kinds[0].record
+        # Both branches store their result in one stack slot, whose width is needed first. Two constants get 64 bits.
+        then_kind, else_kind = [self._kind_of_value(side) for side in (node.body, node.orelse)]
+        bits, record = then_kind.bits or else_kind.bits or 64, then_kind.record
         slot, after = self._stack_slot(bits), self._new_name("chosen")
         then, otherwise = self._new_name("then"), self._new_name("else")
         self._branch_if(condition.text, then, otherwise)
@@ -254,6 +264,7 @@ class Expressions(Writer):
         index = self._value(node.slice)
         if not index.bits:
             return Value(str(table[int(index.text)]), bits=0)
+        # For an index out of range, load entry 0, which is safe, and then replace the result by 0.
         index = self._cast(index, max(index.bits, 64))
         in_range = self._emit(f"icmp ult i{index.bits} {index.text}, {len(table)}", bits=1)
         safe_index = self._emit(f"select i1 {in_range.text}, i{index.bits} {index.text}, i{index.bits} 0", index.bits)
@@ -264,15 +275,16 @@ class Expressions(Writer):
     # Calls
 
     def _call(self, node: ast.Call) -> list[Value]:
+        """Translate a call of a cast, a built-in or another kernel. Return its results: none, one or several."""
         function = node.func
         if node.keywords:
             self._fail("keyword arguments are not supported")
-        if isinstance(function, ast.Name) and function.id in WIDTHS:
+        if isinstance(function, ast.Name) and function.id in WIDTHS:  # a cast, such as `u64(x)`
             return [self._cast_call(node, function.id)]
         target = self._resolve(function)
         if isinstance(target, type) and issubclass(target, Record):
             # `SomeRecord(address)` allocates nothing: it gives the address a record type.
-            return [self._cast(self._value(node.args[0]), 64, target)]
+            return [self._cast(self._value(node.args[0]), bits=64, record=target)]
         if target is kernel.address_of:
             if not isinstance(node.args[0], ast.Attribute):
                 self._fail("only a field has an address")
@@ -305,12 +317,13 @@ class Expressions(Writer):
         returned = self._emit(f"call {return_type} @{signature.name}({operands})", results[0].bits, results[0].record)
         if len(results) == 1:
             return [returned]
+        # Several results come back as one IR struct.
         return [
             self._emit(f"extractvalue {return_type} {returned.text}, {index}", kind.bits, kind.record)
             for index, kind in enumerate(results)
         ]
 
-    # Intrinsics
+    # Built-in functions. `_load` and `_store` access `bits` of memory, but their values have at least 64 bits.
 
     def _load(self, address: Value, bits: int) -> list[Value]:
         loaded = self._emit(f"load i{bits}, ptr {self._pointer(address)}, align 1", bits)

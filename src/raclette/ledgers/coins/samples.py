@@ -97,8 +97,8 @@ def sample_payments(
     """
     receivers_min, receivers_max = outputs
     # One output is reserved for the change, and a split payment goes to accounts other than the sender.
-    if not 1 <= receivers_min <= receivers_max <= min(OUTPUTS_MAX - 1, max(1, accounts - 1)):
-        accepted = min(OUTPUTS_MAX - 1, max(1, accounts - 1))
+    accepted = min(OUTPUTS_MAX - 1, max(1, accounts - 1))
+    if not 1 <= receivers_min <= receivers_max <= accepted:
         raise ConfigError(
             f"workload.outputs: {receivers_min} to {receivers_max}; accepted are 1 to {accepted} receivers per payment "
             f"with {accounts} accounts"

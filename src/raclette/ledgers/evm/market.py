@@ -31,7 +31,7 @@ NAMES = (("Raclette", "RAC"), ("Fondue", "FON"))
 CONTRACTS = {symbol: (token, "Token") for token, (_, symbol) in zip(TOKENS, NAMES, strict=True)} | {
     "Exchange": (EXCHANGE, "Exchange")
 }
-# Initial amount of each token that every trader holds, and that the exchange holds.
+# Initial amount of each token that every trader holds, and that the exchange holds. `ETHER` is 10**18 base units.
 HOLDING = 1_000 * ETHER
 LIQUIDITY = 10_000 * ETHER
 TRADERS_MAX = 10_000

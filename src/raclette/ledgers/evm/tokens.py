@@ -44,6 +44,7 @@ def decode_token_transfer(log: Log) -> Transfer | None:
     # ERC-1155 has the topics (event, operator, sender, receiver). Its data is an id and an amount, or a list of each.
     if len(topics) != 4:
         return None
+    # Read the data as a batch of one transfer. A real batch replaces this below.
     ids_and_amounts: Any = (int.from_bytes(data[:32]),), (int.from_bytes(data[32:]),)
     if topics[0] == _BATCH:
         try:

@@ -2,13 +2,14 @@
 
 Transactions use Ethereum's format, with the action as data (`actions`). There are no fees: only enrolled voters and
 organisers may send, and they can fill blocks for free. Balances (stakes, rewards) cannot be transferred. Each block
-writes its height and time to the state, so that admission, which sees no block, can check the election's phase. A
-leader can censor votes, hurry an election that closes at a height, and delay a timed one or skip its revealing.
+writes its height and time to the state, so that the mempool, which sees no block, can check the election's phase. A
+leader can censor votes, hurry an election that closes at a height, and delay a timed one or skip its reveal phase.
 
 An election is *open* (public votes), *sealed* (commit and reveal) or *secret* (encrypted ballots, whose sum trustees
 decrypt; SEC-n are rules of spec/belenios.md). A *timed* one ends its phases by block timestamps instead of heights. An
 *obstacle* is the pair (reason code, message) that says why an action fails. The *roll* is the validator registry, which
-an account with stake *enters* by a transaction to `ROLL_ADDRESS`.
+an account with stake *enters* by a transaction to `ROLL_ADDRESS`. A transaction's `detail` is its decoded Ethereum
+form. An *organiser* may open elections, and has a flag in the state under `organiser_key`.
 
 Besides the initial accounts in `alloc` ({address: {"balance", "name", "publicKey", "node"}}), genesis may have in
 `config.ledger`:
@@ -30,7 +31,8 @@ added. New chains also have these parameters (`FRESH`):
   tally cannot overwrite an account. Otherwise a chain has at most 1,000 elections in total. From 3, a transaction can
   open a timed election.
 - "secretBallots": true. With `rules` 3, the chain has elections whose ballots stay secret (`secret`).
-- "corrections": true. The organiser of such an election can extend it, cancel it, and remove unused voting links.
+- "corrections": true. The organiser of such an election can extend it, cancel it, and remove unused voting links
+  (the URLs that give voters their accounts).
 - "deadlineBlocks": true. A timed election needs one block at the end of each phase (`deadlines`). Otherwise it needs
   one every `idleSeconds`.
 """
@@ -143,13 +145,15 @@ class Poll(Accounts):
         self._has_deadlines = read_flag(parameters, "deadlineBlocks")
         self._has_secret_ballots = read_secret_ballots(parameters)
         self._has_corrections = read_flag(parameters, CORRECTIONS)
+        # Query name -> (handler, number of arguments).
         self.queries = {**QUERIES, **SECRET_QUERIES} if self._has_secret_ballots else QUERIES
-        # Genesis may restrict who sends or organises. It must not name organisers both there and in `organisers`.
+        # Genesis may restrict by permissions who sends or organises; otherwise the rules are None. It must not name
+        # organisers both by permission and in `organisers`.
         self.permission_rules = read_permissions(parameters, is_invited=self.is_invited, elections=True)
         check_organisers_named_once(self.permission_rules, parameters)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
-        """Build the state from `alloc` and the configured elections. Raises ConfigError with the path."""
+        """Build the state from `alloc` and the configured elections. Raises ConfigError, which names the field."""
         state = DictState({})
         accounts = self.open_accounts(alloc, state)  # writes balances and names, and returns the addresses
         if self._rules >= 2:
@@ -165,7 +169,8 @@ class Poll(Accounts):
             begin(election, tuple(accounts) if voters is None else voters, state)
         write_height(state, 0)
         state.entries |= genesis_roll(alloc) | first_permissions(self.permission_rules, alloc)
-        # Copy the permission `organise`, if genesis restricts it, to the flags above.
+        # Copy the permission `organise`, if genesis restricts it, to the organisers' flags. `elections` is the state
+        # that holds these flags; it differs from `state` only in a ledger that embeds this one.
         set_first_organisers(self.permission_rules, alloc, state, elections=state)
         return state.entries
 
@@ -189,15 +194,17 @@ class Poll(Accounts):
         # A secret ballot (`Cast`) is signed for one nonce, so that it cannot be replayed in a later transaction.
         if isinstance(action, Cast) and action.nonce != detail.nonce:  # SEC-13
             raise Refused("bad-action", f"poll: the ballot is for nonce {action.nonce}, not {detail.nonce}")
+        # `Open` is the action that creates an open or a sealed election.
         if isinstance(action, Open) and action.election.is_timed and self._rules < 3:
             raise Refused("bad-action", f"poll: a timed election needs rules 3, and this chain has {self._rules}")
         if isinstance(action, Open) and not self._every_script:
             check_printable(action.election)
         if isinstance(action, Open) and self._rules >= 2:
-            check_choices(action.election.choices)
+            check_choices(action.election.choices)  # refuses look-alike choices
         return action
 
     def _secret_action(self, transaction: Transaction) -> SecretAction | None:
+        """Return the transaction's action if it belongs to a secret election; otherwise None."""
         detail: EthereumTransaction = transaction.detail
         if not self._has_secret_ballots or detail.to != POLL_ADDRESS:
             return None
@@ -231,7 +238,7 @@ class Poll(Accounts):
         `keepFailed`, a failing action of an authorised sender is admitted, and the result has its obstacle as `futile`.
         """
         detail: EthereumTransaction = transaction.detail
-        next_nonce = self.next_nonce(transaction, state)
+        next_nonce = self.next_nonce(transaction, state)  # raises Refused if the transaction's nonce is used
         if self.permission_rules is not None:
             self.permission_rules.check(transaction, state)
         obstacle = self._obstacle(transaction, state, read_height(state) + 1)
@@ -251,7 +258,7 @@ class Poll(Accounts):
         """Raise Refused if the action fails after the sender's `earlier` ones. Does nothing with `keepFailed`."""
         if self._keeps_failed:
             return
-        height, scratch_state = read_height(state) + 1, StateJournal(state)
+        height, scratch_state = read_height(state) + 1, StateJournal(state)  # buffers writes; `state` is untouched
         for pending in earlier:
             self._run(pending, scratch_state, height)
         obstacle = self._obstacle(transaction, scratch_state, height)
@@ -261,7 +268,7 @@ class Poll(Accounts):
     def _obstacle(self, transaction: Transaction, state: StateReader, height: int) -> tuple[str, str] | None:
         """Return the transaction's obstacle at `height`, or None. Raises Refused if no block may include it."""
         detail: EthereumTransaction = transaction.detail
-        if self.changes_permissions(detail):
+        if self.changes_permissions(detail):  # a grant or revocation, which the permission rules check
             return None
         if detail.to == ROLL_ADDRESS:
             return self.obstacle_to_enter(transaction.sender, state)
@@ -287,7 +294,7 @@ class Poll(Accounts):
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
         if self._rules >= 3:
-            advance_time(state, context.timestamp)
+            advance_time(state, context.timestamp)  # first, so that the actions see this block's time
         result = run_in_order(context, transactions, lambda one: self._run(one, state, context.number), strict=strict)
         self.reward(context, state)
         write_height(state, context.number)
@@ -307,12 +314,13 @@ class Poll(Accounts):
         except Refused as refused:
             return refused.reason
         if obstacle is not None and not self._keeps_failed:
-            return obstacle[0]
+            reason, _ = obstacle
+            return reason
         state.set(transaction.sender, encode_account(nonce + 1, balance))
         if obstacle is not None:
             return False
         if detail.to == ROLL_ADDRESS:
-            return self.enter(transaction, state)
+            return self.enter(transaction, state)  # adds the sender's node to the validator registry, or removes it
         if self.changes_permissions(detail):
             return True  # the permission rules apply the change (`enforces_permissions`)
         action = decode_action(detail.data, transaction.sender)
@@ -325,7 +333,8 @@ class Poll(Accounts):
     def reward(self, context: BlockContext, state: StateWriter) -> None:
         """Pay the block reward. Raises InvalidBlock if the beneficiary's address is the key of an election.
 
-        The state key of an election or tally whose name has 19 bytes is as long as an address.
+        Accounts and elections share one key space, and the key of an election or tally whose name has 19 bytes is as
+        long as an address. A payment to that address would treat the record as an account.
         """
         record = state.get(context.beneficiary) if context.reward else None
         if record is not None and is_election_record(context.beneficiary, record):
@@ -346,6 +355,7 @@ class Poll(Accounts):
             # From `rules` 2, the state holds the last time and the last height at which any phase changes.
             awaits_time = not self._has_deadlines and read_time(state) < read_last_phase_change(state, is_timed=True)
             return awaits_time or next_height < read_last_phase_change(state, is_timed=False)
+        # Under `rules` 1, search all elections for a phase change that is still to come.
         return any(
             next_height < boundary < NEVER
             for name in read_names(state)
@@ -360,11 +370,13 @@ class Poll(Accounts):
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
         """Answer a query; an unknown election gives None. Raises Misuse.
 
-        "elections" -> their names; "election" (name) -> question, phase, heights and idle block interval; "tally"
-        (name) -> votes per choice, numbers of enrolled, cast and unrevealed, finality and winners; "ballot" (name,
-        address) -> the voter's standing, None if not enrolled; "balance", "nonce", "public_key" and "whois" as in
-        `bank`, for genesis names; "idle_seconds" -> seconds between blocks on an idle chain with a running election, or
-        None; "rules" and "corrections" -> those parameters.
+        - "elections": their names.
+        - "election" (name): question, phase, heights and idle block interval.
+        - "tally" (name): votes per choice, numbers of enrolled, cast and unrevealed, finality and winners.
+        - "ballot" (name, address): the voter's standing; None if not enrolled.
+        - "balance", "nonce", "public_key", "whois": as in the ledger `bank`, for genesis names.
+        - "idle_seconds": seconds between blocks on an idle chain with a running election, or None.
+        - "rules", "corrections": those parameters.
 
         For a timed election, "election" adds the chain's `time`, `closes_at` and `reveals_at`, in seconds since 1970.
         Its heights are estimates, for clients that know no times. `spec/belenios.md` has the queries of secret ballots.

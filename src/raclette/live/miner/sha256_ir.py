@@ -46,6 +46,7 @@ def _root(value: int, degree: int) -> int:
 
 
 # The first 32 fractional bits of the cube roots of the first 64 primes, and of the square roots of the first 8 primes.
+# Shifting a prime by 32 bits for each degree shifts its root by 32 bits.
 ROUND_CONSTANTS = [_root(prime << 96, 3) & _MASK for prime in _primes(64)]
 INITIAL_STATE = [_root(prime << 64, 2) & _MASK for prime in _primes(8)]
 
@@ -168,7 +169,7 @@ def _sigma(emit: Emitter, value: Value, rotations: tuple[int, int], last: Value)
 
 
 def compress(emit: Emitter, message: Sequence[Value], rounds: int = 64) -> list[Value]:
-    """Emit SHA-256's compression of one block from the initial state; only 16 schedule words live at a time."""
+    """Emit SHA-256's compression of one block from the initial state. Schedule words are emitted when first used."""
     words = list(message)
     a, b, c, d, e, f, g, h = initial = [constant(word) for word in INITIAL_STATE]
     for index in range(rounds):
@@ -196,7 +197,7 @@ def search_module(lanes: int) -> ir.Module:
 
     `words` are message words 0..8 (prehash and the nonce's high half) as native integers. It tries `groups` groups of
     `lanes` nonces whose low halves start at `low`, and returns the index of the first group in which a digest's first
-    word is at most `top`, or -1.
+    word is at most `top`, or -1. The digest's other words are not compared, so the caller must check that group.
     """
     word, long = ir.IntType(WORD_BITS), ir.IntType(64)
     module = ir.Module(name=FUNCTION)
@@ -208,6 +209,7 @@ def search_module(lanes: int) -> ir.Module:
     )
     before, inside = ir.IRBuilder(entry), ir.IRBuilder(loop)
     emit = Emitter(module, before, inside, lanes)
+    # The message words that all lanes share: eight of the prehash, and the nonce's high half.
     header = [Value(Stage.SCALAR, before.load(before.gep(pointer, [ir.Constant(word, index)]))) for index in range(9)]
     vector = ir.VectorType(word, lanes)
     lane_offsets = ir.Constant(vector, list(range(lanes)))

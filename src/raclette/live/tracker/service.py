@@ -62,7 +62,7 @@ class TrackerHost:
         self._ended = asyncio.Event()
         self._dialled: set[bytes] = set()  # the node ids of the last `Dial` effect
         self._timers: dict[str, asyncio.TimerHandle] = {}
-        self.effects: EffectQueue[TrackerEffect] = EffectQueue(self._perform, store.sync, self._fail)
+        self.effects: EffectQueue[TrackerEffect] = EffectQueue(self._perform, store.sync, on_failure=self._fail)
 
     async def start(self) -> None:
         """Start the transport and the machine. Raises ConfigError if the port cannot be bound."""

@@ -2,15 +2,17 @@
 
 A validator that has forgotten its votes, as after a restore from a backup, could contradict them. A database can be:
 
-- *lost*: marked with a *salt*, a random string drawn after the loss. The node is silent until a *renewal*: a new *term*
-  (period of one validator set) whose definition lists its *code*, which is the salt and the start of its node id.
+- *lost*: marked with a *salt*, a random string drawn after the loss. The salt and the start of the node id form a
+  *code*, which the node shows its operator. The node does not sign until a *renewal*: the validators begin a new *term*
+  (the period of one validator set) whose definition, `term.record`, lists that code.
 - *replaced*: a renewal has given the key's *seat*, its place among the validators, to another database (TERM-55).
 - *new*: created empty. It notes its first signatures; any other signature of its key proves a loss (TERM-53).
 - *waived*: the operator has ordered it to sign anyway, by `raclette db sign-again`.
 
 The host, which runs the deterministic node, marks a database when it creates or restores it. It also draws the random
-bytes, since the node's own would repeat. All marks are rows of the table `meta`, so backups omit them and snapshots
-keep them. A database without them has a whole record. TERM-n are rules of spec/terms.md.
+bytes, since the node's own would repeat. All marks are rows of the table `meta`, so backups omit them, while a node
+that rejoins from a snapshot keeps them. An unmarked database is taken to have all its votes.
+TERM-n are rules of spec/terms.md.
 """
 
 from collections.abc import Iterable, Iterator
@@ -38,7 +40,7 @@ LOST_KEY = b"node/record-lost"
 SHOWN_KEY = b"node/record-shown"
 # Marks a new database. It holds RANDOM_BYTES for a later salt, then the first PREFIX_BYTES of each signed digest.
 NEW_KEY = b"node/record-new"
-# After `db sign-again`: the salts whose codes do not replace this database, separated by spaces.
+# After `db sign-again`: the salts whose codes must not make this database count as replaced, separated by spaces.
 WAIVED_KEY = b"node/record-waived"
 # The time of the first start after `db sign-again`, in seconds. The waiver covers the votes for blocks until then.
 WAIVED_AT_KEY = b"node/record-waived-at"
@@ -89,13 +91,14 @@ def mark_lost(store: Store, random: bytes) -> None:
     A running node calls `draw_code` instead.
     """
     salt = salt_of(random).encode()
+    # The value None deletes a row.
     store.write(Batch((Table.META, LOST_KEY, salt), (Table.META, NEW_KEY, None), (Table.META, WAIVED_KEY, None)))
 
 
 def draw_code(store: Store, random: bytes, earlier: str = "") -> None:
     """Mark the record as lost, with a salt that the node shows its operator and keeps on restart. The caller syncs.
 
-    The code of an `earlier` salt stays valid.
+    `earlier` is a previous salt that the operator may have seen. A renewal with either salt lets the node sign again.
     """
     salt = salt_of(random)
     rows = {LOST_KEY: salt.encode(), SHOWN_KEY: f"{salt} {earlier}".encode(), NEW_KEY: None, WAIVED_KEY: None}
@@ -108,9 +111,10 @@ def is_drawn_by_node(store: Reader) -> bool:
 
 
 def waive(store: Store, terms: Terms | None = None) -> None:
-    """Let the node sign whatever its key has signed before, on its operator's order (TERM-52).
+    """Let the node sign again, regardless of its key's earlier votes, on its operator's order (TERM-52).
 
-    The codes in `terms` then do not replace the database. Nor does its own, whose renewal may be under way.
+    Afterwards, no code that `terms` already list makes the database count as replaced. Nor does the database's own
+    code, which a renewal that is under way may still list.
     """
     known = {code.salt for term in terms.all for code in term.record.codes} if terms else set()
     salts = " ".join(sorted(known | _own_salts(store))).encode()
@@ -133,17 +137,19 @@ def silence_of(store: Reader, node_id: bytes, terms: Terms | None = None) -> Sil
     salt = (store.get(Table.META, LOST_KEY) or b"").decode()
     own = _own_salts(store)
     known_salts = own | _salts(store, WAIVED_KEY)
-    is_awaited, is_replaced = bool(salt), False
+    # Replay the renewals, oldest first. One for another database of this key takes the seat away; one for this database
+    # gives it back.
+    is_lost, is_replaced = bool(salt), False
     for term in terms.all if terms else ():
         codes = term.record.codes
         if any(replaces(code, node_id, known_salts) for code in codes):
             is_replaced = True
         # A full code names salt and node. The short form `Code(salt)` names no node, so it would not silence another
-        # database with this key. It therefore counts only while the renewal is awaited: if it revived a replaced
+        # database with this key. It therefore counts only while the record is lost: if it revived a replaced
         # database, two would sign.
-        elif any(Code.of(one, node_id) in codes or (is_awaited and Code(one) in codes) for one in own):
-            is_awaited = is_replaced = False
-    return Silence(salt) if is_awaited else Silence(is_replaced=is_replaced)
+        elif any(Code.of(one, node_id) in codes or (is_lost and Code(one) in codes) for one in own):
+            is_lost = is_replaced = False
+    return Silence(salt) if is_lost else Silence(is_replaced=is_replaced)
 
 
 def replaces(code: Code, node_id: bytes, known_salts: set[str]) -> bool:
@@ -152,7 +158,7 @@ def replaces(code: Code, node_id: bytes, known_salts: set[str]) -> bool:
 
 
 def claims_in(content: object, engine: Engine) -> Iterator[Claim]:
-    """Yield the claims (author, digest, signature) in a verified network frame that only a consensus engine signs.
+    """Yield those claims (author, digest, signature) of a verified network frame that only an engine can have made.
 
     Approvals of a validator change are skipped, since operators' commands sign them too. So are a `Handover` and the
     certificate of a *border*, a term's last block, which contain approvals.
@@ -161,13 +167,13 @@ def claims_in(content: object, engine: Engine) -> Iterator[Claim]:
         yield from content.message.claims()
     elif isinstance(content, wire.Headers):
         for header, certificate in content.items:
-            if certificate and header.nonce != BORDER:
+            if certificate and header.nonce != BORDER:  # this special nonce marks a border
                 with suppress(PeerFault):  # a term may have ended since the frame was verified
                     yield from engine.check_certificate(header, certificate)
 
 
 def _block_in(event: Event) -> CarriesBlock | None:
-    """Return the event's message if it has a block, or its certified block as a message."""
+    """Return the event's message if it carries a block. A downloaded, certified block is wrapped as a message."""
     if type(event) is Received:
         return event.message if carries_block(event.message) else None
     if type(event) is BlockReceived and event.certificate:
@@ -178,7 +184,7 @@ def _block_in(event: Event) -> CarriesBlock | None:
 class VotingRecord:
     """The state of one node's voting record, and a wrapper of its `Signer` that notes a new database's signatures.
 
-    `silence` is that of the last call of `look`.
+    `silence` is a cached result of `silence_of`, which `look` refreshes. `out` collects the node's output for the host.
     """
 
     def __init__(self, store: Store, out: Outbound, signer: Signer, protocol: Protocol) -> None:
@@ -187,7 +193,7 @@ class VotingRecord:
         self.silence = silence_of(store, self.public_key) if keeps_votes(protocol) else Silence()
         row = store.get(Table.META, NEW_KEY) or b""
         self.is_new = bool(row) and keeps_votes(protocol)
-        self._random = row[:RANDOM_BYTES]
+        self._random = row[:RANDOM_BYTES]  # for the salt, should the record turn out to be lost
         # The first bytes of each digest that this new database has signed.
         self._signed = [row[at : at + PREFIX_BYTES] for at in range(RANDOM_BYTES, len(row), PREFIX_BYTES)]
 
@@ -206,7 +212,7 @@ class VotingRecord:
         return self.silence != before
 
     def sign(self, digest: bytes) -> bytes:
-        """Sign. A new database notes that on disk before any frame leaves."""
+        """Sign the digest. A new database notes it on disk before the signature can reach the network."""
         if self.is_new and digest[:PREFIX_BYTES] not in self._signed:
             self._signed.append(digest[:PREFIX_BYTES])
             self.is_new = len(self._signed) < NEW_SIGNATURES_MAX
@@ -239,11 +245,12 @@ class VotingRecord:
             self._store.write(Batch((Table.META, WAIVED_AT_KEY, b"%d" % seconds)))
 
     def notice_unknown_vote(self, event: Event, engine: Engine) -> bool:
-        """Mark the record as lost and return True if the event has a vote of this key that it lacks (TERM-58)."""
+        """Mark the record as lost and return True if the event has an unrecorded vote of this key (TERM-58)."""
         message = _block_in(event)
         if message is None or any(self.silence) or not shows_unknown_vote(engine, message, self.public_key):
             return False
         waived, waived_at = self._store.get_many(Table.META, [WAIVED_KEY, WAIVED_AT_KEY])
+        # The operator's waiver excuses votes for blocks up to its time, or all votes until `start` has set that time.
         if waived is not None and (waived_at is None or message.header.timestamp <= int(waived_at)):
             return False
         self._mark_lost()

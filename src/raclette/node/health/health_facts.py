@@ -8,6 +8,10 @@ the period of one validator set, and begins above its *base* block; in a *reset*
 vote. A node that has lost its stored votes does not sign until a *renewal* by the validators, which names a random
 *salt* of its database. A peer's *status* is its unverified report of its height and fork-choice weight. Keys cost
 nothing to create, so the mere number of peers that make a claim proves nothing.
+
+`engine.needs_certificate` says that a block needs a quorum's votes, unlike in proof of work. `config.active` is the
+operator's setting that the node should vote or mine. `node.out.now` is the time of the node's last event in
+nanoseconds, which `time_of_day` converts to wall-clock time.
 """
 
 from collections.abc import Mapping
@@ -32,28 +36,30 @@ BYZANTINE_DIVISOR = 3
 
 
 def facts_of(node: "Node") -> Facts:
-    """Collect the node's facts. The host adds time, disk, failed connections and names."""
+    """Collect the node's facts. The host, which does its I/O, adds time, disk, failed connections and peers' names."""
     engine, links, me = node.engine, node.links, node.node_id
     voters = engine.validators() if engine.needs_certificate else ()
     # `silence` is a tuple of reasons not to sign: lost votes, or a seat that another database has taken. `reset_ahead`
     # is a reset whose term has not begun here.
     is_silenced = any(node.record.silence) or node.reset_ahead is not None
     has_vote = me in voters and node.config.active and not is_silenced
-    term_handler = node.terms
+    term_handler = node.terms  # None if the protocol has no terms
     term = None if term_handler is None else term_handler.engine.terms.current
     base = 0 if term is None else term.base.number
     report, seats = _report_and_seats(node, voters)
+    # If the engine reports no seats, each validator has one.
     weights, default_weight = ({}, 1) if report.seats is None else (report.seats, 0)
     role = "" if term_handler is None else _role(term_handler.engine, me, node.out.now)
     # `joined` marks a node that was set up to join a running chain, not as one of its validators.
     needs_no_vote = role in ("newcomer", "removed") or (role == "follower" and node.config.joined)
     has_mining = find_protocol(node.config.genesis.protocol).seals
+    # `salt` is empty unless votes are lost. That loss is reported only if the node would otherwise sign, now or later.
     would_sign = node.config.active and (me in voters or role == "newcomer" or has_mining or not voters)
     salt = node.record.salt if would_sign else ""
     may_vote = bool(voters) and not needs_no_vote and not is_silenced
     # The linked validators whose status says that they do not sign.
     silent = tuple(filter(links.is_silent, voters))
-    signing_peers = sum(weight for voter, weight in seats.items() if voter != me and voter not in silent)
+    signing_peer_seats = sum(weight for voter, weight in seats.items() if voter != me and voter not in silent)
     # The reachable votes are counted for a validator even if it does not sign, unless another database has its seat or
     # a reset lies ahead. They include the validators that it reaches only through another one's relay.
     has_left = node.record.silence.is_replaced or node.reset_ahead is not None
@@ -68,17 +74,19 @@ def facts_of(node: "Node") -> Facts:
         height=head.number,
         final=node.chain.finalized.number,
         highest=max(credible_height(node), _heights_of(node).known),
+        # The block that the operator trusts, while no peer has shown the headers that lead to it.
         unproven=proof.trusted.number if (proof := node.sync.proof) and not proof.is_proven else None,
         offered=_lowest_unpruned(node),
-        heard=bool(links.reports()),
+        heard=bool(links.reports()),  # whether any peer has sent its status
         peers=len(links),
-        waits=len(node.mempool) > 0 and node.chain.has_executable(),
+        waits=len(node.mempool) > 0 and node.chain.has_executable(),  # whether a transaction is ready for a block
         is_block_due=due_since is not None,
+        # How far the head's timestamp is ahead of our clock.
         head_lead=head.timestamp * SECOND - time_of_day(node.chain, node.out.now)
         if head.number and node.out.now
         else 0,
         late_by_clock=time_of_day(node.chain, node.out.now) - due_since if due_since else None,
-        patience=None if awaits_request else report.patience,
+        patience=None if awaits_request else report.patience,  # extra time for a due block; None: no limit
         is_mined=not engine.needs_certificate,
         voters=voters,
         draws=report.draws,
@@ -89,7 +97,7 @@ def facts_of(node: "Node") -> Facts:
         stands_aside=report.stands_aside,
         mines_slowly=report.mines_slowly,
         is_forked=report.is_forked,
-        fork=fork_of(node.sync.forks.findings, engine, me),
+        fork=fork_of(node.sync.forks.findings, engine, me),  # peers whose certificates contradict our final blocks
         unlinked=node.vote_relay.missing() if counts_reach else (),
         reach=sum(weights.get(voter, default_weight) for voter in reached),
         quorum=report.quorum if counts_reach else 0,
@@ -104,8 +112,8 @@ def facts_of(node: "Node") -> Facts:
         role=role,
         code=salt and Code.of(salt, me).text,
         is_replaced=node.record.silence.is_replaced,
-        can_renew=term is not None and signing_peers >= term.committee.quorum,
-        stopped="" if term is None else term.problem,
+        can_renew=term is not None and signing_peer_seats >= term.committee.quorum,
+        stopped="" if term is None else term.problem,  # why this release cannot follow the term
         peers_ahead=frozenset() if term_handler is None else term_handler.peers_ahead(node.chain.finalized.number),
         reset=None if term is None else _open_reset(node, term),
         lacks_stake=node.chain.needs_stake and not _has_stake(node),
@@ -129,11 +137,12 @@ def _lowest_unpruned(node: "Node") -> int:
 
 
 def _has_stake(node: "Node") -> bool:
+    """Return whether the chain has validators, and any of its registered members has stake."""
     return bool(node.engine.validators()) and any(member.stake for member in node.chain.members(node.chain.head.hash))
 
 
 def _open_reset(node: "Node", term: Term) -> OpenReset | None:
-    """Return the reset that the node has not reached, or else that of its `term` while this has no final block."""
+    """Return the reset that lies ahead, or else the one that began `term` if that term has no final block yet."""
     if node.terms is not None and (ahead := node.reset_ahead) is not None:
         reset = OpenReset(ahead.record.number, ahead.header.number, is_reached=False)
         try:
@@ -141,13 +150,14 @@ def _open_reset(node: "Node", term: Term) -> OpenReset | None:
         except Refused as refused:
             return reset._replace(refusal=refused.detail, lacks_earlier=refused.reason == "reset-skips")
         return reset
+    # `term.border` describes how the previous term ended.
     if term.border is not None and term.border.is_reset and node.chain.finalized.number == term.base.number:
         return OpenReset(term.number, term.base.number, is_reached=True)
     return None
 
 
 def _role(engine: TermsEngine, me: bytes, now: int) -> str:
-    """Return the node's role, a key of `conditions.ROLES`."""
+    """Return the node's role, a key of `conditions.ROLES`. A "newcomer" is proposed as a validator."""
     if me in engine.validators():
         return "validator"
     if any(me in proposal.record.validators for proposal in engine.proposals(now)):
@@ -173,6 +183,7 @@ def credible_height(node: "Node") -> int:
     ignored = max(0, min(ignored, len(statuses) - 1))
     heights = sorted((status.height for status in statuses if status.weight > own_weight), reverse=True)
     trusted = 0 if node.awaited is None else node.awaited.number
+    # The slice is the highest claim that is not ignored, or empty if too few peers claim a better chain.
     return max([node.chain.head.number, node.sync.highest(), trusted, *heights[ignored : ignored + 1]])
 
 
@@ -182,10 +193,10 @@ def evidence_of(node: "Node", now: int = 0) -> HeightEvidence:
     # A follower need not be linked with any validator, so for it all validators count as reached.
     reached = {node.node_id, *node.vote_relay.reach()} if node.vote_relay.is_voter(node.node_id) else seats
     return _heights_of(node)._replace(
-        age_ms=node.sync.assurance.age_ms(now),
+        age_ms=node.sync.assurance.age_ms(now),  # the time since peers last confirmed that we are current
         misses_quorum=0 < quorum <= sum(weight for voter, weight in seats.items() if voter not in reached),
         now=now,
-        safe=safe.number,
+        safe=safe.number,  # the last final block or, in proof of work, one a few blocks below the head
         # The end of the second that the block's timestamp names, converted from the wall clock to the node's clock.
         safe_made_at=now - time_of_day(node.chain, now) + (safe.timestamp + 1) * SECOND,
     )
@@ -199,19 +210,21 @@ def _heights_of(node: "Node") -> HeightEvidence:
     # `awaited` is the operator's trusted block, until it is final here.
     known = max(head, node.sync.known_height(), 0 if node.awaited is None else node.awaited.number)
     if node.signs and node.node_id in voters:
-        others = sum(seats.values()) - seats.get(node.node_id, 0)
+        other_seats = sum(seats.values()) - seats.get(node.node_id, 0)
         # If no block can be decided without this node, the peers' claims are irrelevant. With committees drawn by lot
         # (`draws`), the seats do not show that.
-        if len(voters) == 1 or (not report.draws and others < report.quorum):
+        if len(voters) == 1 or (not report.draws and other_seats < report.quorum):
             return HeightEvidence(first, head, known, known, known, is_indispensable=True)
     statuses = {peer: status for peer in links if (status := links.status(peer)) is not None}
     heights = {peer: status.height if status.weight > own_weight else 0 for peer, status in statuses.items()}
+    # `claimed` is the height that all peers claim to have reached; 0 if one of them is not ahead of us.
     vouched, claimed = _vouched_height(heights, seats), min(heights.values(), default=0)
     # Beyond what validators vouch for, only the height that all peers claim is believed, and only while none of them
     # has failed to show its headers.
     agreed = claimed if all(map(node.sync.is_unrefuted, statuses)) else 0
     is_pruned_away = max(vouched, agreed) > head and _lowest_unpruned(node) > head + 1
     known = max(known, vouched)
+    # The three heights after `head` are the fields `known`, `believed` and `claimed`, from most to least certain.
     return HeightEvidence(first, head, known, max(known, agreed), max(known, claimed), bool(statuses), is_pruned_away)
 
 
@@ -231,9 +244,9 @@ def _vouched_height(heights: Mapping[bytes, int], seats: Mapping[bytes, int]) ->
 
 def _report_of(engine: Engine, base: int) -> HealthReport:
     """Return the engine's report for the term above block `base`."""
-    declared = optional_members(engine).health_report
-    if declared is not None:
-        return declared()
+    own_report = optional_members(engine).health_report
+    if own_report is not None:
+        return own_report()
     return _report_from_status(engine.status(), base) if engine.needs_certificate else HealthReport(patience=None)
 
 
@@ -243,7 +256,7 @@ def _report_from_status(status: Mapping[str, Any], base: int) -> HealthReport:
     The keys are those of the built-in engines' `status()`. An engine without "replica" is taken to draw its committees.
     """
     fields = status.get("inner") or status  # if one engine wraps another, the inner one votes
-    listed = fields.get("weights") or fields.get("seats")
+    listed = fields.get("weights") or fields.get("seats")  # if a dict, its keys are node ids in hex, with 0x
     seats = {bytes.fromhex(key[2:]): count for key, count in listed.items()} if isinstance(listed, dict) else None
     turn = _leader_changes(fields, base)
     return HealthReport(
@@ -251,7 +264,7 @@ def _report_from_status(status: Mapping[str, Any], base: int) -> HealthReport:
         seats=seats,
         draws="replica" not in fields,
         leaders_given_up=turn.given_up,
-        counted_from=turn.term,
+        counted_from=turn.term,  # a block height, despite its name
         stands_aside=fields.get("active") is False,
         mines_slowly=status.get("current") is False,
         is_forked=status.get("forked") is True,
@@ -265,6 +278,6 @@ def _leader_changes(fields: Mapping[str, Any], base: int) -> LeaderChanges:
         return LeaderChanges(base, fields["final_iteration"] - (fields["final"] - base) + len(fields["dummies"]))
     if "turns_lost" in fields:
         return LeaderChanges(base, fields["turns_lost"])
-    if "round" in fields:
+    if "round" in fields:  # rounds are counted anew at each height
         return LeaderChanges(fields["height"], fields["round"])
     return LeaderChanges(base, fields.get("view", 0))

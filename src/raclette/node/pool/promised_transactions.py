@@ -72,7 +72,7 @@ class PromisedTransactions:
             rows.append((int.from_bytes(value[:TIME_BYTES], "big"), raw, key[len(PREFIX) :]))
         rows.sort()
         if rows:
-            self._last_timestamp = rows[-1][0]
+            self._last_timestamp, _, _ = rows[-1]
         self._promises |= {transaction_hash: _Promise(now) for _, _, transaction_hash in rows}
         return [raw for _, raw, _ in rows]
 
@@ -112,15 +112,15 @@ class PromisedTransactions:
 
     def expired(self, now: int) -> list[bytes]:
         """Return the hashes of the transactions that `due` removes for their age."""
-        return [item for item, promise in self._promises.items() if now - promise.since > AGE_MAX]
+        return [tx_hash for tx_hash, promise in self._promises.items() if now - promise.since > AGE_MAX]
 
     def due(self, now: int) -> list[bytes]:
         """Return the hashes to republish now; remove expired transactions."""
         self.settle(self.expired(now))
         due: list[bytes] = []
-        for item, promise in self._promises.items():
+        for tx_hash, promise in self._promises.items():
             if promise.due <= now:
                 promise.wait = min(2 * promise.wait, WAIT_MAX)
                 promise.due = now + promise.wait
-                due.append(item)
+                due.append(tx_hash)
         return due

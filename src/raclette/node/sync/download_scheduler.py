@@ -4,20 +4,29 @@ One *main download* follows a peer that *claims* a better head in its unverified
 block (and its ancestors) that the consensus engine needs, and move to another peer on failure. `machine.Sync` calls
 this scheduler. `HeaderCheck` validates the answers: a download *holds* headers until their branch is heavier than ours
 or proven by a certificate (a quorum's signatures), and then *releases* them into the queue of bodies to request.
-A branch too long to hold is *folded* into one hash per *span* of headers; a second pass checks against these `marks`.
+
+A branch too long to hold (`is_long`) is downloaded twice. The first pass *folds* it: it keeps only the last hash of
+each *span* of headers. The second pass checks the headers against these hashes; only then does a download have `marks`.
 
 A main download yields to other peers after its *turn* (`turn_headers` or `turn_time`), and resumes later. Fetches start
 at our head, so they are deferred while the node is far behind: they would only repeat the main download.
 
 An answer is *barren* if it releases no header and brings no missing certificate. A peer is backed off if
-its main download ends with one, or after a long run of them where headers need no proof of work. So a peer that invents
-headers gets about one request a second (TERM-37). A *doubted* claim was not fulfilled, and is ignored for a while.
+its main download ends with a barren answer. Where blocks need certificates, headers cost no work to invent, so a long
+run of barren answers has the same effect. Thus a peer that invents headers gets about one request a second (TERM-37).
+A *doubted* claim was not fulfilled, and is ignored for a while.
 
 A *border* is the last block of one validator set. TERM-n are rules of spec/terms.md. Times are in nanoseconds.
 
+The fields of a `HeaderDownload` that matter most here:
+
+- `target`: the hash that a fetch wants; empty for a main download. `owner` is the peer that named this block.
+- `tip`: the last header received. `taken` counts the accepted headers, and `barren` the barren answers in a row.
+- `released`: whether the branch so far has qualified for the queue of bodies.
+- `ended`: whether the download cannot go on for now, as at a border.
+
 `SyncPeer.failed` starts a back-off that doubles with each failure in a row; `SyncPeer.pause` delays only that peer's
-main downloads. A download's `tip` is its last header, and `taken` counts its headers. It has `ended` if it
-cannot go on for now, as at a border. `mark` labels a rare branch that randomised tests must reach.
+main downloads. Effects for the node go to `requests.out`. `mark(...)` labels a rare case that random tests must reach.
 """
 
 from collections import Counter
@@ -70,9 +79,9 @@ class DownloadScheduler:
         self._deferred_timer_runs = False
         self._chain = chain
         self._engine = engine
-        self._ends_term = optional_members(engine).ends_term
+        self._ends_term = optional_members(engine).ends_term  # tests a header for a border; None without borders
         self._random = random
-        self._total_weight = total_weight
+        self._total_weight = total_weight  # returns the fork-choice weight of our own chain
         self._limits = limits
         self._queue = queue
         self._requests = requests
@@ -94,7 +103,7 @@ class DownloadScheduler:
         if self._is_stored_or_queued(block_hash) or block_hash in self.fetches or block_hash in self.deferred:
             return
         if len(self.deferred) + len(self.fetches) >= self._limits.fetches_max:
-            self._forget_known()
+            self._drop_needless_deferred()
         fetch_counts = Counter(download.owner for download in self.fetches.values()) + Counter(self.deferred.values())
         if fetch_counts[peer] >= self._limits.fetches_per_peer:
             return
@@ -106,10 +115,11 @@ class DownloadScheduler:
             self._defer(peer, block_hash)
 
     def _make_room(self, peer: bytes, fetch_counts: Counter[bytes]) -> bool:
-        """Drop a deferred fetch of a peer that has more than `peer`, non-validators first; return False if none."""
+        """Drop the newest deferred fetch of the highest `rank`, if that exceeds `peer`'s; return whether it did."""
         validators = self._engine.validators()
 
         def rank(owner: bytes) -> tuple[bool, int]:
+            # Non-validators lose a fetch first, then whoever has most. The count includes `peer`'s new fetch.
             return owner not in validators, fetch_counts[owner] + (owner == peer)
 
         evicted = max(reversed(self.deferred), key=lambda block_hash: rank(self.deferred[block_hash]), default=None)
@@ -146,7 +156,7 @@ class DownloadScheduler:
             self._deferred_timer_runs = True
             self._requests.out.append(SetTimer(DEFERRED_TIMER, self._limits.fetch_pause))
 
-    def _forget_known(self) -> None:
+    def _drop_needless_deferred(self) -> None:
         for block_hash in [target for target in self.deferred if self._is_stored_or_queued(target)]:
             del self.deferred[block_hash]
 
@@ -165,13 +175,13 @@ class DownloadScheduler:
             elif timer_fired or not self._is_backed_off(now, peer):
                 del self.deferred[block_hash]
                 self._start_fetch(now, peer, block_hash)
-                timer_fired = False
+                timer_fired = False  # only one fetch is exempt
         if self.deferred and not self._deferred_timer_runs:
             self._deferred_timer_runs = True
             self._requests.out.append(SetTimer(DEFERRED_TIMER, self._limits.fetch_pause))
 
     def _deferred_by_priority(self) -> list[tuple[bytes, bytes]]:
-        """Return the deferred fetches, those of validators first."""
+        """Return (block hash, peer) of the deferred fetches, those of validators first."""
         validators = self._engine.validators()
         return sorted(self.deferred.items(), key=lambda fetch: fetch[1] not in validators)
 
@@ -186,7 +196,10 @@ class DownloadScheduler:
     # Answers
 
     def after_answer(self, now: int, download: HeaderDownload, useful: int, *, quickly: bool) -> None:
-        """Continue or end a download after an answer with `useful` headers; `quickly` if within `limits.slow`."""
+        """Continue or end a download after an answer, which came `quickly` if within `limits.slow`.
+
+        `useful` is the number of accepted headers, whether held or released; 0 if the answer made no progress.
+        """
         if download.target:
             self._after_fetch(now, download, useful)
         else:
@@ -197,7 +210,7 @@ class DownloadScheduler:
         sync_peer = self._requests.peers[download.peer]
         tip = download.tip
         if useful:
-            sync_peer.delivered()
+            sync_peer.delivered()  # resets its back-off
         if useful and not download.ended and tip is not None and not self._is_at_head(download, tip):
             # The peer has more headers. Decide whether it keeps its turn.
             if self._engine.needs_certificate and download.barren >= self._limits.barren_max:
@@ -230,6 +243,7 @@ class DownloadScheduler:
             # The peer has not shown the better branch that it claimed.
             self._requests.out.append(Penalise(download.peer, "claim-unproven"))
             sync_peer.failed(now, self._limits)
+        # Set the claim aside, or it would start the same fruitless download again.
         if not useful or not download.released:
             if self._chain.header(sync_peer.head_hash) is None:
                 sync_peer.doubt_claim(now, self._limits)
@@ -243,6 +257,7 @@ class DownloadScheduler:
 
     def _is_turn_over(self, now: int, download: HeaderDownload) -> bool:
         """Return whether the main download has used up its turn and another peer claims a better head."""
+        # `turn` is the value that `taken` had when this turn began, at the time `turn_since`.
         is_over_quota = not download.released and download.taken - download.turn >= self._limits.turn_headers
         if not is_over_quota and now - download.turn_since < self._limits.turn_time:
             return False
@@ -251,9 +266,9 @@ class DownloadScheduler:
     def _better_peers(self, now: int) -> list[bytes]:
         """Return the available peers that claim a better head and have our next block; slow ones only if no other."""
         peers = self._requests.peers
-        # `first` is a peer's lowest unpruned block.
         ready = [peer for peer, state in peers.items() if max(state.backoff_end, state.main_download_from) <= now]
         better = [peer for peer in ready if self.is_better(peers[peer])]
+        # `first` is a peer's lowest unpruned block.
         usable = [peer for peer in better if peers[peer].first <= self._chain.head.number + 1]
         return [peer for peer in usable if peers[peer].slow_until <= now] or usable
 
@@ -266,8 +281,8 @@ class DownloadScheduler:
     def _suspend_main(self, now: int, download: HeaderDownload) -> None:
         """Suspend the main download, so that another gets a turn. It keeps its progress, but folds older headers."""
         self.main, self._last_main_peer = None, download.peer
-        span = self._limits.headers_max // 2
-        if not download.marks:
+        span = self._limits.headers_max // 2  # `headers_max` is the capacity of the queue
+        if not download.marks:  # only the first pass folds
             download.fold(span, keep=span)
         self.waiting[download.peer] = download
         self.limit_waiting(now)
@@ -290,7 +305,7 @@ class DownloadScheduler:
         return [download for download in self.waiting.values() if len(download.held) > 1]
 
     def _after_fetch(self, now: int, download: HeaderDownload, useful: int) -> None:
-        """End, continue or reassign a fetch. A branch that forks far below our head is left to the main download."""
+        """End, continue or reassign a fetch. A `deep` fork, far below our head, is left to the main download."""
         if self._is_stored_or_queued(download.target) or (download.ended and download.deep):
             self.fetches.pop(download.target, None)
         elif useful and not download.ended and download.taken < self._limits.fetch_headers_max:
@@ -316,7 +331,7 @@ class DownloadScheduler:
         """End the peer's main download and move its fetches to other peers."""
         self.waiting.pop(peer, None)
         if self.main is not None and self.main.peer == peer:
-            self._requests.drop(self.main)
+            self._requests.drop(self.main)  # closes its open request
             self.main = None
         for download in list(self.fetches.values()):
             if download.peer == peer:
@@ -325,7 +340,7 @@ class DownloadScheduler:
 
     def _reassign_fetch(self, now: int, download: HeaderDownload) -> None:
         """Ask another peer for the fetch, or give it up."""
-        download.tried[download.peer] = None
+        download.tried[download.peer] = None  # an ordered set of the peers that have failed this fetch
         download.restart()
         download.ended = download.lost = False
         others = [p for p, one in self._requests.peers.items() if p not in download.tried and one.backoff_end <= now]
@@ -346,19 +361,19 @@ class DownloadScheduler:
 
     def _ask_headers(self, now: int, download: HeaderDownload) -> None:
         # A locator lists hashes that we know, newest first. The peer answers from the first one that it has too.
-        first = self._queue.locator() if download.tip is None else (download.tip.hash,)
-        locator = make_locator(self._chain, *first)
+        newest_hashes = self._queue.locator() if download.tip is None else (download.tip.hash,)
+        locator = make_locator(self._chain, *newest_hashes)
         if self._lacks_proof and download.tip is None and not download.target:
             # Start at the final block, so that the answer has the missing certificates of the stored blocks above it.
             locator = (self._chain.finalized.hash,)
         download.paused = False
-        download.request = number = self._requests.open(now, download.peer, download, hashes=(), locator=locator)
+        download.request = request_id = self._requests.open(now, download.peer, download, hashes=(), locator=locator)
         count = min(self._requests.peers[download.peer].header_batch, self._limits.headers_per_request)
         if download.target and not download.taken:
             # A short first answer suffices for a target near our head. For a distant one, more headers would only
             # repeat the main download.
             count = min(count, self._limits.fetch_gap)
-        self._requests.out.append(Ask(download.peer, GetHeaders(number, locator, count, download.target)))
+        self._requests.out.append(Ask(download.peer, GetHeaders(request_id, locator, count, download.target)))
 
     @property
     def _lacks_proof(self) -> bool:

@@ -1,7 +1,9 @@
 """Ballot consensus engine: miners propose candidates, stakeholders vote, and the heaviest certified branch wins.
 
-An event causes at most one `Adopt`. Votes are counted on arrival, so a block may be elected before this node votes, and
-late votes may move the head while it is not final.
+After each new head, a voter collects candidates for a *window* of time, and then votes in *rounds* until one is
+elected. Votes are counted on arrival, so a block may be elected before this node votes. A branch weighs as much as the
+votes for its blocks, so late votes may move the head while it is not final. An event causes at most one `Adopt`, the
+effect that sets the chain's head.
 
 A *candidate* is a mined block that stands for election, and its *certificate* holds the votes that elected it. A
 block's *register* lists the voters on its children, with their weights. The node feeds events to `Ballot.handle` and
@@ -80,6 +82,7 @@ class Ballot:
     needs_certificate = False
 
     def __init__(self, setup: EngineSetup, parameters: Parameters, seal_check: SealCheck) -> None:
+        # The state that all parts share. `core.final` is the last final height, and `core.emit` queues effects.
         self.core = core = Core(setup, parameters)
         # Elections are final only if the quorum is at least 2/3.
         self.finalises = makes_final(core.quorum)
@@ -90,7 +93,7 @@ class Ballot:
         # Ordered set of the blocks whose certificate has become heavier than the one on disk.
         self._unsaved_certificates: dict[bytes, None] = {}
         self.polls = Polls(core, self._rules, self.tree, self._on_elected)
-        self._restored = records.restore(setup.records)
+        self._restored = records.restore(setup.records)  # what this node persisted before a restart
         self.voter = Voter(core, self.polls, self._restored)
         self._mining = Mining(setup, parameters) if setup.active else None
         self._answer_limiter = AnswerLimiter(parameters.round_ms * MILLISECOND // 2)
@@ -135,6 +138,7 @@ class Ballot:
         return core.take_effects()
 
     def _head(self) -> Header:
+        """Return the head that the fork choice prefers. The chain's own head follows only after `Adopt`."""
         return self.core.chain.header(self.tree.head) or self.core.chain.head
 
     def _on_timer(self, name: str) -> None:
@@ -167,7 +171,7 @@ class Ballot:
                 self._on_ballots(peer, votes)
             case Elected(number, block_hash, certificate):
                 self._on_certificate(peer, number, block_hash, certificate)
-            case Question(number, block_hash):
+            case Question(number, block_hash):  # a request for this block's certificate
                 self._send_certificate(peer, number, block_hash)
 
     def _on_candidate(self, peer: bytes, message: Candidate) -> None:
@@ -177,24 +181,30 @@ class Ballot:
         if elected is not None:  # BAL-37: this height is decided, so tell the peer the result.
             self._send_certificate(peer, elected.number, elected.hash)
         parent = self.core.chain.header(header.parent_hash)
-        # `proof` has one signature for each vote in the certificate.
+        # `message.certificate` is that of the parent, and `message.proof` has one signature for each of its votes.
         if message.certificate and parent is not None and self._may_outweigh(parent.hash, len(message.proof)):
             self._on_certificate(peer, parent.number, parent.hash, message.certificate)
-        if message.block is None:
+        if message.block is None:  # only the header has arrived
             if self.core.chain.header(header.hash) is None:
                 self.core.emit(Fetch(peer, header.hash))
         else:
             self._add_candidate(peer, message.block)
 
     def _may_outweigh(self, block_hash: bytes, signers: int) -> bool:
-        """Return whether a certificate with this many signers could outweigh the known one (BAL-27)."""
+        """Return whether the block has no certificate yet, or one in memory with fewer `signers` (BAL-27)."""
         known = self._certificates.get(block_hash)
-        return not self.tree.weight(block_hash) or (known is not None and signers > len(known[1].votes))
+        if not self.tree.weight(block_hash):
+            return True
+        if known is None:
+            return False
+        _, certificate = known
+        return signers > len(certificate.votes)
 
     def _add_candidate(self, peer: bytes | None, block: Block, *, from_store: bool = False) -> None:
-        """Validate a block, and notify the voter and the miner if it is accepted as a candidate."""
+        """Validate a block, and notify the voter and the miner if it is accepted. A local block has no `peer`."""
         if self.polls.add_block(peer, block, from_store=from_store):
             self.voter.on_candidate(block.header)
+            # Until the vote begins, our miner may try to beat this candidate with a harder one.
             if (
                 self._mining is not None
                 and block.header.parent_hash == self.tree.head
@@ -227,7 +237,7 @@ class Ballot:
         try:
             certificate = self.core.codec.read_certificate(number, data)
         except InvalidCertificate as fault:
-            self.core.refuse(peer, fault.reason)
+            self.core.refuse(peer, fault.reason)  # counts the refusal, and accuses the peer
             return
         if header is not None:
             self.polls.add_certificate(peer, header, certificate)  # calls `_on_elected` if it is valid
@@ -241,18 +251,18 @@ class Ballot:
             with suppress(InvalidCertificate):  # It is refused below, once the block is known.
                 self.polls.buffer_certificate(block.hash, self.core.codec.read_certificate(block.number, certificate))
         self._add_candidate(peer, block, from_store=peer is None)
-        if self.core.chain.header(block.hash) is not None:
+        if self.core.chain.header(block.hash) is not None:  # the chain has accepted the block, now or earlier
             encoded = certificate or self.core.chain.certificate(block.hash)
             if encoded:
                 self._on_certificate(peer, block.number, block.hash, encoded)
 
     def _on_sealed(self, header: Header) -> None:
-        """Process an own sealed candidate like any other, and publish it."""
+        """Process the candidate that our miner has just found like any other, and gossip it to all nodes."""
         block = self._mining.complete_block(header) if self._mining is not None else None
         if block is None:
             return
         self._add_candidate(None, block)
-        if self.core.chain.header(block.hash) is not None:
+        if self.core.chain.header(block.hash) is not None:  # the block was accepted
             self.core.emit(Publish(self.core.candidate_message(block, self._best_certificate(header.parent_hash))))
 
     # --- the head -------------------------------------------------------------------------------------------------
@@ -264,7 +274,7 @@ class Ballot:
         core = self.core
         is_first = header.hash not in self._certificates
         self._certificates[header.hash] = (header.number, certificate)
-        self.tree.certify(header, certificate.weight)
+        self.tree.certify(header, certificate.weight)  # may move `tree.head`; `handle` then adopts that head
         if not is_first:
             self._unsaved_certificates[header.hash] = None  # It is saved when the timer `WINDOW` next fires.
             return
@@ -274,6 +284,7 @@ class Ballot:
         if gap is not None:  # BAL-41: an ancestor lacks its certificate, so this branch cannot become the head yet.
             question = Question(*gap)
             core.emit(Send(self._peer, question) if self._peer is not None else Broadcast(question))
+        # A block's extra data begins with the first bytes of its miner's node id.
         if header.extra_data[:TAG_BYTES] == core.node_id[:TAG_BYTES]:  # BAL-36: its miner publishes the result
             core.emit(Publish(core.codec.make_elected(header.number, header.hash, data)))
 
@@ -319,7 +330,10 @@ class Ballot:
     def _best_certificate(self, block_hash: bytes) -> bytes:
         """Return a block's heaviest known certificate; empty if there is none."""
         known = self._certificates.get(block_hash)
-        return encode_certificate(known[1]) if known is not None else self.core.chain.certificate(block_hash)
+        if known is None:
+            return self.core.chain.certificate(block_hash)
+        _, certificate = known
+        return encode_certificate(certificate)
 
     def _stored_weight(self, header: Header) -> int:
         """Return the weight of a stored certificate, which was verified before it was stored."""
@@ -337,7 +351,7 @@ class Ballot:
         return self.core.codec.decode(payload)
 
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-        """Check BAL-4 to BAL-8. Raises InvalidHeader or NotYet."""
+        """Check the rules for a candidate's header (BAL-4 to BAL-8). Raises InvalidHeader or NotYet."""
         self._rules.check(header, parent, now)
 
     def check_certificate(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
@@ -364,7 +378,7 @@ class Ballot:
         core = self.core
         parent, decoded = core.chain.header(own.parent_hash), core.codec.read_certificate(header.number, certificate)
         register = (None if parent is None else core.register(parent)) or core.register(self._head())
-        # In two-phase voting, only the votes of a confirmation round can elect.
+        # In two-phase voting, even rounds choose a candidate and odd ones confirm it. Only a confirmation can elect.
         if register is None or (core.two_phase and not is_confirmation(decoded.round)):
             return False
         votes = {vote.voter: vote for vote in decoded.votes if vote.voter in register.weights}
@@ -382,7 +396,7 @@ class Ballot:
         return tuple(sorted(register.weights)) if register is not None else ()
 
     def health_report(self) -> HealthReport:
-        """Return whether a block is always due, and how long it may take. Once a candidate exists, votes are due."""
+        """Return the inputs to the health checks: whether a block is due, and how long it may take."""
         chain, parameters = self.core.chain, self.core.parameters
         return mining_report(
             chain,

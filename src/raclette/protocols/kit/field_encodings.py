@@ -27,7 +27,7 @@ from raclette.protocols.wire import expect, u64
 # Limits of `bytes` and tuples that declare none. A tuple has room for one item per replica of the largest committee.
 BYTES_MAX = 1_024
 ITEMS_MAX = 128
-# A kit header, whose extra data has 40 bytes, encodes to about 630 bytes. The rest is room for large integers.
+# A header with this package's 40 bytes of extra data takes about 630 bytes. The rest is room for large integers.
 HEADER_BYTES_MAX = 1_024
 # Maximum RLP prefix of an item.
 PREFIX_BYTES = 5
@@ -81,13 +81,14 @@ class Forms:
             size = type_args[1]
             return Form(partial(_encode_fixed_bytes, size), lambda item: as_bytes(item, size), size + PREFIX_BYTES)
         if origin is Annotated and get_origin(type_args[0]) is tuple:  # Annotated[tuple[X, ...], maximum items]
-            return _tuple_form(self.of(get_args(type_args[0])[0]), type_args[1])
+            item_type = get_args(type_args[0])[0]
+            return _tuple_form(self.of(item_type), items_max=type_args[1])
         if origin is Quorum:
             return self._quorum_form(type_args[0])
-        if origin is tuple and type_args[1:] == (...,):
+        if origin is tuple and type_args[1:] == (...,):  # tuple[X, ...]
             has_words = isinstance(type_args[0], type) and issubclass(type_args[0], Word)
             return _tuple_form(self.of(type_args[0]), self._committee.size if has_words else self._items_max)
-        if origin in (Union, UnionType) and len(type_args) == 2 and NoneType in type_args:
+        if origin in (Union, UnionType) and len(type_args) == 2 and NoneType in type_args:  # X | None
             return _optional_form(self.of(next(option for option in type_args if option is not NoneType)))
         if isinstance(kind, type) and issubclass(kind, IntEnum):
             return Form(int_to_bytes, lambda item: _decode_enum(kind, item), 8 + PREFIX_BYTES)
@@ -125,7 +126,7 @@ class Forms:
             return [unsigned.write(word), int_to_bytes(committee.numbers[word.sender]), word.claim.signature]
 
         def read(item: Item) -> Word:
-            fields, sender, signature = expect(as_list(item), 3)
+            fields, sender, signature = expect(as_list(item), 3)  # raises DecodeError for another length
             word: Word = unsigned.read(fields)
             author = committee.ids[decode_sender(committee, sender)]
             # A claim is a signature that has not been verified yet. The node verifies it after decoding.

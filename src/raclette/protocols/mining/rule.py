@@ -75,7 +75,7 @@ class Rule:
 
         The kit has checked its work, `reference_depth`, and that the chain neither contains nor references it.
         """
-        return stale.parent is not None
+        return stale.parent is not None  # `parent` is None if that block is stale too
 
     def rewards(self, block: Block) -> Sequence[tuple[Block, Number]]:
         """Return the payments of `block`: pairs of a block, whose miner is paid, and an amount in block rewards."""
@@ -93,7 +93,7 @@ class Rule:
         The search itself records the lengths of both branches, how many blocks are published, who found the last block
         and which branch honest miners follow. It treats races that agree in these and in the summary as one state.
         """
-        return None
+        return None  # Everything about the race may matter.
 
 
 class Bitcoin(Rule):

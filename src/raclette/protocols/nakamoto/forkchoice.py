@@ -5,8 +5,8 @@ whose subtree has the most work (Sompolinsky and Zohar, "Secure high-rate transa
 section 3). Ties keep the branch seen first.
 
 The tree is a window on the chain's block tree, with totals relative to its first head; ancestors are loaded on demand.
-Deviation: `ghost` compares forks deeper than `WINDOW` as `heaviest` does. Side blocks are not synced, so after a long
-partition each half would count only its own and never switch.
+Deviation: `ghost` compares forks deeper than `WINDOW` as `heaviest` does. Sync does not download blocks off a peer's
+best chain, so after a long partition each half would otherwise count only its own side blocks and never switch.
 
 The engine adds each validated header and then reads `BlockTree.head`. *Below* means at a lower height. NAK-n are rules
 of spec/nakamoto.md.
@@ -26,10 +26,10 @@ CHECKSUM_BYTES = 16
 
 
 class Entry(Linked):
-    """A block in the tree.
+    """A block in the tree. The base class only keeps `deepcopy` from overflowing the stack on long chains.
 
-    `weight` is its own work, `total` the cumulative work of its branch, and `subtree` the work of the block and all its
-    descendants (maintained only under `ghost`). `checksum_term` is its summand in the tree's checksum.
+    `weight` is the block's own work, `total` the cumulative work of its branch, and `subtree` the work of the block and
+    all its descendants (maintained only under `ghost`). `checksum_term` is its summand in the tree's checksum.
     """
 
     __slots__ = ("checksum_term", "children", "hash", "number", "parent", "subtree", "total", "weight")
@@ -124,6 +124,7 @@ class BlockTree:
         depth = 0
         if new.parent is old:
             return depth
+        # Walk both branches down to their common ancestor, and count the steps on the old one.
         while old is not None and old is not new:
             if new.number > old.number:
                 new = _parent(new)
@@ -151,7 +152,9 @@ class BlockTree:
     def _best_after(self, entry: Entry) -> Entry:
         """Return the head after `entry` was attached."""
         if not self._ghost:
-            return entry if entry.total > self._head.total else self._head  # NAK-2, NAK-4
+            return (
+                entry if entry.total > self._head.total else self._head
+            )  # most work; a tie keeps the head (NAK-2, NAK-4)
         return self._heaviest_subtree(entry)  # NAK-3
 
     def _heaviest_subtree(self, entry: Entry) -> Entry:
@@ -182,6 +185,7 @@ class BlockTree:
         return entry
 
     def _attach(self, header: Header, parent: Entry) -> Entry:
+        """Create the block's entry under `parent`, and update checksum and subtree weights. The head stays."""
         weight = self._weight(header)
         entry = Entry(header, weight, parent.total + weight, parent)
         if self._ghost:
@@ -248,6 +252,7 @@ class BlockTree:
         root = self._head
         while root.number > lowest:
             root = _parent(root)
+        # Remove everything outside the new root's subtree, breadth first: the list grows during the loop.
         forgotten = [self._root]
         for entry in forgotten:
             del self._entries[entry.hash]

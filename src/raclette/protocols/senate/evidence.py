@@ -11,7 +11,7 @@ RLP of [kind, height, round, author, first, signature, second, signature]:
 A *director* is a lottery winner that builds a candidate block. A proposal's `reason` is the hash of the TIMEOUT quorum
 that justifies its round, and empty in round 0. A node that sends COMMIT is *locked* on that block, so its later
 TIMEOUTs must name that lock or a higher one. A *lock rank* is the lock's round plus 1, or 0 for no lock. A `Claim` is
-(author, digest, signature). SENATE-n are rules of spec/senate.md.
+(author, digest, signature), and `Statements` computes the digests. SENATE-n are rules of spec/senate.md.
 """
 
 from raclette.primitives import rlp
@@ -42,7 +42,7 @@ def two_proposals(first: Proposal, second: Proposal) -> bytes:
 def two_candidates(first: Candidate, second: Candidate) -> bytes:
     """Encode evidence of two blocks of one director at one height."""
     a, b = first.header, second.header
-    return _encode(CANDIDATE, a.number, 0, first.claim, a.hash, second.claim, b.hash)
+    return _encode(CANDIDATE, a.number, 0, first.claim, a.hash, second.claim, b.hash)  # candidates always use round 0
 
 
 def shows_amnesia(commit: Commit, timeout: Timeout) -> bool:

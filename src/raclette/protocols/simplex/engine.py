@@ -12,7 +12,11 @@ Each event is handled in three steps: record the input, take all steps that the 
 An *iteration* is one leader's turn. A block is *notarized* by a quorum of votes, and final with a quorum of FINALIZEs;
 a replica that times out votes for the *dummy* block. Votes are weighted by *seats*. `core.promises` is this replica's
 persistent voting record, and `core.me` its number, or None on an observer. `core.frame` stands for an enclosing engine,
-if there is one. The *host* is the runtime or simulator that delivers the events.
+such as the one that changes validators, if there is one. The *host* is the runtime or simulator that delivers events.
+
+A leader without transactions waits for its *fill timer*, and then proposes an empty block to finalise a notarized
+parent. `core.final` is the last final header. `core.notarized` and `core.dummies` hold the notarizations of later
+iterations, and `core.slots` their votes and proposals, all by iteration.
 """
 
 from typing import Any
@@ -57,6 +61,7 @@ class SimplexEngine(DecidingEngine):
         self.finality = Finality(core)
         self.voting = Voting(core, self.finality, self._check_follows)
         self.recovery = Recovery(core, self.voting, self.finality, self.timers.repeat_period)
+        # The state on disk is loaded now. `rejoin` resends our votes from it when the event `Started` arrives.
         self._restored = records.restore(core.codec, setup.records)
         self.recovery.restore(self._restored)
         # Whether transactions are known to wait.
@@ -81,13 +86,13 @@ class SimplexEngine(DecidingEngine):
         self.finality.adopt_external_final()
         if isinstance(event, Received):
             self._on_message(event.peer, event.message)
-        elif isinstance(event, Gathered):
+        elif isinstance(event, Gathered):  # votes that the host has batched; see `ballot`
             for vote in event.votes:
                 # SIM-8: record each vote as if it arrived singly, and act on them once.
                 self._on_message(peer=b"", message=vote)
         elif isinstance(event, TimerFired):
             self._on_timer(event.name)
-        elif isinstance(event, Pending) and not event.patient:
+        elif isinstance(event, Pending) and not event.patient:  # the mempool has transactions
             # A `patient` event only lets the leader propose; it is too early to start the timeout.
             self._has_pending = core.chain.has_pending(core.final)
         elif isinstance(event, BlockReceived):
@@ -109,10 +114,11 @@ class SimplexEngine(DecidingEngine):
             handler(peer, message)
 
     def _on_proposal(self, message: Proposal) -> None:
-        self.timers.on_vote(message.vote)
+        self.timers.on_vote(message.vote)  # a proposal includes its leader's vote
         self.voting.on_proposal(message)
 
     def _on_vote(self, peer: bytes, message: Vote) -> None:
+        # The timers treat a new but late vote as a sign of a slow network, so they must see it before it is recorded.
         self.timers.on_vote(message)
         self.voting.on_vote(message)
 
@@ -120,11 +126,12 @@ class SimplexEngine(DecidingEngine):
         self.voting.learn(message.certificate)
 
     def _on_timer(self, name: str) -> None:
+        # `fired` records the expiry, which is all that the fill timer needs. It returns False for a stopped timer.
         if not self.timers.fired(name):
             return
         if name == timers.ITERATION:
-            self.voting.time_out()
-        elif name == timers.REPEAT:
+            self.voting.time_out()  # votes for the dummy block, and sets `core.promises.dummied`
+        elif name == timers.REPEAT:  # the periodic timer for recovering lost messages
             self.recovery.on_tick(unsettled=self._is_waiting())
 
     @property
@@ -133,11 +140,11 @@ class SimplexEngine(DecidingEngine):
         return bool(self.core.notarized) or self.finality.missing is not None
 
     def _is_work_waiting(self) -> bool:
-        """Return whether transactions, the idle interval (SIM-57) or an enclosing engine (SIM-73) need a block."""
+        """Return whether a block is due: for transactions, after idling (SIM-57), or for `core.frame` (SIM-73)."""
         return self._has_pending or self.core.frame.wanted(self.core.final)
 
     def _has_work(self) -> bool:
-        """Return whether the iteration timer should run (SIM-54). DUMMY votes of only f seats do not suffice."""
+        """Return whether the iteration timer should run (SIM-54). DUMMY votes start it only from f+1 seats on."""
         core, voting = self.core, self.voting
         return (
             self._is_work_waiting()
@@ -157,10 +164,10 @@ class SimplexEngine(DecidingEngine):
         if core.progressed:
             # The chain sends `Pending` again after adopting the block if transactions remain.
             self._has_pending = False
-            self.timers.on_progress()
+            self.timers.on_progress()  # adapts the timeout to how quick the leaders were
         has_work = core.me is not None and self._has_work()
-        # The fill timer is the leader's wait before it proposes an empty block. `fills_first` lengthens the iteration's
-        # timeout by that wait.
+        # If no block is due, the leader first waits for its fill timer, so `fills_first` lengthens the timeout. That
+        # timer runs once per iteration, on a leader that has not yet proposed (`voted`) while a block awaits finality.
         self.timers.update(
             timeout_needed=has_work and not core.promises.dummied,
             fills_first=not self._is_work_waiting(),
@@ -182,13 +189,13 @@ class SimplexEngine(DecidingEngine):
 
     def _check_follows(self, header: Header, parent: Header, now: int) -> None:
         committee = self.core.committee
-        check_follows(header, parent)
+        check_follows(header, parent)  # number, parent hash, timestamp order and difficulty
         iteration, parent_iteration = self.core.iteration_of(header), self.core.iteration_of(parent)
         if iteration <= parent_iteration:
             raise InvalidHeader("header-iteration", f"{iteration} after {parent_iteration}")
         if header.extra_data != extra_data(committee.ids[committee.leader(iteration)], iteration):
             raise InvalidHeader("header-proposer", "extra data does not name the leader of its iteration")
-        self.core.frame.check(header, parent, now)
+        self.core.frame.check(header, parent, now)  # any rules of an enclosing engine
         check_clock(header, parent, now, self.core.parameters.clock_drift_s)
 
     def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
@@ -197,13 +204,15 @@ class SimplexEngine(DecidingEngine):
         That reveals an outdated voting record, or a second node with the same key (TERM-58 in spec/terms.md).
         """
         core = self.core
+        # A `Decided` message announces a final block with its certificate.
         if not isinstance(message, Decided) or message.header.number <= core.final.number:
             return False
         proof = core.codec.decode_finality(message.header, message.certificate)
-        iteration = core.iteration_of(proof.top)
-        # The record rules out a FINALIZE after our last one, and one in the gap around this start-up (`core.missed`).
-        is_missed = iteration > core.promises.finalized_iteration or iteration in (core.missed or ())
-        return is_missed and any(claim.author == node_id for claim in proof.claims)
+        iteration = core.iteration_of(proof.top)  # the FINALIZEs are for `top`: this block or a descendant
+        # By our record, we sent no FINALIZE after `finalized_iteration`, and none in `core.missed`: the iterations
+        # between our last FINALIZE before this start-up and our first one since.
+        is_unrecorded = iteration > core.promises.finalized_iteration or iteration in (core.missed or ())
+        return is_unrecorded and any(claim.author == node_id for claim in proof.claims)
 
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
         """Return the two signatures that prove an equivocation if they verify. Raises DecodeError."""
@@ -217,8 +226,7 @@ class SimplexEngine(DecidingEngine):
         """Return how the host may batch this vote with equal ones (SIM-8); None for no vote or unequal weights.
 
         The host delivers the batch when its size reaches one of `acts_at`, and a proposal at once (`alone`).
-        `spent_from=0` lets it drop the votes beyond a quorum at any height. It may drop all votes of iteration h once
-        h blocks are final (`useless_from`), since a block's iteration is at least its height above the starting block.
+        `spent_from=0` lets the host drop the votes beyond a quorum at any height.
         """
         committee = self.core.committee
         vote = message.vote if isinstance(message, Proposal) else message
@@ -227,18 +235,21 @@ class SimplexEngine(DecidingEngine):
         # SIM-54: f+1 DUMMY votes start the timer of a replica that knows of no work.
         threshold = committee.faults + 1 if vote.phase is Phase.DUMMY else committee.quorum
         acts_at = tuple(sorted({threshold, committee.quorum}))
-        slot = (vote.kind, vote.iteration)
+        place = (vote.kind, vote.iteration)  # votes add up if their place and block hash are equal
         author = committee.ids[vote.sender]
+        # Each block takes at least one iteration. So once h blocks above the starting block (number `core.start`) are
+        # final, iteration h is over, and the host may drop its votes.
         useless_from = self.core.start + vote.iteration
         return VoteInfo(
-            slot, vote.block_hash, author, acts_at, useless_from, spent_from=0, alone=isinstance(message, Proposal)
+            place, vote.block_hash, author, acts_at, useless_from, spent_from=0, alone=isinstance(message, Proposal)
         )
 
     def health_report(self) -> HealthReport:
         """Return the inputs to the health checks; each iteration without a block has abandoned one leader."""
         core = self.core
         blocks = core.final.number - core.chain.genesis.number
-        return core.committee.health_report(core.final_iteration - blocks + len(core.dummies))
+        skipped_before_final = core.final_iteration - blocks
+        return core.committee.health_report(leaders_given_up=skipped_before_final + len(core.dummies))
 
     def status(self) -> dict[str, Any]:
         """Return iteration, leader, notarizations and timers for status output."""
@@ -253,11 +264,11 @@ class SimplexEngine(DecidingEngine):
             "final_iteration": core.final_iteration,
             "notarized": sorted(core.notarized),
             "dummies": sorted(core.dummies),
-            "votes": core.committee.weigh(votes[Phase.NOTARIZED]),
+            "votes": core.committee.weigh(votes[Phase.NOTARIZED]),  # the votes for a block
             "dummy_votes": core.committee.weigh(votes[Phase.DUMMY]),
             "voted": bool(core.promises.voted),
             "gave_up": core.promises.dummied,
-            "delta_ms": self.timers.delta_ms,
+            "delta_ms": self.timers.delta_ms,  # the assumed bound on a message's delay
             "timer": self.timers.runs,
             "fetching": len(core.wanted),
             "conflicts": self.finality.conflicts,

@@ -49,7 +49,7 @@ class Enveloped:
 
 @dataclass(frozen=True, slots=True)
 class EnvelopedBlock(Enveloped):
-    """An enveloped message that carries a block."""
+    """An enveloped message that carries a block. `block` is None until the body is attached with `with_block`."""
 
     header: Header
     block: Block | None
@@ -65,7 +65,7 @@ def _subclass(base: type, kind: str, is_vote: bool, decides: bool) -> type:
     """Return a subclass with an inner message's kind and traits.
 
     The node reads these class attributes, and so treats the envelope like its content: it counts votes for health
-    checks, and may skip messages that only decide a block when it is far behind.
+    checks, and while far behind it may skip messages that are useless once their block is decided (`decides`).
     """
     traits = {"kind": kind, "counts_as_vote": is_vote, "only_decides_block": decides}
     return type(base.__name__, (base,), {**traits, "__slots__": ()})

@@ -49,7 +49,7 @@ class Rules:
 
     def check_form(self, transaction: Transaction) -> None:
         """Run the stateless checks: no tip, no excess decimals, and a well-formed action (TRE-5, TRE-8)."""
-        detail = transaction.detail
+        detail = transaction.detail  # the decoded Ethereum transaction
         if detail.max_priority_fee:
             raise Refused("no-tips", f"this chain has no fees; the tip is {detail.max_priority_fee} wei, and must be 0")
         self._check_decimals(detail.value)
@@ -122,7 +122,7 @@ class Rules:
             raise Refused("reserve-empty", f"this needs {show(amount)}, but the reserve holds only {show(balance)}")
 
     def _check_invite(self, amount: int, until: int, tickets: Sequence[bytes], state: StateReader) -> None:
-        """Check new invitations or, if `until` is 0, their withdrawal."""
+        """Check invitations that pay `amount` each and expire at the time `until`; if that is 0, their withdrawal."""
         if until:  # TRE-11
             self._check_reserve(amount * len(tickets), state)
             for ticket in tickets:
@@ -212,7 +212,7 @@ def _check_unused_address(account: bytes, state: StateReader) -> None:
 
 def _check_not_retired(account: bytes, state: StateReader) -> None:
     """Raise Refused for a used ticket, or an account that a recovery has moved (TRE-17)."""
-    successor = state.get(records.SUCCESSOR + account)
+    successor = state.get(records.SUCCESSOR + account)  # the member that joined, or the account's new address
     if successor is None:
         return
     if records.invitation_of(account, state) is not None:
@@ -231,6 +231,7 @@ def _check_grant(change: Change, state: StateReader) -> None:
 
 def grantees_of(change: Change) -> tuple[bytes, ...]:
     """Return the accounts that get a permission; none for a revocation, or for `connect`, which is given to nodes."""
+    # A change grants (or else revokes) the permissions `names` for its `subjects`.
     return change.subjects if change.grants and CONNECT not in change.names else ()
 
 

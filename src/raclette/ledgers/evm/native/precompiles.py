@@ -40,6 +40,7 @@ _MIN_GAS = tuple(price for prices in zip(*map(_gas_by_fork, range(_NUMBERS_END))
 
 
 def _gas_cost(fork: u64, number: u64, data: u64, length: u64) -> u64:
+    # The cases are literals because a bare name in a pattern would capture the value instead of comparing it.
     match number:
         case 4:  # _IDENTITY
             return _IDENTITY_GAS[fork] + words_of(length) * (_ONE_WORD_GAS[fork] - _IDENTITY_GAS[fork])
@@ -73,7 +74,7 @@ def run_precompile(machine: Machine, frame: Frame, number: u64) -> u64:
     frame.output_length = 64  # the size of a curve point, and of BLAKE2's state
     # Addition and multiplication read up to 128 bytes. Copy these to a buffer on the stack, padded with zeros.
     padded_input = scratch(128)
-    copy_padded(padded_input, data, length, 0, 128)
+    copy_padded(padded_input, data, length, 0, 128)  # 128 bytes from offset 0
     is_valid: bool = True
     match number:
         case 4:  # _IDENTITY

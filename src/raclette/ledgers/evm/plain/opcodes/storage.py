@@ -44,6 +44,7 @@ def _store(frame: Frame, stack: list[int]) -> None:
             context.fork, world.original(address, slot), current, new, context.prices.refund_clearing
         )
     else:
+        # Filling a zero slot costs more than any other write, and clearing a slot earns a refund.
         gas = GAS_WRITE if current or not new else GAS_WRITE_NEW
         refund = context.prices.refund_clearing if current and not new else 0
     frame.charge(cold_gas + gas)
@@ -67,8 +68,9 @@ def _net_price(fork: Fork, original: int, current: int, new: int, clear_refund: 
     # An earlier write of this transaction has paid for changing the slot, so only the refunds need correcting.
     refund = 0
     if original:
+        # Grant the refund if this write clears the slot; take it back if this write refills a cleared slot.
         refund += (clear_refund if not new else 0) - (clear_refund if not current else 0)
-    if new == original:
+    if new == original:  # there is no net change, so the first write should have cost only a read
         refund += (write_gas if original else GAS_WRITE_NEW) - read_gas
     return read_gas, refund
 
