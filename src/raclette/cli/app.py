@@ -2,6 +2,9 @@
 
 A *path* is the tuple of words that names a command or group, such as `("wallet", "new")`; the root's is empty.
 `below(path)` returns its subcommands. Click sets `resilient_parsing` during shell completion, which must not fail.
+
+The table, `ENTRIES`, maps each path to a summary and a `function`, which is "module:name", or empty for a pure group.
+`OLD` maps former paths to current ones. `find(words)` returns the longest known path and the remaining words.
 """
 
 import re
@@ -46,7 +49,7 @@ class Command(TyperCommand):
     path: Words = ()
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Parse the arguments; see `commands.takes_numbers` for negative numbers."""
+        """Parse the arguments. A command with the decorator `takes_numbers` reads `-1` as a value, not as an option."""
         if hasattr(self.callback, "takes_numbers"):
             ctx.ignore_unknown_options = any(re.match(r"-[.,]?\d", word) for word in args)
         return super().parse_args(ctx, args)
@@ -58,7 +61,8 @@ class Command(TyperCommand):
             return self._invoke_with_defaults(ctx)
 
     def _invoke_with_defaults(self, ctx: Any) -> Any:
-        """Run the command, with the node and wallet of a running `raclette up` unless the user has others."""
+        """Run the command. If the local test network `raclette up` runs, its node and wallet are the defaults."""
+        # The defaults apply to `join`, and to the commands with --rpc or --wallet.
         if self.path != ("join",) and not {"rpc", "wallet"} & ctx.params.keys():
             return super().invoke(ctx)
         from raclette.cli.sample_network import sample_defaults
@@ -92,10 +96,11 @@ class Group(TyperGroup):
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Skip the group's options if a command comes first: Typer would import pydantic to parse them."""
+        # A group without arguments runs its command `list`, or else shows its help.
         if not args and not ctx.resilient_parsing:
             if self.path not in GROUPS_THAT_LIST:
                 typer.echo(self.get_help(ctx))
-                raise typer.Exit(2)
+                raise typer.Exit(2)  # a usage error
             args = ["list"]
         if not args or args[0].startswith("-"):
             with _one_line_usage_errors(self.path):
@@ -110,6 +115,7 @@ class Group(TyperGroup):
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         """Return the name, the command and the checked arguments that `args` stand for."""
         path, rest = find([*self.path, *args])
+        # `rest[0]` is an unknown command if no word matched, or if `path` has subcommands and it is not an option.
         if path == self.path or (below(path) and rest and not rest[0].startswith("-")):
             if ctx.resilient_parsing:
                 return None, None, rest
@@ -120,8 +126,8 @@ class Group(TyperGroup):
             refuse_on_windows(f"`raclette {' '.join(path[:2])}`")
         name, command = " ".join(path[len(self.path) :]), load(path)
         if ENTRIES[path].function and not ctx.resilient_parsing:
-            rest = with_own_options(path, rest)
-            check_arguments(ctx, name, command, rest)
+            rest = with_own_options(path, rest)  # translates aliases of options
+            check_arguments(ctx, name, command, rest)  # refuses values that Typer accepts, such as empty ones
         return name, command, rest
 
     def invoke(self, ctx: Any) -> Any:
@@ -138,9 +144,10 @@ def load(path: Words) -> Any:
     module, _, name = ENTRIES[path].function.partition(":")
     if not module:
         return Group(path=path, name=path[-1], help=f"{ENTRIES[path].summary}.")
-    single = typer.Typer(add_completion=False)
-    single.command(path[-1], cls=Command)(getattr(import_module(f"raclette.cli.{module}"), name))
-    command: Any = get_command(single)
+    # A temporary application turns the function into a Click command.
+    one_command_app = typer.Typer(add_completion=False)
+    one_command_app.command(path[-1], cls=Command)(getattr(import_module(f"raclette.cli.{module}"), name))
+    command: Any = get_command(one_command_app)
     command.path = path
     resume_gc()  # `main` paused garbage collection for the imports
     return command
@@ -167,7 +174,7 @@ def _refuse_unknown(path: Words, word: str) -> NoReturn:
     command_by_word = {name: entry.name for name, entry in below(path).items()}
     if not path:
         command_by_word = (
-            {words[-1]: " ".join(new) for words, new in (*((one, one) for one in ENTRIES), *OLD.items())}
+            {spelling[-1]: " ".join(current) for spelling, current in (*((one, one) for one in ENTRIES), *OLD.items())}
             | SUGGESTED_COMMANDS
             | command_by_word
         )
@@ -185,7 +192,7 @@ def _one_line_usage_errors(path: Words) -> Iterator[None]:
         _exit_with_usage_error(str(error))
     except _UsageError as error:
         message = " ".join(error.format_message().split()).removesuffix(".")
-        path = getattr(getattr(error.ctx, "command", None), "path", path)
+        path = getattr(getattr(error.ctx, "command", None), "path", path)  # prefer the failed subcommand's help
         _exit_with_usage_error(f"{message[:1].lower()}{message[1:]}; see {_see_help(path)}")
 
 

@@ -18,17 +18,20 @@ from raclette.wallet.rpc_errors import RpcError
 
 
 async def check_chain(client: RpcClient, wallet: Path, given: bytes | None = None) -> bytes:
-    """Return the fingerprint of the node's chain. Raises OtherChain if `given`, or else the wallet, names another."""
+    """Return the fingerprint of the node's chain.
+
+    Raises OtherChain if it differs from `given` or, without `given`, from the chain that the wallet expects at the URL.
+    """
     pins, node_chain = Pins(wallet), await fingerprint_of(client)
     if given is not None:
-        return pins.expect(node_chain, given, client.url).fingerprint
+        return pins.expect(node_chain, given, client.url).fingerprint  # raises unless `node_chain` equals `given`
     if (expected := pins.chain_at(client.url)) is None or expected == node_chain:
         return node_chain
-    node, option = node_of(client.url), f"--wallet {quote(str(wallet))}"
+    node, wallet_option = node_of(client.url), f"--wallet {quote(str(wallet))}"  # `node_of` normalises the URL
     if await is_sample_chain(client):
-        kind, command = "the sample chain", f"raclette wallet pin --forget {node} {option}"
+        kind, command = "the sample chain", f"raclette wallet pin --forget {node} {wallet_option}"
     else:
-        kind, command = "chain", f"raclette wallet pin 0x{node_chain.hex()} --node {node} {option}"
+        kind, command = "chain", f"raclette wallet pin 0x{node_chain.hex()} --node {node} {wallet_option}"
     raise OtherChain(
         f"the node at {node} is on {kind} {short_chain(node_chain)}, but this wallet knows chain "
         f"{short_chain(expected)} there. For the known chain, start its node or add --rpc URL; "
@@ -37,16 +40,16 @@ async def check_chain(client: RpcClient, wallet: Path, given: bytes | None = Non
 
 
 async def accept_chain(client: RpcClient, wallet: Path, given: bytes | None = None) -> bytes:
-    """Run `check_chain`, and remember the chain for this URL, unless it is a sample chain or `given`.
+    """Run `check_chain`, and remember the chain for this URL, unless it is a sample chain or `given` is set.
 
     If the wallet pins only other chains, the user may have reached this node by accident, so only a note is printed.
-    `Sender.send` remembers such a chain later, once it has accepted a transaction.
+    `Sender.send` remembers such a chain later, once the node has accepted a transaction.
     """
     pins, node_chain = Pins(wallet), await check_chain(client, wallet, given)
     if given is not None:
         return node_chain
-    await pin_first_use(client, wallet)
-    if pins.is_empty or pins.find(node_chain) is not None:
+    await pin_first_use(client, wallet)  # a wallet without pins trusts the first verifiable chain
+    if pins.is_empty or pins.find(node_chain) is not None:  # the wallet pins no chain, or this one
         if await is_new_destination(client, pins):
             remember_chain(pins, client.url, node_chain)
     elif pins.chain_at(client.url) is None:
@@ -63,7 +66,7 @@ async def is_new_destination(client: RpcClient, pins: Pins) -> bool:
 
 
 def remember_chain(pins: Pins, url: str, fingerprint: bytes) -> None:
-    """Expect a chain at an address that has none yet, if the wallet can store that."""
+    """Record the chain to expect at `url`, unless one is recorded already. A failure to store it is ignored."""
     with suppress(ConfigError, OSError):
         pins.remember_address(url, fingerprint)
 

@@ -46,11 +46,12 @@ def new_passphrase(imported: str | None = None) -> str:
     allowed with a warning.
     """
     public = f'the public passphrase "{SAMPLE_PASSPHRASE}"'
-    if makes_test_account.get():
+    if makes_test_account.get():  # a context variable: the new key joins the sample accounts
         note = f"this test account joins the sample accounts of `raclette up`, with {public}"
         advice = "for an account of your own, run `raclette wallet new NAME --wallet ~/.raclette/wallet`"
         errors.print(f"note: {note}; {advice}", markup=False, soft_wrap=True, style="dim")
         return SAMPLE_PASSPHRASE
+    # `passphrase_from` prefers the environment variable, whereas `typed_passphrase` always prompts.
     passphrase = passphrase_from(ask_new_passphrase) if imported is None else imported
     is_in_environment = PASSPHRASE_VARIABLE in os.environ
     if passphrase == SAMPLE_PASSPHRASE and (is_in_environment or imported) and prompts.is_terminal():
@@ -81,7 +82,7 @@ def acting_account(user_wallet: Wallet, name: str | None) -> Account:
     """Return the account called `name`, or else the wallet's default account."""
     if name:
         return user_wallet.find(name)
-    if not user_wallet.has_choice:
+    if not user_wallet.has_choice:  # the user has set no default account
         accounts_of(user_wallet)  # prints the unusable keystores, since the user may have meant one of them
     return user_wallet.default()
 
@@ -94,7 +95,7 @@ def _unlock_with_retries(user_wallet: Wallet, account: Account, ask: Callable[[]
             return user_wallet.opened(account, ask)
         except WrongPassphrase:
             errors.print("That passphrase is wrong; try again.")
-    return user_wallet.opened(account, ask)
+    return user_wallet.opened(account, ask)  # the last try, whose error reaches the caller
 
 
 def unlocked(user_wallet: Wallet, name: str | None) -> AccountKey:

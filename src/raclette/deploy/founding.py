@@ -82,6 +82,7 @@ def with_treasury(genesis: Genesis, founding: Founding | None) -> Genesis:
             f"--ceiling is {format_money(founding.ceiling)}; raise it to at least the total of the first "
             f"accounts, {format_money(allocated)}"
         )
+    # Each restricted permission maps to its first holders. ISSUE is the treasurers' permission.
     permissions = {**genesis.ledger_parameters[PERMISSIONS], ISSUE: []}
     if ORGANISE in permissions:  # no first holders, since a holder cannot be recovered (TRE-16)
         permissions[ORGANISE] = []
@@ -90,7 +91,7 @@ def with_treasury(genesis: Genesis, founding: Founding | None) -> Genesis:
         ledger_parameters={
             **genesis.ledger_parameters,
             PERMISSIONS: permissions,
-            TREASURY: founding.settings.section(),
+            TREASURY: founding.settings.section(),  # the settings as JSON
         },
         alloc={**genesis.alloc, checksum_address(RESERVE): {"balance": str(founding.ceiling - allocated)}},
     )

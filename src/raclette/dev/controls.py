@@ -1,6 +1,7 @@
 """Test-only RPC methods for time, mining, block settings and snapshots.
 
-`rpc_table` registers them. The handlers' docstrings appear in the RPC reference.
+`rpc_table` registers them. The handlers' docstrings appear in the RPC reference. A handler that changes the chain's
+settings or pool directly calls `persist`, which writes them to the database.
 
 Source: the references of Anvil (`anvil_*`), Hardhat (`hardhat_*`) and Ganache (`evm_*`).
 Where these differ, Anvil's behaviour applies.
@@ -198,7 +199,7 @@ class Controls:
         """Revert to a snapshot, which stays valid, and drop later ones. Return false if it is unknown."""
         removed = self._dev.revert(number)
         if removed is not None:
-            self._backend.publish_reverted(removed)
+            self._backend.publish_reverted(removed)  # notifies subscribers of the removed blocks
         return removed is not None
 
     def rollback(self, _: Context, depth: int) -> None:
@@ -242,11 +243,7 @@ class Controls:
         def add(tools: str, name: str, handler: Any, *parameters: Parameter, returns: str = "null") -> None:
             register_prefixed(table, tools, name, handler, *parameters, returns=returns)
 
-        address, seconds, wanted = (
-            Parameter("address", ADDRESS),
-            Parameter("seconds", TIME),
-            Parameter("wanted", BOOLEAN),
-        )
+        address, wanted = Parameter("address", ADDRESS), Parameter("wanted", BOOLEAN)
         seconds, timestamp = Parameter("seconds", TIME), Parameter("timestamp", TIME)
         mine_options = Parameter("wanted", MINE_OPTIONS, MineOptions())
         blocks, interval = Parameter("blocks", BLOCKS, 1), Parameter("interval", TIME, 0)

@@ -38,6 +38,7 @@ class HashRecorder:
     def record(self, parent_hash: bytes) -> bytes:
         """Record the parent of the next block, and return that block's state root."""
         key, value = history_entry(self._head_number + len(self.changes), parent_hash)
+        # `updated` needs the account record of every changed slot.
         self.changes.append({key: value, HISTORY_ADDRESS: self._account})
         self._trie = updated(self._trie, self.changes[-1], self._paths)
         return self._trie.root_hash
@@ -77,7 +78,7 @@ class IdleRun(NamedTuple):
             prefix = prefixes[len(number) + len(timestamp)]
             if recorder is not None:
                 root = recorder.record(last_hash)
-            mix = keccak256(last_hash)
+            mix = keccak256(last_hash)  # the default PREVRANDAO of `DevChain.mine`
             encoded = b"".join(
                 (prefix, last_hash, pre_root, root, pre_number, number, pre_time, timestamp, pre_mix, mix, tail)
             )
@@ -92,7 +93,7 @@ def _rlp_integers(first: int, step: int, count: int) -> list[bytes]:
     size = len(int_to_bytes(first))
     # RLP gives values below 0x80 no prefix, and others the prefix 0x80 + size. The shortcut below needs the same prefix
     # for all values.
-    if first < 0x80 or values[-1] >> 8 * size:
+    if first < 0x80 or values[-1] >> 8 * size:  # the shift is nonzero if the last value needs more bytes
         return [rlp.encode(int_to_bytes(value)) for value in values]
     prefix = (0x80 + size) << 8 * size
     return [(prefix | value).to_bytes(size + 1) for value in values]

@@ -126,6 +126,7 @@ def read(text: str) -> Saved:
     if version not in (FORMAT, FORKED_FORMAT):
         raise ConfigError(f"this state has format {version!r}; this program reads {FORMAT} and {FORKED_FORMAT}")
     genesis = Genesis.from_json(document.get("genesis", {})) if version == FORKED_FORMAT else None
+    # Anvil's dumps have the time in "block", and genesis files have the chain id in "config".
     block = document.get("block")
     time = document.get("time", block.get("timestamp") if isinstance(block, dict) else None)
     config = document.get("config")
@@ -135,6 +136,7 @@ def read(text: str) -> Saved:
         None if time is None else quantity(time, "time", high=TIME_MAX),
         genesis,
         None if chain_id is None else quantity(chain_id, "config.chainId", low=1, high=CHAIN_ID_MAX),
+        # `write` always sets "format", uses no other keys than these, and leaves Anvil's keys null.
         is_own="format" in document and document.keys() <= _OWN_KEYS and not any(map(document.get, _FOR_ANVIL)),
     )
 
@@ -151,6 +153,7 @@ def load(packed: bytes, dev: DevChain) -> None:
 
 def restore(saved: Saved, dev: DevChain) -> None:
     """Replace the accounts that a parsed state contains; others stay. Raises ConfigError."""
+    # Convert the accounts into raw state entries. A value of None deletes its key.
     entries: dict[bytes, bytes | None] = dict(dev.ledger.genesis(saved.accounts))
     if saved.genesis is None:  # the file has whole accounts, so their old slots are deleted
         entries |= _deletions(saved.accounts)
@@ -176,10 +179,12 @@ def restore(saved: Saved, dev: DevChain) -> None:
 def _deletions(accounts: Mapping[str, Any]) -> dict[bytes, None]:
     """Return deletions for the zero slots and empty accounts of a state."""
     deletions: dict[bytes, None] = {}
-    for text, entry in accounts.items():
-        address, storage = parse_address(text), entry.get("storage") or {}
+    for address_text, entry in accounts.items():
+        address, storage = parse_address(address_text), entry.get("storage") or {}
         deletions |= {slot_key(address, int(slot, 16)): None for slot, word in storage.items() if not int(word, 16)}
         has_code = entry.get("code") not in (None, "", "0x")
-        if not (has_code or quantity(entry.get("balance", 0), text) or quantity(entry.get("nonce", 0), text)):
+        if not (
+            has_code or quantity(entry.get("balance", 0), address_text) or quantity(entry.get("nonce", 0), address_text)
+        ):
             deletions[address] = None
     return deletions

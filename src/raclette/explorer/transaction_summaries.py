@@ -117,7 +117,7 @@ Story: TypeAlias = tuple[Part, ...]
 def summarise(
     transaction: Transaction, call: Decoded | None = None, token: Token | None = None, ledger: Ledger | None = None
 ) -> Story:
-    """Summarise a transaction. `call` is its decoded call and `token` the contract's unit, where known.
+    """Summarise a transaction. `call` is its decoded call, if known. Pass `token` only if `is_token_call(call)`.
 
     If `ledger` has no elections or no permissions, the system address of that feature counts as a plain account. If
     `ledger` is None, both features are assumed.
@@ -205,12 +205,13 @@ def _summarise_ethereum(
     if detail.to == directory.DIRECTORY_ADDRESS:
         # The name follows a public key of 33 bytes.
         return " registered the name ", Quoted(excerpt(detail.data[33:]))
-    if detail.to == ROLL_ADDRESS:
+    if detail.to == ROLL_ADDRESS:  # the validator registry
         return (" registered a validator",) if detail.data else (" deregistered a validator",)
     if not detail.value and (change := _summarise_permission_change(permissions.change_data(transaction), ledger)):
         return change
     if detail.to == POLL_ADDRESS and (ledger is None or ELECTIONS in capabilities_of(ledger)):
         return _summarise_election_action(detail.data, transaction.sender)
+    # On the ledger `community`, a `PartTransaction` is one that an embedded ledger handles.
     if isinstance(transaction, PartTransaction) and detail.to == ENTRIES_ADDRESS:
         return " wrote ", Quoted(excerpt(detail.data))
     if isinstance(transaction, PartTransaction) and detail.to == NOTARY_ADDRESS:
@@ -225,7 +226,7 @@ def _summarise_ethereum(
         return payment
     if call is not None and token is not None and not detail.value:
         return _summarise_token_call(call, token, detail.to)
-    called: Story = (Quoted(call.entry.name), " of ") if call else ()
+    called: Story = (Quoted(call.entry.name), " of ") if call else ()  # `entry` is the function in the ABI
     sent: Story = (" with ", Coins(detail.value)) if detail.value else ()
     return " called ", *called, AccountRef(detail.to), *sent
 
@@ -315,7 +316,7 @@ def _summarise_spend(spend: Spend) -> Story:
     verb = ", paying " if request else " paid "
     paid: Story = ()
     for output in spend.outputs:
-        receiver = owner_of(output.lock) if output.amount else spend.owner
+        receiver = owner_of(output.lock) if output.amount else spend.owner  # an empty output is omitted like change
         if receiver != spend.owner:
             paid = (*paid, ", " if paid else verb, AccountRef(receiver), " ", Coins(output.amount))
     return (*request, *paid) or (" moved own money",)

@@ -1,8 +1,9 @@
 """Opens the node of a `Peer` or `Blockchain`: the ordinary node, with hooks (an `Extension`) that update `Fates`.
 
-`Fates` tracks whether each of the program's values is pending, mined or lost. A *contest* is its wait to see whether a
-peer still mines a value that was dropped here. An *entry* is a transaction of the ledger `data`, the *rule* is the
-program's validation function, and a *turn* is the node's handling of one event.
+`Peer` and `Blockchain` are the classes with which a user's program stores *values* on a chain. `Fates` tracks whether
+each value is pending, mined or lost. If this node drops a value, a peer may still mine it; the wait for that outcome is
+a *contest*. An *entry* is a transaction of the ledger `data`, the *rule* is the program's validation function, and a
+*turn* is the node's handling of one event.
 """
 
 from collections.abc import Iterator
@@ -33,32 +34,34 @@ class FollowsFates(Extension[Node]):
         self.fates = fates
 
     def head_moved(self, moved: Reorganisation) -> None:
-        """Tell the fates of a new head."""
+        """Tell `Fates` of a new head."""
         self.fates.head_moved(moved)
 
     def status_heard(self, peer: bytes, said: wire.Status, *, is_first: bool) -> None:
-        """Tell the fates which blocks a peer has."""
+        """Tell `Fates` the head in a peer's status message. `is_first` marks the peer's first such message."""
         self.fates.note_peer_head(peer, said.head_hash, is_first=is_first)
         node = self.fates.node
+        # The protocol chooses among branches of equal weight.
         if is_first and optional_members(node.engine).breaks_ties:
-            node.sync.fetch_rivals()  # fetch branches of equal weight, since `connect` waits for the tie to end
+            node.sync.fetch_rivals()  # fetch branches of equal weight, since `Peer.connect` waits for the tie to end
 
 
 class KeepsEntries(FollowsFates):
-    """The extension for the ledger `data`, whose entries depend on the pending ones."""
+    """The extension for the ledger `data`, where an entry's validity can depend on the pending entries before it."""
 
     def make_mempool(self, node: Node, random: Random) -> EntryPool:
         """Return a pool that keeps its entries in a valid order."""
+        # The lambda defers the lookup of `_handler`, which `make_handler` sets later.
         self._pool = EntryPool(node, random, lambda transaction, refusal: self._handler.give_up(transaction, refusal))
         return self._pool
 
     def make_handler(self, node: Node) -> EntryHandler:
-        """Return a handler that gives up invalid entries."""
+        """Return the node's handler of transactions, which drops invalid entries."""
         self._handler = EntryHandler(node, self._pool, self.fates)
         return self._handler
 
     def fired(self, name: str) -> None:
-        """Run the rule on the pending entries again, if asked to. A contest's timer only causes a turn."""
+        """Handle a timer. A contest's timer needs no action here, since `end_turn` follows every event."""
         if name == _RECHECK_TIMER:
             self._pool.check_again()
 
@@ -72,27 +75,29 @@ class KeepsEntries(FollowsFates):
 
 def open_library_node(config: NodeConfig, store: Store, fates: Fates) -> Node:
     """Open a node, and replay its newest blocks. Raises ConfigError, StoreRefused, StoreDamaged."""
-    node = Node(config, store, (KeepsEntries if config.genesis.ledger == Data.name else FollowsFates)(fates))
+    extension_class = KeepsEntries if config.genesis.ledger == Data.name else FollowsFates
+    node = Node(config, store, extension_class(fates))
     fates.attach(node)
     node.chain.state(node.chain.head.hash)  # reading the state causes the replay
     return node
 
 
 def report_head(node: Node, now: int) -> tuple[HostEffect, ...]:
-    """Send the status at once. Before a link is closed, it tells the peer which of its values have arrived."""
-    node.out.begin(now)
+    """Return the effects that announce the head, so that peers learn before a disconnect which values have arrived."""
+    node.out.begin(now)  # `out` collects the effects of a turn until `take`
     node.out.transmit(node.links.all(), Lane.CONSENSUS, wire.encode_status(node.sync.own_status()), "status")
     return node.out.take()
 
 
 def check_again(node: Node, now: int) -> tuple[HostEffect, ...]:
-    """Run the rule on the pending entries again; nothing on other ledgers."""
+    """Run the rule on the pending entries again. This has no effect on ledgers other than `data`."""
+    # Simulate the expiry of a timer. The prefix OWNER routes it to the extension's `fired`.
     return node.handle(Fired(now, f"{OWNER}/{_RECHECK_TIMER}"))
 
 
 @contextmanager
 def explaining_edited_rule() -> Iterator[None]:
-    """Raise StoreRefused instead of StoreDamaged if the program's rule refuses a stored record."""
+    """Raise StoreRefused instead of StoreDamaged if the program's rule refuses a stored entry."""
     try:
         yield
     except StoreDamaged as error:

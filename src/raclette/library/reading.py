@@ -1,7 +1,7 @@
 """Reading blocks and records from a node's view, and the JSON export format of a whole chain.
 
 The document has genesis and each block's header (hex RLP), transactions and optional certificate. It is untrusted:
-`Blockchain.load_json` replays every block from genesis.
+`Blockchain.load_json` replays every block from genesis. A *record* is a signed value on the ledger `data`.
 """
 
 import json
@@ -55,11 +55,11 @@ def records(view: NodeView, number: int | None = None) -> list[Record]:
         if block is None:
             raise Misuse(f"there is no block {number}; accepted: 0 to {view.head.number}")
         chosen = [block]
-    decode, permissions = view.ledger.decode, permissions_of(view.ledger)
+    decode_transaction, permissions = view.ledger.decode, permissions_of(view.ledger)
     return [
         read_record(transaction.detail, block.number)
         for block in chosen
-        for transaction in map(decode, block.transactions)
+        for transaction in map(decode_transaction, block.transactions)
         if permissions is None or permissions.data_of(transaction) is None  # a change of permissions is no record
     ]
 
@@ -97,7 +97,7 @@ def read(source: str | bytes) -> tuple[Genesis, list[CertifiedBlock], bytes]:
     except TextError as error:
         raise DecodeError("document", str(error)) from None
     except ValueError as error:
-        if isinstance(error, Misuse):
+        if isinstance(error, Misuse):  # includes the ConfigError of an invalid genesis
             raise
         raise DecodeError("document", f"not a chain: {error}") from None
 

@@ -1,7 +1,7 @@
 """Configuration of the RPC server: listen address, allowed origins and hosts, resource limits.
 
 Operators set these values under `[rpc]` in node.toml; `limit_keys` maps its keys to the limits. A *body* is one HTTP
-request body or WebSocket message, with one call or a batch.
+request body or WebSocket message, with one call or a batch. It holds a request *slot* while it is being answered.
 """
 
 from dataclasses import dataclass, field
@@ -24,7 +24,7 @@ class RpcLimits:
     # Total bytes buffered for incoming requests, and for responses and notifications that clients have not read yet.
     arriving_bytes_max: int = 128 * MEBIBYTE
     leaving_bytes_max: int = 512 * MEBIBYTE
-    # A request body or WebSocket message, in bytes: a batch of 1,000 transfers is 0.4 MiB, the largest one 0.3.
+    # Bytes of a body. A batch of 1,000 transfers is 0.4 MiB, and the largest transaction 0.3 MiB.
     body_bytes_max: int = 2 * MEBIBYTE
     # JSON objects and arrays in a body. They are counted before parsing, since each "[" can take 60 bytes of memory.
     nodes_max: int = 25_000

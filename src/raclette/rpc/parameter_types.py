@@ -297,6 +297,7 @@ BLOCK = Kind(
     read_block,
     "latest",
 )
+# The parser is the same, but the pending block is built only for parameters whose kind is BLOCK.
 KNOWN_BLOCK = Kind("known block", "As `block`, but `pending` is the same as `latest`.", read_block, "latest")
 BOOLEAN = Kind("boolean", "`true` or `false`.", read_boolean, True)
 TEXT = Kind("text", "A JSON string.", read_text, "newHeads")

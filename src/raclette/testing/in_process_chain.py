@@ -83,10 +83,8 @@ class InProcessChain:
         self._context = Context(self.backend, LIMITS, Lookup(has_one_caller=True), Filters(self._feed))
         table = methods_of(self.backend)
         # A reset can replace the chain. Extend the backend's callback to stop the new chain's clock.
-        self._original_on_replaced, self.backend.on_chain_replaced = (
-            self.backend.on_chain_replaced,
-            self._on_chain_replaced,
-        )
+        self._original_on_replaced = self.backend.on_chain_replaced
+        self.backend.on_chain_replaced = self._on_chain_replaced
         self._methods = table.methods
         self._dispatcher = Dispatcher(table, LIMITS)
         self.backend.impersonates_all = True  # any account may send without its key
@@ -94,7 +92,7 @@ class InProcessChain:
 
     @property
     def dev(self) -> DevChain:
-        """The chain: another one after `anvil_reset` to a node's chain."""
+        """The current chain. `anvil_reset` replaces it when it forks a remote node's chain."""
         return self.backend.dev
 
     def _on_chain_replaced(self) -> None:

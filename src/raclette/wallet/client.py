@@ -44,7 +44,7 @@ _PORT = 8545
 
 def as_url(text: str) -> str:
     """Normalise an address, possibly quoted or without scheme or port, to an HTTP URL."""
-    address = bare(bare(text).strip("\"'"))
+    address = bare(bare(text).strip("\"'"))  # `bare` strips white space and invisible characters
     scheme, separator, rest = address.partition("://")
     if not separator:
         return f"http://{address}" if re.search(r":\d+/?$", address) else f"http://{address}:{_PORT}"
@@ -76,6 +76,7 @@ class RpcClient:
         self.before_first_request: Callable[[], Awaitable[None]] | None = None
         # `_next` counts the calls, and supplies their JSON-RPC ids.
         self._next, self._timeout = 0, timeout or TIMEOUT_S
+        # A node on loopback is reached with our own small HTTP client, and any other with httpx.
         self._local: LocalConnections | None = None
         if not self._needs_httpx and (address := loopback_of(self.url)):
             self._local = LocalConnections(*address, timeout=self._timeout, idle_s=IDLE_S, most=CONNECTIONS_MAX)
@@ -89,7 +90,7 @@ class RpcClient:
 
         limits = httpx.Limits(max_connections=CONNECTIONS_MAX, max_keepalive_connections=20, keepalive_expiry=IDLE_S)
         headers = {"content-type": "application/json"}
-        trust = False if self.url.lower().startswith("http:") else _trust()
+        trust = False if self.url.lower().startswith("http:") else _trust()  # plain HTTP needs no certificates
         return http_client(self.url, timeout=self._timeout, limits=limits, headers=headers, verify=trust)
 
     async def __aenter__(self) -> "RpcClient":
@@ -135,7 +136,7 @@ class RpcClient:
         # the refusal becomes a success if the node has the transaction, and an unknown outcome otherwise.
         if tries > 1:
             refused = refused_copies(requests, answer if isinstance(answer, list) else [answer])
-            for transaction_hash, location in refused.items():
+            for transaction_hash, location in refused.items():  # `location` is the refusal's place in `answer`
                 if await self._confirms(transaction_hash):
                     accept(transaction_hash, location)
                 else:

@@ -1,9 +1,13 @@
 """A light client: it answers RPC calls from proofs at one final block, and refuses calls that it cannot prove.
 
-Trust starts at a chain's *fingerprint*, the hash of block 0, which the wallet stores in a *pin*. A *term* is the period
-of one validator set, and its `base` is the block before its first. A *border* proves the change from one term to the
-next. A *reset* is a border without that proof, which the user must supply. A *certificate* is a quorum's signatures on
-a block. To answer a query, the client fetches Merkle proofs of the state and runs the query itself.
+To answer a query, the client fetches Merkle proofs of the state and runs the query itself.
+
+- Trust starts at a chain's *fingerprint*, the hash of block 0. The wallet stores it in a *pin*, together with the
+  chain's `rules`: its genesis without the accounts.
+- A *term* is the period of one validator set. Its `base` is the last block of the previous term, or block 0.
+- A *border* proves the change from one term to the next. A *reset* is a change without proof, given by the user.
+- A *certificate* is a quorum's signatures on a block.
+- A *receipt* is a document that proves a transaction to be final, not Ethereum's execution receipt.
 """
 
 import asyncio
@@ -72,7 +76,9 @@ def _reason_of(error: RpcError) -> Any:
 
 
 class ProvenClient(RpcClient):
-    """A client for the chain of `fingerprint`, else a pinned one. After `anchor`, `call` answers as of `header`.
+    """A light client for the chain `fingerprint`, or for a pinned chain if that is None.
+
+    Call `anchor` first: it sets `chain` and `header`. `call` then answers from the state at `header`.
 
     `warn` gets notes for the user. Methods raise FalseAnswer, OtherChain, Refused, ConfigError, RpcError, Unreachable.
     """
@@ -82,7 +88,7 @@ class ProvenClient(RpcClient):
     # The certificate of `header`. It is not set if `header` is the base of the current term.
     certificate = b""
 
-    _needs_httpx = True
+    _needs_httpx = True  # `_send` is overridden, so the base class must use it on loopback too
 
     def __init__(self, url: str, pins: Pins, fingerprint: bytes | None, warn: Callable[[str], None]) -> None:
         super().__init__(url)
@@ -91,7 +97,7 @@ class ProvenClient(RpcClient):
         self._http.headers["accept-encoding"] = "identity"  # a few compressed bytes can expand to gigabytes
 
     async def unverified(self, method: str, *parameters: Any) -> Any:
-        """Return the node's own answer."""
+        """Call the node, and return its answer without checking any proof."""
         with _checking_answer(method):
             try:
                 return await super().call(method, *parameters)
@@ -112,8 +118,9 @@ class ProvenClient(RpcClient):
         answer = await self._wait_for_terms(CATCH_UP_S if is_recent else 0)
         with _checking_answer("raclette_terms"):
             genesis_header = Header.decode(read_hex(answer["proof"]["genesisHeader"]))
+        # Even a wallet without pins `trusts` the local test chains that it has seen.
         is_first_use = self._fingerprint is None and self._pins.is_empty and not self._pins.trusts(genesis_header.hash)
-        pin = self._pins.expect(genesis_header.hash, self._fingerprint, self.url)
+        pin = self._pins.expect(genesis_header.hash, self._fingerprint, self.url)  # raises for an untrusted chain
         with _checking_answer("raclette_genesis"):
             rules = pin.rules or verified_rules(genesis_header, await self.genesis_file())
         chain = self.chain = TrustedChain(
@@ -129,9 +136,10 @@ class ProvenClient(RpcClient):
                 )
             while (known_term := chain.terms.current.number) < answer["term"]:
                 page = (await self.unverified("raclette_borders", known_term))["borders"]
-                chain.follow(Border.decode(read_hex(one)) for one in page)
+                chain.follow(Border.decode(read_hex(one)) for one in page)  # verifies them, and advances the term
                 if chain.terms.current.number == known_term:
                     raise DecodeError("border-missing", f"no border leads to term {answer['term']}")
+        # A block above the term's base needs a certificate. Otherwise use the base, which is already verified.
         with _checking_answer("raclette_terms"):
             header, base = Header.decode(read_hex(answer["proof"]["recentHeader"])), chain.terms.current.base
             if header.number > base.number:
@@ -151,7 +159,7 @@ class ProvenClient(RpcClient):
             )
 
     async def _wait_for_terms(self, seconds: float) -> Any:
-        """Return `raclette_terms` once it certifies the head of the first answer, or after `seconds`."""
+        """Poll `raclette_terms` for up to `seconds`, until a certificate covers what was the head at the first poll."""
         deadline, head = time.monotonic() + seconds, None
         while True:
             try:
@@ -159,16 +167,15 @@ class ProvenClient(RpcClient):
             except RpcError as error:
                 if _reason_of(error) != "no-terms":
                     raise
+                # The protocol offers no proofs. Its name comes from the node, so it is cut to 40 characters.
                 with _checking_answer("raclette_status"):
                     raise not_verifiable(f"{(await self.unverified('raclette_status'))['protocol']!s:.40}") from None
             with _checking_answer("raclette_terms"):
                 if "genesisHeader" not in answer["proof"]:
                     raise Refused("too-old", f"the node at {self.url} is too old to send proofs: upgrade it")
                 head = answer["proof"]["head"] if head is None else head
-                if (
-                    Header.decode(read_hex(answer["proof"]["recentHeader"])).number >= head
-                    or time.monotonic() >= deadline
-                ):
+                certified = Header.decode(read_hex(answer["proof"]["recentHeader"]))
+                if certified.number >= head or time.monotonic() >= deadline:
                     return answer
             await asyncio.sleep(POLL_S)
 
@@ -200,16 +207,16 @@ class ProvenClient(RpcClient):
 
     @cached_property
     def ledger(self) -> Ledger:
-        """This machine's ledger of the chain's name and parameters. Raises ConfigError."""
+        """A local instance of the chain's ledger, which runs the queries. Raises ConfigError."""
         return ledger_of(self.chain.rules)
 
     async def call(self, method: str, *parameters: Any) -> Any:
-        """Answer as a node whose head is `header` would. Of a status or block, only proven fields are there."""
+        """Answer as a node whose head is `header` would. A status or block has only the proven fields."""
         match method, parameters:
             case "raclette_query", (path, arguments):
                 try:
-                    return plain(await self._query(path, arguments))
-                except ConfigError:
+                    return plain(await self._query(path, arguments))  # converted to JSON data
+                except ConfigError:  # a subclass of Misuse, which must not be converted below
                     raise
                 except UnknownQuery as error:
                     raise RpcError(SERVER_ERROR, str(error), {"reason": error.reason}) from None
@@ -235,7 +242,7 @@ class ProvenClient(RpcClient):
         raise RpcError(METHOD_NOT_FOUND, "a batch cannot be verified")
 
     async def _resolve(self, name: str) -> dict[str, Any] | None:
-        """Resolve a name in the chain's directory; the names of peers have no proof."""
+        """Resolve a name in the chain's registry of account names. Peers' names have no proof, and are not tried."""
         try:
             entry = await self._query("whois", [name])
         except ConfigError:
@@ -261,12 +268,12 @@ class ProvenClient(RpcClient):
 
         def run(state: ProvenState) -> str:
             unproven = Refused("block-hash", "this call cannot be verified: it reads the hash of an earlier block")
-            snapshot = StateSnapshot(state, lambda _: state.fail(unproven))
+            snapshot = StateSnapshot(state, lambda _: state.fail(unproven))  # the callback serves BLOCKHASH
             try:
                 result = call_in_python(ledger, CALL.read(fields), self.header, snapshot, RpcLimits())
                 if result.error is not None:
                     raise failure_of(result)
-            except errors.RpcError as error:
+            except errors.RpcError as error:  # convert the server's error class into the client's
                 raise RpcError(error.code, error.message, error.data) from None
             return hex_data(result.output)
 
@@ -284,10 +291,10 @@ class ProvenClient(RpcClient):
             return run(state)
         finally:
             with _checking_answer(method):
-                state.check()
+                state.check()  # raises if a read was unproven, even if `run` caught that error
 
     async def _send(self, content: bytes) -> "httpx.Response":
-        """Send a request, and bound the answer's size and lowest rate."""
+        """Send a request. Fail if the answer is too large or arrives too slowly."""
         import httpx
 
         body, seconds = bytearray(), TIMEOUT_S + time_to_carry(len(content)) / SECOND
@@ -297,14 +304,14 @@ class ProvenClient(RpcClient):
                 async for part in response.aiter_raw():
                     report_progress(len(part))
                     body += part
-                    if len(body) > RECEIPT_BYTES_MAX:
+                    if len(body) > RECEIPT_BYTES_MAX:  # a receipt's limit serves for all answers
                         raise DecodeError("too-large", f"more than {RECEIPT_BYTES_MAX:,} bytes")
         except TimeoutError:
             lag = f"it fell {TIMEOUT_S:g} s behind {SLOWEST_BYTES_PER_SECOND:,} bytes a second, at {len(body):,} bytes"
             raise Unreachable(
                 f"no whole answer from {self.url}: {lag}; try again, or use another node (--rpc)"
             ) from None
-        check_density(data := bytes(body))
+        check_density(data := bytes(body))  # refuses JSON that would take too much memory to parse
         return httpx.Response(response.status_code, content=data)
 
 
@@ -337,13 +344,13 @@ async def fetch_receipt(
                 "the receipt lacks the genesis file; to check it elsewhere: `raclette wallet pin --genesis FILE`"
             )
 
-    def expect(shown: bytes) -> Pin:
-        if shown != pin.fingerprint:
-            raise OtherChain(f"the receipt is of another chain, 0x{shown.hex()}")
+    def pin_for(fingerprint: bytes) -> Pin:
+        if fingerprint != pin.fingerprint:
+            raise OtherChain(f"the receipt is of another chain, 0x{fingerprint.hex()}")
         return pin
 
     try:
-        proven = check_receipt(document, expect)
+        proven = check_receipt(document, pin_for)
     except (FalseReceipt, OtherChain) as error:
         raise FalseAnswer(method, str(error)) from None
     if keccak256(proven.raw) != read_hex(wanted):

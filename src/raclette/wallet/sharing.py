@@ -49,7 +49,7 @@ _NODE_SOURCE_NAME = "node"
 
 
 class SignedRecord(NamedTuple):
-    """A record on the chain, and its author. `is_verified`: the client has checked the signature."""
+    """A record on the chain, and its author. `is_verified`: `RpcClient` has checked the signature."""
 
     author: bytes
     chain_id: int
@@ -87,6 +87,7 @@ async def publish(
     """Put a record on the chain in a transaction from `key`'s account to itself. Returns {"hash", "nonce"}.
 
     The ledger `data` accepts an author's identical record only once; then the earlier hash is returned.
+    `keep` stores the signed transaction, so that a repeated command does not send a second one.
     """
     data, chain_id = record.encode(), await operations.chain_id(client)
     if has_own_entries(await require_ledger(client)):
@@ -124,7 +125,7 @@ async def find(client: RpcClient, entry: str) -> SignedRecord:
     if transaction is None:
         where = "here" + pruning_note(first) if (first := await first_block(client)) else "on this chain"
         raise Refused("no-entry", f"there is no transaction 0x{digits[1]} {where}")
-    if is_impersonated(transaction):
+    if is_impersonated(transaction):  # a development chain accepts unsigned transactions from any sender
         raise Refused("unsigned", f"0x{digits[1]} is of an impersonated sender; expected a signed transaction")
     if "input" not in transaction:  # only Ethereum transactions have this field
         author, data = decode_entry(bytes.fromhex(transaction["raw"][2:]), chain_id)
@@ -178,7 +179,7 @@ def hash_of(file: Path) -> tuple[str, int]:
 
 
 class Source(NamedTuple):
-    """A possible location of a file. `is_trusted`: it comes from the user, not from the chain."""
+    """A possible location of a file. If `is_trusted`, it comes from the user, so its server may have any address."""
 
     name: str
     place: str | Path

@@ -2,6 +2,9 @@
 
 This port is public, so no answer may identify the node or its peers. `server` serves the table of `page_methods`: some
 of the node's ordinary methods, a few of them with other handlers, and the `page_*` methods that exist only here.
+
+Handlers read the chain through `context.view`. The *host* is the process that runs the node, and a *term* is the period
+of one validator set. `Reads` and `Finds` say whether a method reads one thing or searches the history.
 """
 
 import time
@@ -55,9 +58,9 @@ ALLOWED = (
     "raclette_proveTransaction",
     "raclette_query",
 )
-# Commands that are given the link of an election or invitation use this port as their node, and also need these.
+# A CLI command that is given an election's or invitation's link uses this port as its node, and also needs these.
 FOR_LINKS = ("eth_chainId", "eth_getRawTransactionByHash")
-# Needed by pages of earlier releases that are still open, and by `wallet history` at this port.
+# Needed by browser tabs that still run an earlier release's page, and by `wallet history` at this port.
 FOR_OLDER_PAGES = ("raclette_history",)
 _PROOF_FIELDS = ("genesis", "genesisHeader", "head", "recentHeader", "recentCertificate")
 _ADDRESSES = Kind("addresses", f"At most {PAGE} addresses.", read_list(ADDRESS.read, PAGE), [ADDRESS.example])
@@ -96,13 +99,14 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
             "faucetAddress": faucet and faucet["address"],
             "restrictsSending": permissions is not None and SEND in permissions.names,
             "permissions": list(permissions.names if permissions else ()),
+            # A community's own currency.
             "treasury": query_head(context, "treasury") if has_treasury(context) else None,
             "ready": ready,
-            "horizon": context.horizon().to_json(),
-            "condition": condition_of(context),
+            "horizon": context.horizon().to_json(),  # which blocks the node's answers cover, and whether it lags
+            "condition": condition_of(context),  # the node's health
             "halted": context.is_halted(),
             "time": int(time.time()),
-            "first": view.first,
+            "first": view.first,  # the blocks below it are pruned
             "head": hex_data(view.head.hash),
             "finalized": {"number": view.finalized.number, "hash": hex_data(view.finalized.hash)},
             "safe": view.safe.number,
@@ -122,8 +126,11 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
 
     table, node_methods = MethodTable(), method_table().methods
     table.methods = {name: node_methods[name] for name in (*ALLOWED, *FOR_LINKS, *FOR_OLDER_PAGES)}
-    address, known_block = Parameter("address", ADDRESS), (Parameter("number", COUNT, 0), Parameter("hash", HASH, None))
+    address = Parameter("address", ADDRESS)
+    # A block that the page has seen earlier. The third argument of `Parameter` is the default.
+    known_block = Parameter("number", COUNT, 0), Parameter("hash", HASH, None)
     changes, cursor = PageChanges(genesis_hash), Parameter("cursor", CURSOR, None)
+    # `add` returns a decorator that registers the handler.
     table.add("raclette_terms", Reads.NODE, returns="object")(_proof_of_terms)
     table.add("page_chain", Reads.NODE, *known_block, returns="object")(chain)
     table.add("page_backup", Reads.NODE, returns="object")(_backup)
@@ -136,6 +143,7 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     election, start = Parameter("election", TEXT), Parameter("start", COUNT, 0)
     table.add("page_electionTransactions", Finds.OWN, election, start, returns="array")(election_transactions)
     table.add("page_electorate", Finds.OWN, election, Parameter("block", BLOCK), returns="object")(electorate)
+    # Two ordinary methods get other handlers: submissions are batched, and queries about elections are cached.
     table.methods["eth_sendRawTransaction"] = replace(
         node_methods["eth_sendRawTransaction"], handler=BatchedSender().send
     )

@@ -3,6 +3,9 @@
 An *entry* is a row of the RPC method `raclette_history`; lists of entries are newest first. An entry of the kind "note"
 carries a remark instead of a payment. On a chain with a community's own currency, a *recovery* moves the account of a
 lost key to a new key, and *retires* the old address.
+
+An entry's "direction" is "in", "out" or "self", or None if the account is neither sender nor receiver. Its "amount" is
+decimal text, in wei or in the smallest unit of the contract "token". "transaction" is a hash.
 """
 
 import time
@@ -68,32 +71,34 @@ def history(
     except ConfigError:
         if any(option is not None for option in (year, since, until, zone)):
             raise
-        period = Period(None, None, UTC)  # the machine's zone is unknown, but a whole history needs none
+        period = Period(first=None, last=None, zone=UTC)  # the machine's zone is unknown, but no date needs it
 
-    async def work(client: RpcClient) -> list[dict[str, Any]]:
+    async def fetch_history(client: RpcClient) -> list[dict[str, Any]]:
         address = (await names_at(client, Wallet(wallet)).resolve(name)).address
         entries = await read_entries(client, address)
-        if await currency_of(client) is not None:  # only such chains have recoveries
+        if await currency_of(client) is not None:  # only chains with their own currency have recoveries
             await _warn_if_retired(client, address)
             entries = await _across_recoveries(client, entries)
         await _add_depths(client, entries)
+        # Notes about the account's transactions that a fork has removed.
         removed = [_removal_entry(one) for one in reversed(await notices_of(client, Wallet(wallet), address))]
-        if not (period.first or period.last):
+        if not (period.first or period.last):  # no first or last day was given
             return entries + removed
         print_notes([str(period)])
-        seconds = period.seconds
+        seconds = period.seconds  # a range of Unix times
         entries = [entry for entry in entries if seconds.start <= entry["time"] < seconds.stop or "note" in entry]
         return entries + [entry for entry in removed if seconds.start <= entry["time"] < seconds.stop]
 
-    entries = at_node(rpc, work, Wallet(wallet).folder)
+    # With the wallet's folder, `at_node` warns if the wallet expects another chain.
+    entries = at_node(rpc, fetch_history, Wallet(wallet).folder)
     currency = at_node(rpc, currency_of)
     notes = [entry["note"] for entry in entries if entry.get("note")]
     # If the node may be behind the chain, the warning becomes the newest entry, so that exports contain it.
     if (horizon := command_horizon().warned) is not None:
         entries.insert(0, note_entry(horizon.note, horizon.head, int(time.time())) | {"depth": None})
-    content = history_csv(entries, currency, period.zone, ";" if decimal_comma else ",")
+    csv_content = history_csv(entries, currency, period.zone, ";" if decimal_comma else ",")
     if csv is not None:
-        write_file(csv, content)
+        write_file(csv, csv_content)
     print_notes(notes)
     if json:
         print_json(entries[::-1])
@@ -107,17 +112,18 @@ def history(
         shown = [entry for entry in entries if entry["kind"] != "fee" or int(entry["amount"])] or entries
         newest_first = sorted(shown, key=lambda entry: -entry["block"])
         rows = [_row(entry, currency, units, period.zone) for entry in reversed(newest_first)]
-        columns = ("block", f"time ({period.zone})", "kind", "", "account", "amount", "depth")
+        columns = ("block", f"time ({period.zone})", "kind", "", "account", "amount", "depth")  # "" heads the direction
         print_rows(columns, rows, numbers=("block", "amount", "depth"))
 
 
 async def _units_in(client: RpcClient, entries: list[dict[str, Any]]) -> dict[str, TokenUnit | None]:
+    """Fetch the symbol and decimals of the entries' tokens, by contract. Tokens with an id (NFTs) need none."""
     tokens = dict.fromkeys(entry["token"] for entry in entries if entry["token"] and entry["tokenId"] is None)
     return {token: await unit_of(client, token) for token in list(tokens)[:UNITS_MAX]}
 
 
 async def _add_depths(client: RpcClient, entries: list[dict[str, Any]]) -> None:
-    """Give each entry the number of blocks on top of its own, or None if that is final."""
+    """Give each entry the number of blocks on top of its own, or None if its block is final."""
     head = 0 if all(entry["final"] for entry in entries) else await height_of(client)
     for entry in entries:
         entry["depth"] = None if entry["final"] else max(0, head - entry["block"])
@@ -145,7 +151,7 @@ async def _across_recoveries(client: RpcClient, entries: list[dict[str, Any]]) -
     """
     from raclette.wallet.treasury import RECOVERIES_MAX, predecessor_in
 
-    earlier = entries
+    earlier = entries  # the history of the oldest key found so far
     for _ in range(RECOVERIES_MAX):
         if (old := await predecessor_in(client, earlier)) is None:
             break
@@ -156,11 +162,13 @@ async def _across_recoveries(client: RpcClient, entries: list[dict[str, Any]]) -
             for entry in entries
         ]
         others = (entry for entry in earlier if not _is_recovery(entry, old))
+        # An entry without a direction moves none of the old key's money, so skip it if its transaction is listed.
         entries += [entry for entry in others if entry["direction"] or entry["transaction"] not in known_hashes]
     return sorted(entries, key=lambda entry: -entry["block"])
 
 
 def _is_recovery(entry: dict[str, Any], old: bytes) -> bool:
+    """Return whether the entry is the transfer by which a recovery empties the address `old`."""
     return bool(entry["kind"] == "internal" and entry["from"] == checksum_address(old))
 
 
@@ -180,6 +188,7 @@ async def read_entries(
             progress.update(bar, completed=len(entries))
             if page["next"] is None or is_enough(entries):
                 return entries
+            # Every page but the last must be full, and the cursor must fall, since pages go back in time.
             if len(page["entries"]) < _PAGE or (cursor is not None and page["next"] >= cursor):
                 raise FalseAnswer(_METHOD, "its pages do not advance")
             if len(entries) > ROWS_MAX:

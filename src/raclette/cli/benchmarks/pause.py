@@ -79,7 +79,7 @@ async def measure_pause(network: "LocalNetwork", victim: int, *, idle: bool) -> 
     from raclette.ledgers.bank.samples import sample_transfers
 
     clients = [node.client for index, node in enumerate(network.nodes) if index != victim]
-    signed_transfers = sample_transfers(TRANSFERS, 1, network.genesis.chain_id, accounts=TRANSFERS)
+    signed_transfers = sample_transfers(TRANSFERS, seed=1, chain_id=network.genesis.chain_id, accounts=TRANSFERS)
 
     async def pay(number: int, delay: float = 0.0) -> tuple[float, float]:
         await asyncio.sleep(delay)
@@ -91,7 +91,7 @@ async def measure_pause(network: "LocalNetwork", victim: int, *, idle: bool) -> 
         await asyncio.sleep(delay)
         await network.nodes[victim].kill()
 
-    await pay(0)
+    await pay(0)  # not measured; shows that the network commits
     if idle:
         await kill(IDLE_S)
         return longest_pause([await pay(1 + number, INTERVAL_S) for number in range(IDLE_TRANSFERS)])
@@ -107,8 +107,9 @@ def longest_pause(transfers: Iterable[tuple[float, float]]) -> float:
     when the oldest transfer still pending was sent, whichever is later.
     """
     times = list(transfers)
+    first_sent, _ = min(times)
     commit_times = sorted(end for _, end in times)
     return max(
         end - max(previous, min(sent for sent, committed in times if committed >= end))
-        for previous, end in zip([min(times)[0], *commit_times], commit_times, strict=False)
+        for previous, end in zip([first_sent, *commit_times], commit_times, strict=False)
     )

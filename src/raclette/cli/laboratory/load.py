@@ -235,10 +235,11 @@ async def measure_live(
     Raises LoadFailed.
     """
     with tempfile.TemporaryDirectory(prefix="raclette-bench-") as folder:
+        # A `late` node starts only on request. It is the last of `network.members`, and not in `network.nodes`.
         plan = NetworkPlan(Path(folder), nodes=nodes, late=join, ledger=ledger, accounts=ACCOUNTS)
-        plan = replace(plan, ledger_parameters=sample_parameters(ledger, ACCOUNTS, 0))
+        plan = replace(plan, ledger_parameters=sample_parameters(ledger, ACCOUNTS, count=0))
         async with LocalNetwork(plan) as network:
-            await network.linked()
+            await network.linked()  # waits until all nodes are connected
             single = await measure_singles(network)
             figures = await measure_load(network, seconds, outstanding, readers, signed_per_s, ledger=ledger, join=join)
             return figures | single
@@ -262,7 +263,7 @@ async def measure_load(
     if traits_of(ledger).contracts:
         senders = ACCOUNTS - 1 - PLAIN_SENDERS
         plain_raws = sample_transfers(per_window, seed=1, chain_id=chain_id, accounts=PLAIN_SENDERS)
-        raws = sample_token_transfers(count, 1, chain_id, accounts=senders, first_account=PLAIN_SENDERS)
+        raws = sample_token_transfers(count, seed=1, chain_id=chain_id, accounts=senders, first_account=PLAIN_SENDERS)
     else:
         senders, plain_raws = ACCOUNTS - 1, None
         raws = sample_transfers(count, seed=1, chain_id=chain_id, accounts=senders)
@@ -336,7 +337,7 @@ async def _join(newcomer: LocalNode, other: RpcClient) -> float:
     began, height = time.perf_counter(), int(await other.call("eth_blockNumber"), 16)
     await newcomer.start()
     while int(await newcomer.client.call("eth_blockNumber"), 16) < height:
-        newcomer.check()
+        newcomer.check()  # raises if its process has ended
         await asyncio.sleep(LOOK_INTERVAL_S)
     return time.perf_counter() - began
 

@@ -6,6 +6,8 @@ options make a `SimConfig` for `_run_config`.
 
 `put` holds the KEY=VALUE texts of --set. A *film* is the recording that the playback page shows. A report's `agreed`
 means that no property was violated, and *liars* are Byzantine nodes.
+
+A scenario's *fidelity* says how much is simulated: "full" runs whole nodes, "engine" only their consensus engines.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -176,11 +178,12 @@ def sim(
 
     FILE gives the scenario; without it, the options do. Exit code 0 only if the nodes agreed and no checker failed.
     """
+    # `given` returns the parameters that the user has typed. `refuse` raises if its set of them is not empty.
     given_options = given(context)
     if diagram is None:
         refuse(given_options & {"start", "stop", "messages"}, "has no effect without --diagram")
     if watch:
-        need("textual")
+        need("textual")  # raises unless this optional package is installed
         refuse(given_options & {"out", "explore", "page"}, "has no effect with --watch; use only one of the two")
     window = (
         (int(start * SECOND), None if stop is None else int(stop * SECOND))
@@ -188,7 +191,7 @@ def sim(
         else None
     )
     kinds = [kind.strip() for kind in messages.split(",")] if messages else []
-    log, diagram = file_for(log, "--log"), file_for(diagram, "--diagram")
+    log, diagram = file_for(log, "--log"), file_for(diagram, "--diagram")  # raises unless they are writable
     if trace is not None and trace.resolve() in [
         Path(other).resolve() for other in (file, log, diagram, page) if other
     ]:
@@ -197,6 +200,7 @@ def sim(
     context.call_on_close(trace_file.close)
     if file is not None:
         refuse(given_options & _WITHOUT_FILE, "cannot be used with a scenario file; use --set")
+        # --kernel, --chain and --fan-out are shorthands for --set.
         if kernel is not None:
             put = [*(put or []), f"kernel={kernel!r}"]
         if chain is not None:
@@ -228,7 +232,7 @@ def sim(
     _run_config(
         config,
         RunOutputs(log, diagram, window, playback, trace_file, kinds),
-        command=typed(context),
+        command=typed(context),  # the command line, for the playback page
         json=json,
         watch=watch,
     )
@@ -297,19 +301,20 @@ def _run_scenario_once(
         raise ConfigError(
             f'fidelity: "{scenario.fidelity}" does not support --log, --diagram or --watch; they need fidelity "full"'
         )
-    outputs.trace.check(scenario)
+    outputs.trace.check(scenario)  # raises if the scenario cannot be traced
     seed, title = scenario.seeds[0], f"{request.file.name}, seed {scenario.seeds[0]}"
-    config = to_config(resolve(scenario, seed), request.file.folder)
+    config = to_config(resolve(scenario, seed), request.file.folder)  # `resolve` draws the scenario's random parts
     if watch:
         _run_config(config, outputs, title, json=json, watch=True)
         return
     folder = check_report_folder(request, out)
     entries: list[Entry] = []
-    ended: list[Simulation] = []
+    finished: list[Simulation] = []  # receives the simulation after a run at full fidelity
     with (
         filming(entries.append if outputs.needs_entries else None, blocks=scenario.stop.blocks) as recorder,
-        run_progress(title) as follow,
+        run_progress(title) as with_progress,
     ):
+        # The recorder passes the log on to `entries`, if they are needed.
         sink = recorder if outputs.screen else entries.append if outputs.needs_entries else None
         outcome = run_seed(
             scenario,
@@ -317,8 +322,8 @@ def _run_scenario_once(
             request.file.folder,
             record=True,
             log=sink,
-            before=lambda simulation: follow(outputs.trace.follow(simulation)),
-            after=ended.append,
+            before=lambda simulation: with_progress(outputs.trace.follow(simulation)),
+            after=finished.append,
         )
     outputs.trace.finish(outcome.report, outcome.record)
     write_error = _write_entries(entries, config, title, outcome.violations, outputs)
@@ -332,7 +337,7 @@ def _run_scenario_once(
             outcome.report,
             outcome.record,
             recorder,
-            ended[0] if ended else None,
+            finished[0] if finished else None,
             title=request.heading,
             intro=scenario.about or request.file.introduction,
             command=request.replay_command(seed, options=["--explore"]),
@@ -358,6 +363,7 @@ def _show_film(playback: PlaybackFile | None, make: "Callable[[], Film]") -> str
 def _report(
     report: "SimReport", config: "SimConfig", playback: PlaybackFile | None, json: bool, write_error: str
 ) -> None:
+    """Print a run's report. Exit with an error if an output was not written or a property was violated."""
     from raclette.sim.config import cautions
 
     if json:
@@ -410,7 +416,8 @@ def _draw_diagram(
     broken = (
         Broken(located[0]["checker"], _violation_time(entries, located[0]), located[0]["node"]) if located else None
     )
-    entries, window = select(entries, outputs.kinds), outputs.window
+    entries = select(entries, outputs.kinds)  # filters the messages by kind
+    window = outputs.window
     if window is None and broken is not None:
         window = around(entries, broken.time)
     elif window is None:
@@ -444,10 +451,11 @@ def _run_config(
     from raclette.sim.measured_code import measured_code
     from raclette.sim.simulate import Simulation
 
-    measured_code([config.protocol], [config.ledger])
+    measured_code([config.protocol], [config.ledger])  # raises if loaded custom code differs from its files
     title = title or f"{config.protocol}, seed {config.seed}"
     entries: list[Entry] = []
     log_sink = entries.append if outputs.needs_entries else None
+    # `trace.follow` and `with_progress` each attach an observer to the simulation, and return it.
     if watch:
         from raclette.cli.laboratory.watch import watch as show
 
@@ -456,12 +464,12 @@ def _run_config(
         if report is None:  # the user quit before the end
             return
     elif outputs.screen is not None:
-        with filming(log_sink) as recorder, run_progress(title) as follow:
+        with filming(log_sink) as recorder, run_progress(title) as with_progress:
             simulation = outputs.trace.follow(Simulation(config, recorder, record=True))
-            report = follow(simulation).run()
+            report = with_progress(simulation).run()
     else:
-        with run_progress(title) as follow:
-            report = follow(outputs.trace.follow(Simulation(config, log_sink))).run()
+        with run_progress(title) as with_progress:
+            report = with_progress(outputs.trace.follow(Simulation(config, log_sink))).run()
     outputs.trace.finish(report.to_json())
     write_error = _write_entries(entries, config, title, report.violations, outputs)
 
@@ -499,12 +507,12 @@ def _show(result: dict[str, Any]) -> None:
     print_table(
         "messages",
         ("kind", "count", "bytes"),
-        ((k, f"{n:,}", f"{result['bytes'].get(k, 0):,}") for k, n in kinds),
+        ((kind, f"{count:,}", f"{result['bytes'].get(kind, 0):,}") for kind, count in kinds),
         numbers=("count", "bytes"),
     )
     show_violations(result["violations"])
-    show_blame(result["verdict"])
+    show_blame(result["verdict"])  # the nodes that are responsible for a fork
     verdict, colour = ("everything held", "green") if result["agreed"] else ("a property was broken", "red")
-    if result["agreed"] and (achieved := attack_result([result])):
+    if result["agreed"] and (achieved := attack_result([result])):  # an attack can succeed without a violation
         verdict, colour = achieved, "yellow"
     console.print(verdict, style=colour, markup=False)

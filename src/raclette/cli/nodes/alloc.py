@@ -70,7 +70,7 @@ def read_alloc(
     Balances above `cap`, in wei, are lowered to it. `parameters` are those of the ledger.
     """
     if path.is_dir():
-        state, notes = _export_accounts(path, None, None)
+        state, notes = _export_accounts(path, genesis=None, full=None)
         parsed = accounts_of(state, cap)
         print_notes([f"{path}: {parsed.summary[0]}", *(f"  {line}" for line in (*parsed.summary[1:], *notes))])
     else:
@@ -118,9 +118,9 @@ def _export_accounts(path: Path, genesis: Path | None, full: bool | None) -> tup
     if has_ethereum_accounts and full is not False:
         return dump_of(state), notes
     accounts, omitted_count = accounts_in(state.items(), chain_genesis.ledger)
-    return accounts, notes + [f"{omitted_count} contracts and scripts are left out, with what they hold"] * bool(
-        omitted_count
-    )
+    if omitted_count:
+        notes.append(f"{omitted_count} contracts and scripts are left out, with what they hold")
+    return accounts, notes
 
 
 def accounts_in(entries: Iterable[tuple[bytes, bytes]], ledger: str) -> tuple[dict[str, Any], int]:
@@ -132,7 +132,7 @@ def accounts_in(entries: Iterable[tuple[bytes, bytes]], ledger: str) -> tuple[di
         if directory.is_account_key(key):
             if has_own_entries(capabilities):  # no nonces: an account record is just the balance
                 balances[key] = int.from_bytes(value)
-            elif value.endswith(EMPTY_CODE_HASH):
+            elif value.endswith(EMPTY_CODE_HASH):  # an account's last field is its code hash
                 balances[key] += decode_account(value)[1]  # the balance of an account without code
             else:
                 omitted_count += 1

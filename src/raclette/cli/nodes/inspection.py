@@ -3,6 +3,9 @@
 Each command formats the answers of RPC methods (see docs/reference/rpc.md). The node may run an older release, so some
 methods and keys can be missing. A *term* is the period of one validator set, and a *condition* is a health problem. The
 *tracker* is the server at which nodes find peers; the *repository* is where a server uploads its backups.
+
+A status's "host" describes the node's process, and its "links" are the connections to peers. An *election* here is a
+vote of nodes on the block at one height. `at_node(rpc, work)` runs the coroutine function `work` with a client.
 """
 
 from collections.abc import Mapping, Sequence
@@ -72,7 +75,7 @@ _HEX_NUMBER_FIELDS = (
     "totalDifficulty",
     "size",
 )
-# The nonce that marks a term's last block. It repeats `protocols.terms.record.BORDER`, which help must not import.
+# The nonce that marks a term's last block. Copies `protocols.terms.record.BORDER`, so that --help avoids that import.
 _BORDER_NONCE = "0x" + b"\0\0border".hex()
 _HIDDEN_FIELDS = ("logsBloom", "uncles", "sha3Uncles")
 
@@ -147,7 +150,7 @@ def _at_a_glance(node_status: dict[str, Any], rate: float) -> dict[str, Any]:
         "backup": _backup_age(host["backup"]) if host.get("backup") else "",
         "rate": f"{rate:,.1f} transactions a second",
     }
-    turn = whose_turn(node_status["consensus"], names)
+    turn = whose_turn(node_status["consensus"], names)  # the next proposer, or "difficulty N" on a mined chain
     label = "difficulty" if turn.startswith("difficulty ") else "proposer"
     shown[label] = turn.removeprefix("difficulty ")
     if node_status["syncing"]:
@@ -163,7 +166,7 @@ def _role(term: dict[str, Any]) -> str:
 
 
 def _age(timestamp: int) -> str:
-    """Describe a block's age, or its date if that is well ahead."""
+    """Describe a block's age, or its date if it is more than a minute in the future."""
     return f"dated {format_utc(timestamp)}" if timestamp > time() + 60 else f"{format_duration(time() - timestamp)} old"
 
 
@@ -211,15 +214,17 @@ async def _fetch_rate(client: RpcClient, height: int) -> float:
     return transaction_rate(counts, time())
 
 
-def _print_condition(report: dict[str, Any], health_state: str | None, conditions: list[dict[str, Any]]) -> None:
+def _print_condition(node_status: dict[str, Any], health_state: str | None, conditions: list[dict[str, Any]]) -> None:
     """Print each problem with its remedy, or the health state, which older nodes do not report."""
     for condition in conditions:
         console.print(Text(condition["name"], style="bold red"), Text(readable(condition["detail"])), sep="  ")
         console.print(Text(f"  {readable(condition['helps'])}"))
-    if stall := stall_in(report | {"conditions": conditions}):
+    if stall := stall_in(node_status | {"conditions": conditions}):  # the chain makes no progress at this node
         console.print(explain_stall(is_halted=stall.is_halted), markup=False, soft_wrap=True)
     if health_state is not None and not conditions:
-        heights = f"block {report['height']:,}, final {report['finalized']['number']:,}, peers {report['peers']:,}"
+        height, final, peer_count = node_status["height"], node_status["finalized"]["number"], node_status["peers"]
+        heights = f"block {height:,}, final {final:,}, peers {peer_count:,}"
+        # LEVEL is the RPC's name for the healthy state.
         console.print(
             Text(HEALTHY if health_state == LEVEL else health_state, style="bold green"), Text(heights), sep="  "
         )
@@ -265,10 +270,13 @@ def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json, wallet: Folder = None) -> N
         for peer in sorted(peer_list, key=lambda peer: (peer["name"] or "", peer["nodeId"]))
     ]
     headings = ("name", "node id", "address", "round trip", "height", "pruned below", "score", "validator", "account")
-    filled = [column for column in range(len(headings)) if any(row[column] != "" for row in rows)]
-    shown = [tuple(row[column] for column in filled) for row in rows]
+    used_columns = [column for column in range(len(headings)) if any(row[column] != "" for row in rows)]
+    shown = [tuple(row[column] for column in used_columns) for row in rows]
     print_table(
-        "", [headings[column] for column in filled], shown, numbers=("round trip", "height", "pruned below", "score")
+        "",
+        [headings[column] for column in used_columns],
+        shown,
+        numbers=("round trip", "height", "pruned below", "score"),
     )
     for version in sorted({peer["version"] for peer in peer_list} - {None}):
         names = [peer["name"] or short(peer["nodeId"]) for peer in peer_list if peer["version"] == version]
@@ -297,12 +305,13 @@ def _peer_address(record: Mapping[str, Any], link_address: str | None) -> str | 
         return link_address
     host = record["host"]
     with suppress(ConfigError):  # the link has no address
-        host = hosts_to_dial(host, "", parse_host_port(link_address or "")[0])[0]
+        link_host, _ = parse_host_port(link_address or "")
+        host = hosts_to_dial(host, seen="", source_host=link_host)[0]  # the likeliest one
     return host_and_port(host, record["port"])
 
 
 async def _fetch_peers(client: RpcClient) -> list[dict[str, Any]]:
-    """Return `raclette_peers` plus `version`, `address` (listening, else source), `roundTripUs` and `account`.
+    """Return `raclette_peers` plus `version`, `address` (see `_peer_address`), `roundTripUs` and `account`.
 
     Unknown values are None. A node of the first release does not know its peers' versions, and up to 0.20
     `raclette_peers` has the name that a peer wanted, even if the tracker lists it under another.
@@ -347,6 +356,7 @@ def block(
         is_transaction = method == "eth_getBlockByHash" and call_node(rpc, "eth_getTransactionByHash", reference)
         advice = f"; that is a transaction: `raclette chain tx {reference}`" if is_transaction else ""
         if method == "eth_getBlockByHash" and not advice:
+            # Empty unless the node has pruned blocks.
             advice = pruning_note(first_in(call_node(rpc, "raclette_status")))
         fail(f"there is no block {which}{advice}", REFUSED)
 
@@ -355,13 +365,14 @@ def _block_request(which: str) -> tuple[str, str]:
     """Return the RPC method and parameter that fetch this block. Raises ConfigError."""
     typed = bare(which).lower()
     digits = typed.removeprefix("0x")
-    if len(digits) == HASH_DIGITS and not digits.strip(hexdigits):
+    if len(digits) == HASH_DIGITS and not digits.strip(hexdigits):  # only hex digits
         return "eth_getBlockByHash", f"0x{digits}"
     number = parse_number(typed)
     if typed in _TAGS:
         return "eth_getBlockByNumber", typed
     if isinstance(number, int) and 0 <= number <= UINT64_MAX:
         return "eth_getBlockByNumber", hex(number)
+    # A 0x-value that is too long for a 64-bit number was probably meant as a hash.
     hint = f"; this has {len(digits)} digits, a hash {HASH_DIGITS}" if typed != digits and len(digits) > 16 else ""
     raise ConfigError(f"{which!r} is not a block; accepted: a number, a 0x-hash, {', '.join(_TAGS)}{hint}")
 
@@ -378,7 +389,7 @@ def block_for_people(block: dict[str, Any]) -> dict[str, Any]:
 
 
 def _stop_reason(rpc: str) -> str:
-    """Return why the node runs no engine in its term; empty if it does."""
+    """Return why the node has stopped its consensus engine; empty if the engine runs."""
     why = call_node(rpc, "raclette_consensusState").get("stopped")
     return f"the node has stopped: {why}" if why else ""
 
@@ -419,7 +430,7 @@ def votes(
     open_votes = call_node(rpc, "raclette_votes")
     if json:
         print_json(open_votes)
-    elif at_node(rpc, fetch_committees):
+    elif at_node(rpc, fetch_committees):  # only if stake or mining chooses a committee
         if elections := at_node(rpc, lambda client: fetch_elections(client, None, ELECTIONS_SHOWN)):
             show(elections)
         else:

@@ -4,9 +4,11 @@ The source is a copy of the server's folder `backup`, or a *snapshot* in a repos
 command builds and verifies the node in a staging folder, asks the operator, moves the folder into place, and starts the
 node with its public pages.
 
-*Later* snapshots may have blocks that the restored one lacks. The operator *gives them up*, so that no restore chooses
-them by default. A *recovery* is a pending move of a member's account to a new key. The member may have refused it after
-the backup was made, so the command offers to cancel it.
+The repository may have *later* snapshots, with blocks that the restored one lacks. Continuing *gives them up*: they are
+marked, so that no future restore chooses them by default.
+
+A *recovery* is a pending move of a member's account to a new key. The member may have refused it after the backup was
+made, so the command offers to cancel it.
 """
 
 import asyncio
@@ -131,7 +133,7 @@ def restore(
         advice = "To restore again, stop its node and move it away."
         say(f"{folder} is restored already, and keeps its chain. {advice}", to=errors)
     else:
-        with staged(folder) as staging:
+        with staged(folder) as staging:  # `staging` becomes `folder` if this block succeeds
             if isinstance(source, Path):
                 result, later_snapshots = _restore_copy(source, staging)
             else:
@@ -140,28 +142,29 @@ def restore(
             say(
                 f"Verified {result['head']:,} blocks of chain {result['chain_id']}.", *restored_lines(result), to=errors
             )
-            renew_scripts(staging, folder)
+            renew_scripts(staging, folder)  # adapts the service and scripts to this release and the final path
             if later_snapshots:
                 say(f"Later backups that you give up, listed above: {len(later_snapshots):,}.", to=errors)
-            result["signs"] = _sign_again_if_alone(staging, yes=yes)
-            # Check this after the confirmation, so that the operator can rehearse up to there while the old node runs.
+            result["signs"] = _confirm_and_allow_signing(staging, yes=yes)
+            # Raise if the old node still runs. This follows the prompt, so that a restore can be rehearsed up to there.
             refuse_former_node(staging)
+            # Recoveries are cancelled only if this node is the sole validator.
             result["cancelled"] = result["signs"] and _decide_recoveries(
                 staging, result, cancel, administrator, yes=yes
             )
-            if Repository.of(staging):
+            if Repository.of(staging):  # the restored folder is configured to upload backups
                 give_up(staging / DATA, later_snapshots)
             result["given_up"] = [one.id for one in later_snapshots]
             write_file(staging / DATA / SOURCE_FILE, source_label)
         if isinstance(source, Repository):
             say(REVOKE, to=errors)
-    publish(folder)
+    publish(folder)  # starts the node and its public pages
     if json:
         print_json({"status": "restored", "folder": str(folder)} | result)
 
 
-def _repository_from_options(address: str, names: list[str] | None) -> Repository:
-    address, variables = address_of(address), variables_of(names)
+def _repository_from_options(address: str, variable_names: list[str] | None) -> Repository:
+    address, variables = address_of(address), variables_of(variable_names)
     password = os.environ.get(PASSWORD_VARIABLE) or prompts.ask("Password of the repository", is_hidden=True)
     return Repository(address, password, variables)
 
@@ -183,7 +186,7 @@ def _snapshot_json(snapshot: Snapshot) -> dict[str, Any]:
 
 def _is_restored(folder: Path, source_label: str) -> bool:
     """Return whether the same command has made the folder. Raises StoreRefused if it has other files."""
-    if not folder.is_file() and not visible(folder):
+    if not folder.is_file() and not visible(folder):  # missing, or empty except for hidden files
         return False
     source_file = folder / DATA / SOURCE_FILE
     if source_file.is_file() and read_text(source_file) == source_label:
@@ -193,15 +196,16 @@ def _is_restored(folder: Path, source_label: str) -> bool:
 
 def _restore_copy(copy: Path, staging: Path) -> tuple[dict[str, Any], list[Snapshot]]:
     """Restore the folder `copy` into `staging`. Return the JSON result, and its repository's later snapshots."""
-    check_complete(copy)
+    check_complete(copy)  # raises if a file of the backup is missing
     shutil.copytree(copy, staging, ignore=_broken_links, dirs_exist_ok=True)
     result = _restore_and_verify(staging)
-    with closing(open_existing(staging / DATA / "db")[0]) as store:
+    store, _ = open_existing(staging / DATA / "db")
+    with closing(store):
         return result, fetch_later_backups(staging, store, time.time()) or []
 
 
 def _broken_links(folder: str, names: list[str]) -> list[str]:
-    """Warn of the links among these names whose targets this machine lacks, and return them."""
+    """Warn of dangling symbolic links among `names`, and return them for `copytree` to skip."""
     broken = [name for name in names if not Path(folder, name).exists()]
     for name in broken:
         say(f"warning: the link {Path(folder, name)} has no target, and is not restored", to=errors)
@@ -223,35 +227,35 @@ def _restore_snapshot(
         warn_of_unreadable(damaged)
         chosen = choose_snapshot(snapshots, snapshot_id)
         try:
-            source.download(
-                chosen._replace(id=snapshot_id or chosen.id), staging
-            )  # restic checks the rest of a long id
+            # Only the short id has been matched. Pass the id as typed, so that restic checks all its digits.
+            source.download(chosen._replace(id=snapshot_id or chosen.id), staging)
         except StoreRefused as error:
             raise StoreRefused(
                 f"backup {snapshot_id or chosen.id} cannot be fetched: {error}. If it is damaged, show the backups "
                 "with --list, and choose an earlier one with --snapshot"
             ) from error
     check_complete(staging)
-    source.save(staging)
+    source.save(staging)  # the restored node will back up to the same repository
     result = _restore_and_verify(staging)
-    with closing(open_existing(staging / DATA / "db")[0]) as store:
-        decision = decide_restore(
-            chosen, snapshots, store, key_in(staging / DATA / KEY), is_named=snapshot_id is not None
-        )
+    store, _ = open_existing(staging / DATA / "db")
+    with closing(store):
+        node_id = key_in(staging / DATA / KEY)
+        decision = decide_restore(chosen, snapshots, store, node_id, is_named=snapshot_id is not None)
     if decision.lacks_only_empty_blocks:
         raise ConfigError(
             f"the repository has {decision.doubt}. Backup {chosen.id} has every transaction, and lacks only empty "
             f"blocks. Restore it with:\n  {_command_for(chosen, source, folder)}"
         )
-    if decision.doubt:
+    if decision.doubt:  # the reason why another snapshot may be better
         raise needs_choice(decision.doubt)
+    # A series is the backups of one server between two restores.
     say(f"Backup {chosen.id} of the series {chosen.series} was made on {format_utc(chosen.time)}.", to=errors)
     return result, decision.later
 
 
 def _command_for(snapshot: Snapshot, source: Repository, folder: Path) -> str:
     """Return the command that restores a snapshot. An address with a password becomes `-`, which prompts for it."""
-    address = source.address if source.address == source.name else "-"
+    address = source.address if source.address == source.name else "-"  # `name` masks the password
     options = ["--repository", address, *(f"--env={name}" for name in source.variables), "--snapshot", snapshot.id]
     return command_line(["raclette", "node", "restore", str(folder), *options])
 
@@ -263,11 +267,12 @@ def _restore_and_verify(staging: Path) -> dict[str, Any]:
     result = restore_database(staging / CHAIN_FILE, staging / DATA, genesis)
     del result["warnings"]  # they are meant for backups that come from another operator
     if not result["head"]:
+        # The backup has only block 0. Raise if the node may once have had more.
         refuse_empty_chain(staging / DATA, bytes.fromhex(result["genesis"].removeprefix("0x")))
     return result
 
 
-def _sign_again_if_alone(folder: Path, *, yes: bool) -> bool:
+def _confirm_and_allow_signing(folder: Path, *, yes: bool) -> bool:
     """Ask for confirmation, and let the node sign if it is the only validator. Return whether it is.
 
     A restored node has forgotten its votes, and normally does not sign until the other validators allow it. A sole
@@ -282,8 +287,9 @@ def _sign_again_if_alone(folder: Path, *, yes: bool) -> bool:
         if not is_alone:
             say(NO_VALIDATOR if validators and node_id not in validators else NOT_ALONE, to=errors)
         if not yes:
-            prompts.confirm(QUESTION if is_alone else "Continue?")
+            prompts.confirm(QUESTION if is_alone else "Continue?")  # exits if the operator declines
         if is_alone:
+            # Lift both guards: against signing without the record of past votes, and against an outdated database.
             waive(store, engine.terms if isinstance(engine, TermsEngine) else None)
             accept_database(folder / DATA, identity.genesis_hash, chain.finalized.number)
     return is_alone
@@ -304,6 +310,7 @@ def _decide_recoveries(
     advice = "import an administrator's key with `raclette wallet import`, and name it with --from"
     if administrator is None and not (folder / OWNER_FILE).exists():
         raise ConfigError(f"the backup has no {OWNER_FILE}; {advice}")
+    # A named administrator is in the user's default wallet. The founder's keystore is in the backup.
     key = unlocked(Wallet(None if administrator else folder), administrator or OWNER)
     if checksum_address(key.address) not in (one["address"] for one in result["administrators"]):
         raise ConfigError(f"{administrator or OWNER} is not an administrator in this backup; {advice}")

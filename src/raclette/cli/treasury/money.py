@@ -3,6 +3,8 @@
 They change how much of a community's own currency is in circulation. The rest is held by the account `RESERVE`. Issuing
 is a special transaction, whereas withdrawing is an ordinary payment to that account. `Sender` keeps a repeated command
 from paying twice; with `asks`, it asks the user if an equal transaction is pending.
+
+The decorator `signs` makes a command wait until its node has caught up.
 """
 
 from typing import Annotated, Any
@@ -80,12 +82,16 @@ def withdraw(
     preview_and_confirm(
         [_totals(treasury), f"This moves {amount_text} from {account.name} to the reserve."], "Withdraw it?", yes=yes
     )
-    key, reserve = signing_key(Wallet(wallet), sender, rpc), operations.Recipient(RESERVE, None, "the reserve")
+    key, reserve = (
+        signing_key(Wallet(wallet), sender, rpc),
+        operations.Recipient(RESERVE, public_key=None, name="the reserve"),
+    )
 
     async def work(client: RpcClient) -> dict[str, Any]:
         async def pay(keep: StepRecorder) -> Sent:
             return await operations.send(client, key, reserve, wei, again=keep.again, keep=keep)
 
+        # `(wei,)` identifies a repetition of this command, and `keep` records the signed transaction for it.
         return await sending.send(client, key, (wei,), pay, asks=True)
 
     report_outcome(sending.run(rpc, work), f"withdraw {amount_text}", json)

@@ -146,7 +146,7 @@ class Repository:
             self._run("init")
 
     def upload(self, folder: Path, content: Snapshot) -> Snapshot:
-        """Store the files of `folder` with the tags of `content`, and return that with its id."""
+        """Store the files of `folder` with the tags of `content`, and return `content` with the new id."""
         tags = [f"--tag={tag}" for tag in _tags_of(content)]
         # Without --force, restic seeks a parent among all snapshots, and fails if any of them is damaged.
         result = self._execute("backup", "--json", "--force", *tags, ".", cwd=folder)
@@ -177,6 +177,7 @@ class Repository:
             _parse_snapshot(date, one["id"], one.get("tags") or ()) for date, one in sorted(dated, key=itemgetter(0))
         ]
         unreadable = sorted(name[:_SHORT_ID_DIGITS] for name in all_ids - {one["id"] for one in readable})
+        # Other programs' snapshots have no chain tag.
         return Listing([one for one in snapshots if one.chain], unreadable)
 
     def locks(self) -> tuple[str, ...]:
@@ -254,11 +255,11 @@ def _tags_of(snapshot: Snapshot) -> list[str]:
     return tags + [_GIVES_UP + mark for mark in snapshot.gives_up]
 
 
-def _parse_snapshot(date: datetime, name: str, tags: Sequence[str]) -> Snapshot:
+def _parse_snapshot(date: datetime, full_id: str, tags: Sequence[str]) -> Snapshot:
     final, _, final_hash = _tag_value(tags, _FINAL).partition("-")
     return Snapshot(
         time=int(date.timestamp()),
-        id=name[:_SHORT_ID_DIGITS],
+        id=full_id[:_SHORT_ID_DIGITS],
         chain=_tag_value(tags, _CHAIN),
         series=_tag_value(tags, _SERIES).removesuffix(_SERIES_SUFFIX) or FIRST_SERIES,
         height=_number(_tag_value(tags, _HEIGHT)),
@@ -288,6 +289,7 @@ def _reason(errors: str) -> str:
     """Return the end of restic's error output in one line, without a password."""
     text = "\n".join(map(_message_in, errors.splitlines()))
     # Go's stack traces follow some errors: their lines have no space, or begin with a tab.
+    # The dict drops repeated lines.
     lines = dict.fromkeys(line for line in text.splitlines() if " " in line and line[0] != "\t")
     return _URL_PASSWORD.sub(r"\1***@", "; ".join([*lines][-_REASON_LINES:]))
 

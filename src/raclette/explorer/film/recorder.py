@@ -39,9 +39,10 @@ class FilmRecorder(Witness):
 
     def __init__(self, also: Callable[[Entry], None] | None = None) -> None:
         self._also = also
-        self._blocks = [Block(b"", 0, UNKNOWN, 0)]
+        self._blocks = [Block(hash=b"", height=0, maker=UNKNOWN, born=0)]
         self._index_by_hash: dict[bytes, int] = {}
-        self._parents: list[bytes] = [b""]
+        self._parent_hashes: list[bytes] = [b""]  # parallel to `_blocks`
+        # Every change of a node's head, and of its last final block.
         self._heads: list[ChainPosition] = []
         self._finals: list[ChainPosition] = []
         # Messages by (sender, time sent, kind, subject), so that a broadcast is one entry with many receivers.
@@ -49,12 +50,12 @@ class FilmRecorder(Witness):
         # The first sender of each (kind, subject). Any other sender only relays the message.
         self._first_senders: dict[tuple[str, _Subject], int] = {}
         self._fault_entries: list[Entry] = []
-        # Miner and time of each mined block. Some blocks are never published.
+        # (miner, time, header) of each mined block, by hash. Some blocks are never published.
         self._mined: dict[bytes, tuple[int, int, Header]] = {}
         self._recorded_count = self._omitted_count = 0
         # The time of the last entry.
         self.now = 0
-        # Node number of each id: the first node that sent a message signed by it.
+        # The node index for each signer's id. A signer is taken to be the first node that sent one of its messages.
         self._node_by_id: dict[str, int] = {}
 
     def see(self, entry: Entry, about: Any) -> None:
@@ -71,28 +72,29 @@ class FilmRecorder(Witness):
                 indices = [self._index_block(header, entry.node, entry.time) for header in about]
                 positions = self._heads if entry.what == "head" else self._finals
                 positions.append(ChainPosition(entry.time, entry.node, indices[-1]))
-            case "found" if about:
+            case "found" if about:  # a node has mined a block
                 self._mined[about[0].hash] = entry.node, entry.time, about[0]
-            case "evidence":
+            case "evidence":  # a node has proof of another's misbehaviour
                 detail = {"against": self._node_by_id.get(detail["accused"], UNKNOWN)}
                 self._fault_entries.append(entry._replace(detail=detail))
-            case what if what in EVENT_TEXTS:
+            case what if what in EVENT_TEXTS:  # any other event for which the film has a text
                 self._fault_entries.append(entry)
 
     def scenes(self, actors: Sequence[Actor], end: int) -> Scenes:
-        """Return the scenes of the run up to `end`. Raises Misuse if nothing was recorded."""
+        """Return the scenes up to `end`; `actors` describe the nodes. Raises Misuse if nothing was recorded."""
         if not self._heads and not self._messages:
             raise Misuse("nothing happened in this run that could be shown")
         self._add_unpublished()
-        for block, parent in zip(self._blocks, self._parents, strict=True):
+        for block, parent in zip(self._blocks, self._parent_hashes, strict=True):
             if block.height:
+                # Genesis is not in `_index_by_hash`.
                 block.parent = 0 if block.height == 1 else self._index_by_hash.get(parent, UNKNOWN)
         messages = sorted(self._messages.values(), key=lambda each: each.sent)
         delays = [time - each.sent for each in messages for _, time in each.heard]
         scenes = Scenes(
             actors=list(actors),
             end=end,
-            unit=max(1, median_low(delays)) if delays else MILLISECOND,
+            unit=max(1, median_low(delays)) if delays else MILLISECOND,  # the film's time scale
             blocks=self._blocks,
             heads=self._heads,
             finals=self._finals,
@@ -100,6 +102,7 @@ class FilmRecorder(Witness):
             news=self._fault_entries,
             missed=self._omitted_count,
         )
+        # A miner that withholds a block is shown with that block as its head.
         mined_by_node: dict[int, list[tuple[int, int]]] = defaultdict(list)
         for node, time, header in self._mined.values():
             if header.hash in self._index_by_hash:
@@ -114,8 +117,9 @@ class FilmRecorder(Witness):
         Only descendants of known blocks are added, since a protocol may also mine a second chain, which is not
         shown.
         """
+        # The hash of genesis is known only as the parent of the blocks at height 1.
         genesis_hashes = {
-            parent for block, parent in zip(self._blocks, self._parents, strict=True) if block.height == 1
+            parent for block, parent in zip(self._blocks, self._parent_hashes, strict=True) if block.height == 1
         }
         for node, time, header in self._mined.values():
             if header.parent_hash in self._index_by_hash or header.parent_hash in genesis_hashes:
@@ -133,13 +137,16 @@ class FilmRecorder(Witness):
         subject = self._subject_of(message, sender, sent)
         recorded = self._messages.get((sender, sent, kind, subject))
         if recorded is None:
+            # Without a block or an author, copies cannot be recognised, so the message never counts as relayed.
             first_sender = (
                 self._first_senders.setdefault((kind, subject), sender) if subject.block or subject.author else sender
             )
             if subject.author:
                 self._node_by_id.setdefault(subject.author.hex(), first_sender)
-            index = self._index_by_hash.get(subject.block, UNKNOWN)
-            recorded = SentMessage(sent, sender, kind, index, subject.turn, subject.author, first_sender != sender)
+            block_index = self._index_by_hash.get(subject.block, UNKNOWN)
+            recorded = SentMessage(
+                sent, sender, kind, block_index, subject.turn, subject.author, passed_on=first_sender != sender
+            )
             self._messages[sender, sent, kind, subject] = recorded
         (recorded.lost if entry.what == "lost" else recorded.heard).append((receiver, entry.time))
 
@@ -151,9 +158,9 @@ class FilmRecorder(Witness):
         terms = (message.term.number,) if isinstance(message, Enveloped) else ()
         message = getattr(message, "inner", None) or message
         if not hasattr(message, "claims"):  # only consensus messages have this member
-            return _Subject(b"", (), b"")
+            return _Subject(block=b"", turn=(), author=b"")
         header = getattr(message, "header", None)
-        # A DAG vertex has no parent block and is not part of the chain.
+        # A DAG vertex has a header with a zero parent hash, and is not part of the chain.
         if isinstance(header, Header) and header.parent_hash != ZERO_HASH:
             self._index_block(header, sender, sent)
             block = header.hash
@@ -165,7 +172,7 @@ class FilmRecorder(Witness):
         return _Subject(block, (*days, *turn, *(terms if turn else ())), author_of(message) or b"")
 
     def _index_block(self, header: Header, node: int, time: int) -> int:
-        """Return a block's index in the film, adding the block if it is new."""
+        """Return a block's index. A new block is credited to its miner if known, and else to `node` at `time`."""
         if not header.number:
             return 0
         index = self._index_by_hash.get(header.hash)
@@ -173,6 +180,6 @@ class FilmRecorder(Witness):
             if header.hash in self._mined:
                 node, time, _ = self._mined[header.hash]
             index = self._index_by_hash[header.hash] = len(self._blocks)
-            self._blocks.append(Block(header.hash, header.number, node, time))
-            self._parents.append(header.parent_hash)
+            self._blocks.append(Block(header.hash, header.number, maker=node, born=time))
+            self._parent_hashes.append(header.parent_hash)
         return index

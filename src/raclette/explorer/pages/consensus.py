@@ -37,6 +37,7 @@ BESIDE_MAX = 60
 async def show(reader: Reader) -> PageContent:
     """Show the engine's status, the signature table and the block tree."""
     view, consensus, protocol = reader.view, reader.consensus, reader.declared
+    # The newest blocks first, without genesis and the pruned blocks below `view.first`.
     headers = [
         header
         for number in range(view.head.number, max(0, view.first - 1, view.head.number - SIGNATURE_COLUMNS), -1)
@@ -65,7 +66,7 @@ async def show(reader: Reader) -> PageContent:
         "voter_count": len(voters),
         "weights": weights_of(consensus),
         "committees": committees,
-        "led": block_committees,
+        "led": block_committees,  # the recent blocks' leaders and committees
         "texts": committee_texts,
         "terms": terms,
         "starts": term_starts(reader, TERMS_MAX),
@@ -102,7 +103,7 @@ async def _votes(
         else:
             signers_by_block[header] = list(reader.view.signers(header.hash))
             entries_read += len(signers_by_block[header])
-        await asyncio.sleep(0)
+        await asyncio.sleep(0)  # yield to other requests
     return signers_by_block, elections
 
 

@@ -3,6 +3,9 @@
 uvicorn parses all received data at once: 128 KiB may be 20,000 WebSocket pings or 3,700 requests and stall consensus
 for a second. Expensive input is therefore split into small pieces, each scheduled within the client's CPU budget.
 Parsing pauses while the client does not read its responses. Connections are counted per client (`clients`).
+
+`LoopTimeBudget` shares the event loop's time among clients. Its `at_once` calls a function immediately, and its `run`
+schedules a coroutine; both charge the time to the client.
 """
 
 import asyncio
@@ -37,10 +40,11 @@ class Connection(asyncio.Protocol):
     ) -> None:
         """Wrap the uvicorn protocol that `make_protocol` creates."""
         self._make_protocol, self._clients, self._loop_budget = make_protocol, clients, loop_budget
-        self._inner = asyncio.Protocol()  # until the connection is admitted
-        self._is_http = True
-        self.client = ""
-        # Loop time since which the connection is idle, or 0.
+        self._inner = asyncio.Protocol()  # a placeholder until the connection is admitted
+        self._is_http = True  # False after the upgrade to a WebSocket
+        self.client = ""  # the name under which the client's use of resources is counted
+        # Loop time since which the connection is idle, or 0. `bounded_protocols` sets it, and a full server closes
+        # idle connections first.
         self.idle_since = 0.0
         self._bytes_received = self._bytes_written = 0
         # Received data not parsed yet.
@@ -61,8 +65,10 @@ class Connection(asyncio.Protocol):
         # `client`, which `count_for` can change.
         self._owner = self._clients.proxies.holder_of(str(peer[0])) if isinstance(peer, tuple) and peer else ""
         self.client = self._owner
+        # Reserve the bytes of `_unparsed` in the server's memory budget, which may abort this connection.
+        # `_reservation.count(size)` resizes the reservation, and returns False if there is no room.
         self._reservation = self._clients.arriving.hold(self.client, transport.abort)
-        if self._clients.connections.admit(self._owner, self):
+        if self._clients.connections.admit(self._owner, self):  # may close another connection to make room
             self._inner = self._make_protocol()
             self._inner.connection_made(cast(asyncio.Transport, self))
         else:
@@ -79,6 +85,7 @@ class Connection(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         """Parse cheap data at once if possible. Otherwise buffer it, or abort if the memory budget has no room."""
         self._bytes_received += len(data)
+        # Data must wait behind earlier data, during a pause, if it is expensive, or if the client's time is used up.
         if (
             self._unparsed
             or self._is_parsing_paused
@@ -104,15 +111,16 @@ class Connection(asyncio.Protocol):
     def resume_writing(self) -> None:
         self._is_write_blocked = False
         self._inner.resume_writing()
+        # A WebSocket with input that may be parsed.
         if self._unparsed and not (self._is_http or self._is_parsing_paused):
             # Parse one control frame's worth of input now. A long response would block writing again before
             # `_parse_buffered` runs, so a client's ping would stay unanswered until the response ends.
             self._loop_budget.at_once(self.client, self._inner.data_received, self._take_piece(CONTROL_FRAME_BYTES))
-            self._reservation.count(len(self._unparsed))
+            self._reservation.count(len(self._unparsed))  # releases the parsed bytes
         self._continue_input()
 
     def count_for(self, client: str) -> None:
-        """Count time and bytes for `client` from now on: a trusted proxy has passed on its WebSocket."""
+        """Charge time and bytes to `client` from now on: the real client of a WebSocket behind a trusted proxy."""
         if client != self.client:
             self._reservation.close()
             self.client = client
@@ -185,6 +193,7 @@ class Connection(asyncio.Protocol):
     async def _parse_buffered(self) -> None:
         """Parse the buffered data within the client's CPU budget."""
         try:
+            # With `is_large`, the work queues among the long requests from the start.
             await self._loop_budget.run(self.client, self._feed(), is_large=len(self._unparsed) > PIECE_BYTES)
         except Exception:
             log.exception("what a client has sent could not be read")

@@ -123,7 +123,7 @@ _BLOCK_EXAMPLE = {"number": "0x1", "hash": HASH.example, "transactions": ["…"]
 
 
 def register(table: MethodTable) -> None:
-    """Add this file's methods."""
+    """Add this file's methods. `Reads` tells a forked development chain which requests it may have to forward."""
     block, block_hash, index = Parameter("block", BLOCK), Parameter("hash", HASH), Parameter("index", INDEX)
     full = Parameter("full", BOOLEAN, False)
     add = table.add

@@ -86,7 +86,7 @@ def status(context: Context) -> dict[str, Any]:
     head, progress = view.head, view.syncing()
     host = _host_info(context)
     horizon, is_halted = context.horizon(host), context.is_halted(host)
-    host.pop("horizon", None)
+    host.pop("horizon", None)  # health fields move from `host` to the answer's top level
     return {
         "condition": host.pop("condition", LEVEL),
         "conditions": host.pop("conditions", []),
@@ -146,7 +146,9 @@ class Supply:
                 view.issued(self._rewards_height)
                 await asyncio.sleep(0)
             head = view.head
-            if self._cached[0] != head.hash and time.monotonic() >= self._reuse_until:
+            cached_hash, _ = self._cached
+            if cached_hash != head.hash and time.monotonic() >= self._reuse_until:
+                # `entries` is a snapshot of the state, which another thread may read.
                 entries, issued = view.entries(), str(view.issued(head.number))
                 supply, seconds = await asyncio.to_thread(_timed, partial(view.ledger.supply, entries))
                 self._cached = head.hash, {**_number_and_hash(head), "supply": str(supply), "issued": issued}
@@ -298,7 +300,7 @@ def certificate(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     if header is None:
         return None
     # A final block without its own certificate is proven by the headers up to its first certified descendant.
-    needs_descendant = header.number and not view.certificate(header.hash) and view.terms() is not None
+    needs_descendant = header.number > 0 and not view.certificate(header.hash) and view.terms() is not None
     if needs_descendant and (headers := up_to_certified(view, header)):
         header, header_chain = headers[-1], {"headers": [hex_data(one.encoded) for one in headers]}
     if not (data := view.certificate(header.hash)):
@@ -370,6 +372,7 @@ async def _indexed_memos(context: Context, address: bytes, first: int, last: int
 
     found: list[dict[str, Any]] = []
     scanned, number = 0, first
+    # A `Place` is a block number and a position in that block.
     async for hit in find(context, (SENT, MET), address, Place(first, 0), Place(last + 1, 0), newest=False):
         if scanned >= MEMOS_MAX and hit.block.number > number:
             return {"memos": found, "nextBlock": hex(hit.block.number)}
@@ -432,7 +435,7 @@ ARGUMENTS = Kind(
 
 
 def register(table: MethodTable) -> None:
-    """Add this file's methods."""
+    """Add this file's methods. `Reads.NODE` and `Finds.OWN` tell a forked development chain to answer them locally."""
     add = table.add
     block = Parameter("block", KNOWN_BLOCK, LATEST)
     add("raclette_status", Reads.NODE, returns="object", example={"height": 16, "peers": 3, "…": "…"})(status)

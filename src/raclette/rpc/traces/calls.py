@@ -74,15 +74,16 @@ class CallTree:
         self._self_destruct: TracedCall | None = None
 
     def enter(self, call: "Call") -> None:
+        # A delegated call is shown as a call from the running contract to the owner of the code.
         is_delegated = call.kind in ("DELEGATECALL", "CALLCODE")
         traced = TracedCall(
-            call.kind,
-            len(self._call_stack),
-            call.address if is_delegated else call.sender,
-            call.code_address,
-            None if call.kind == "STATICCALL" else call.value,
-            call.gas,
-            call.code.raw if call.creates else call.data,
+            kind=call.kind,
+            level=len(self._call_stack),
+            sender=call.address if is_delegated else call.sender,
+            to=call.code_address,
+            value=None if call.kind == "STATICCALL" else call.value,
+            gas=call.gas,
+            data=call.code.raw if call.creates else call.data,
             has_begun=call.obstacle in (None, "address-taken"),
         )
         self._add(traced)
@@ -150,6 +151,7 @@ def opcode_name(number: int, opcode: Opcode | None) -> str:
 def failed_to_store_code(frame: "Frame", ending: "CallResult") -> bool:
     """Return whether the init code succeeded but the returned code could not be stored."""
     is_about_code = ending.error in ("out-of-gas", "code-size", "reserved-code")
+    # Negative gas would mean that RETURN itself ran out of gas.
     return is_about_code and frame.pc > 0 and frame.code.padded[frame.pc - 1] == Op.RETURN and frame.gas >= 0
 
 
@@ -205,8 +207,8 @@ def _encode_nested(calls: Iterator[tuple[int, dict[str, Any]]], replayed: Replay
 
 
 def _with_logs(calls: list[TracedCall], logs_before: int) -> Iterator[tuple[TracedCall, list[dict[str, Any]]]]:
-    """Yield each call with its logs; there are none if it or an ancestor failed."""
-    failed_level = None
+    """Yield each call with its logs, none if it or an ancestor failed. Logs are numbered from `logs_before`."""
+    failed_level = None  # the level of the outermost failed call, while within its subtree
     for call in calls:
         if failed_level is not None and call.level <= failed_level:
             failed_level = None
@@ -232,9 +234,8 @@ def _call_json(call: TracedCall, replayed: ReplayedTransaction, result: Result) 
     if not (call.creates and call.error):
         fields["to"] = hex_data(call.to)
     fields["input"] = hex_data(call.data)
-    fields |= _optional_field("output", hex_data(call.output) if call.output else "") | _optional_field(
-        "error", call.error
-    )
+    fields |= _optional_field("output", hex_data(call.output) if call.output else "")
+    fields |= _optional_field("error", call.error)
     fields |= _optional_field("revertReason", reason_of(call.output) if call.error else None)
     return fields if call.value is None else {**fields, "value": hex(call.value)}
 

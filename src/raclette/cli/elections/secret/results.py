@@ -53,7 +53,8 @@ def report(result: dict[str, Any], lines: Iterable[str], json: bool) -> None:
 
 def describe_turnout(status: dict[str, Any]) -> str:
     """Describe how many have voted."""
-    weights = f", with weight {status['voted_weight']} of {status['weight']}" * (status["weight"] != status["voters"])
+    is_weighted = status["weight"] != status["voters"]
+    weights = f", with weight {status['voted_weight']} of {status['weight']}" if is_weighted else ""
     return f"{status['voted']} of {status['voters']} voters have voted{weights}"
 
 
@@ -86,7 +87,7 @@ def changes_of(status: dict[str, Any]) -> dict[str, Any]:
 
 
 def print_trustees(status: dict[str, Any]) -> None:
-    """Print the trustees with their fingerprints and progress."""
+    """Print the trustees with their fingerprints and their progress in the key ceremony's rounds and in decrypting."""
     rows = (
         (one["name"], one["fingerprint"], f"{one['rounds']} of {status['rounds']}", one["decrypted"])
         for one in status["trustees"]
@@ -109,6 +110,7 @@ def print_status(status: dict[str, Any]) -> None:
     """Print questions, counts, trustees, turnout and the organiser's changes."""
     for result in results_of(status):
         print_result(result)
+    # Before the count, list the choices without numbers.
     for text, rows in () if status["result"] else secret_counts(status):
         print_table(text, ("choice", "votes"), rows, numbers=("votes",))
     print_trustees(status)

@@ -3,7 +3,8 @@
 The *layout* says which line is the header, and gives each column a *role*: name, address, weight or unused. Options
 override the guessed layout. A role that ends in `?` is an uncertain guess, and leads to a `Question`. A *doubt* is a
 warning about one row, which the organiser must accept or skip. If the doubt `is_fault`, the row can only be skipped.
-Options count columns from 1, and the code from 0.
+Options count columns from 1, and the code from 0. An *address* is an email address, and a *weight* a number of votes.
+`same_text` and `column_name` normalise a text for comparison.
 """
 
 import re
@@ -31,8 +32,8 @@ from raclette.wallet.secret_elections.lists.layout import (
 )
 from raclette.wallet.secret_elections.members import COLUMNS, Member
 
-NONE = "none"
-_OPTIONS = {NAME: "names", ADDRESS: "emails", WEIGHT: "weights"}
+NONE = "none"  # the option value for "no header" or "no such column"
+_OPTIONS = {NAME: "names", ADDRESS: "emails", WEIGHT: "weights"}  # the field of `Choices` for each role
 
 
 class Choices(NamedTuple):
@@ -47,7 +48,7 @@ class Choices(NamedTuple):
     skip_lines: str = ""
 
     def with_answer(self, **answer: str) -> "Choices":
-        """Return the choices with further ones. Lines are added to those that their option has."""
+        """Return a copy with these options set. `accept_lines` and `skip_lines` are extended instead of replaced."""
         for option in answer.keys() & {"accept_lines", "skip_lines"}:
             answer[option] = f"{getattr(self, option)},{answer[option]}".lstrip(",")
         return self._replace(**answer)
@@ -59,7 +60,7 @@ class Choices(NamedTuple):
 
 
 class Question(NamedTuple):
-    """An open choice of sheet, header or column. Each plausible answer has values for fields of `Choices`."""
+    """An open choice of sheet, header or column. Each of the `answers` has the arguments for `Choices.with_answer`."""
 
     line: int
     text: str
@@ -67,7 +68,7 @@ class Question(NamedTuple):
 
 
 class Listed(NamedTuple):
-    """A list under a complete layout: the rows that get links, those left out, and those that await a decision."""
+    """A sheet's rows in three groups: the voters, the rows that are left out, and those that await a decision."""
 
     sheet: Sheet
     layout: Layout
@@ -78,11 +79,12 @@ class Listed(NamedTuple):
     def members(self) -> list[Member]:
         """Return the kept rows as members, with their extra columns.
 
-        An extra column's title gets the column's number added if it is empty or would occur twice in the file of links.
+        Extra columns are the unused ones, and the parts of a name that spans several. They are copied to the mail-merge
+        file of voting links, after its own `COLUMNS`. An empty or duplicate title gets the column's number added.
         """
-        titles, names = titles_of(self.sheet.rows, self.layout.header), self.layout.columns(NAME)
+        titles, name_columns = titles_of(self.sheet.rows, self.layout.header), self.layout.columns(NAME)
         normalised, extra_columns = list(map(column_name, titles)), {}
-        for column in sorted(self.layout.columns(UNUSED) + (names if len(names) > 1 else [])):
+        for column in sorted(self.layout.columns(UNUSED) + (name_columns if len(name_columns) > 1 else [])):
             is_taken = normalised[column] in ("", *COLUMNS, *normalised[:column])
             extra_columns[f"{titles[column]} ({column + 1})".strip() if is_taken else titles[column]] = column
         return [
@@ -117,6 +119,7 @@ def apply_choices(sheets: Sequence[Sheet], choices: Choices) -> Listed | Questio
         is_accepted = entry.row.line in accepted
         if entry.row.line in skipped:
             listed.skipped.append(entry)
+        # A row is kept if each of its doubts is accepted, by line or by kind.
         elif all(not doubt.is_fault and (is_accepted or doubt.kind in accepted_kinds) for doubt in entry.doubts):
             listed.kept.append(entry)
         else:
@@ -139,77 +142,85 @@ def _parse_lines_option(option: str, text: str, sheet: Sheet) -> tuple[set[int],
     """Return the lines and the kinds of doubt that an option names. Raises ConfigError."""
     lines, kinds = set[int](), set()
     for word in text.replace(",", " ").split():
-        found = re.fullmatch(r"([0-9]{1,9})(?:-([0-9]{1,9}))?", word)
+        line_range = re.fullmatch(r"([0-9]{1,9})(?:-([0-9]{1,9}))?", word)
         if word in KINDS:
             kinds.add(word)
-        elif found and int(found[1]) <= (last := int(found[2] or found[1])):
-            lines.update(range(int(found[1]), min(last, sheet.rows[-1].line) + 1))
+        elif line_range and int(line_range[1]) <= (last := int(line_range[2] or line_range[1])):
+            lines.update(range(int(line_range[1]), min(last, sheet.rows[-1].line) + 1))
         else:
             raise ConfigError(f"{option} {quoted(word)}: accepted: lines such as 4,9-12, or any of {', '.join(KINDS)}")
     return lines, kinds
 
 
-def _choose_layout(sheet: Sheet, choices: Choices, accepted: set[int]) -> Layout | Question:
-    header, is_sure = guess_header(sheet.rows)
+def _choose_layout(sheet: Sheet, choices: Choices, accepted_lines: set[int]) -> Layout | Question:
+    """Settle the header, and then each role. Return a question about the first of them that remains uncertain."""
+    header, is_sure = guess_header(sheet.rows)  # a line number, or 0 if there is no header
     if choices.header is not None:
         if choices.header not in (NONE, *(str(row.line) for row in sheet.rows)):
             raise ConfigError(f"--header {quoted(choices.header)}: accepted: the number of a line with values, or none")
         header, is_sure = 0 if choices.header == NONE else int(choices.header), True
     titles, top_line = titles_of(sheet.rows, header), header or sheet.rows[0].line
-    if not is_sure and header not in accepted:
+    if not is_sure and header not in accepted_lines:  # accepting the guessed line confirms it as the header
         prompt = f"{quoted(' '.join(titles).strip())} may be the header, or a voter"
         return Question(header, prompt, [{"header": str(header)}, {"header": NONE}])
     layout = _with_columns(guess_layout(sheet.rows, header), titles, choices)
-    if repeats_names(layout, titles) and (blocks := _side_by_side_lists(layout)):
+    # Several columns with a title such as "Name" may belong to separate lists.
+    if repeats_names(layout, titles) and (lists := _side_by_side_lists(layout)):
         return Question(
-            top_line, "lists stand side by side; take one, and add the other with `election add-voters`", blocks
+            top_line, "lists stand side by side; take one, and add the other with `election add-voters`", lists
         )
     for role, option in _OPTIONS.items():
         columns = layout.columns(f"{role}?")
         # Accepting the top line confirms that columns of numbers are not weights, unless a title says that they are.
-        is_confirmed = (
-            role == WEIGHT and top_line in accepted and not any(means("weight", titles[one]) for one in columns)
+        is_ruled_out = (
+            role == WEIGHT and top_line in accepted_lines and not any(means("weight", titles[one]) for one in columns)
         )
-        if columns and not is_confirmed:
+        if columns and not is_ruled_out:
             answers = [label_of(titles, column) for column in columns]
             prompt = f"column {' or '.join(map(quoted, answers))} could hold the {role}"
             if role == WEIGHT and any(re.match(r"[0-9]+ ?/", row.at(one)) for row in sheet.rows for one in columns):
                 prompt += " (to weigh by shares such as 120/10000, write only the 120 in the list)"
             if role == NAME and not repeats_names(layout, titles):
-                pair = ",".join(str(column + 1) for column in columns[:2])  # a first and a last name
-                answers += [pair] * (len(columns) > 1) + [NONE]
-            return Question(top_line, prompt, [{option: one} for one in answers + [NONE] * (role == WEIGHT)])
+                if len(columns) > 1:  # they may be a first and a last name
+                    answers.append(",".join(str(column + 1) for column in columns[:2]))
+                answers.append(NONE)
+            if role == WEIGHT:
+                answers.append(NONE)
+            return Question(top_line, prompt, [{option: one} for one in answers])
     return layout._replace(roles=tuple(UNUSED if role.endswith("?") else role for role in layout.roles))
 
 
 def _side_by_side_lists(layout: Layout) -> list[dict[str, str]]:
-    """Return the columns of each list, if several with the same titles stand side by side."""
-    count = len(layout.columns(f"{ADDRESS}?"))
-    blocks: list[dict[str, str]] = [{} for _ in range(count)]
+    """Return one answer for each of the lists that stand side by side, assuming one address column per list."""
+    list_count = len(layout.columns(f"{ADDRESS}?"))
+    lists: list[dict[str, str]] = [{} for _ in range(list_count)]
     for role, option in _OPTIONS.items():
         numbers = [str(column + 1) for column in layout.columns(f"{role}?")]
-        if count and numbers and (len(numbers) == count or (role == NAME and not len(numbers) % count)):
-            per_list = len(numbers) // count
-            for index, block in enumerate(blocks):
-                block[option] = ",".join(numbers[index * per_list : (index + 1) * per_list])
-    return blocks
+        # Each list needs exactly one column of this role, or for names the same number of columns.
+        if list_count and numbers and (len(numbers) == list_count or (role == NAME and not len(numbers) % list_count)):
+            per_list = len(numbers) // list_count
+            for index, answer in enumerate(lists):
+                answer[option] = ",".join(numbers[index * per_list : (index + 1) * per_list])
+    return lists
 
 
-def _with_columns(preset: Layout, titles: Sequence[str], choices: Choices) -> Layout:
-    """Replace the preset of each role that an option chooses. Raises ConfigError."""
+def _with_columns(guessed: Layout, titles: Sequence[str], choices: Choices) -> Layout:
+    """Replace the guessed columns of each role for which an option is given. Raises ConfigError."""
     typed = {role: text for role, option in _OPTIONS.items() if (text := getattr(choices, option)) is not None}
-    roles = [UNUSED if role.removesuffix("?") in typed else role for role in preset.roles]
+    roles = [UNUSED if role.removesuffix("?") in typed else role for role in guessed.roles]
     for role, text in typed.items():
         # Only the name can span several columns, which the option separates by commas.
-        for word in [] if text == NONE else text.split(",") if role == NAME and text not in titles else [text]:
+        words = text.split(",") if role == NAME and text not in titles else [text]
+        for word in [] if text == NONE else words:
             column = _find_column(f"--{_OPTIONS[role]}", word.strip(), titles)
             if roles[column] in typed:
                 raise ConfigError(f"column {quoted(word)} is chosen twice; use it only for names, emails or weights")
             roles[column] = role
-    return preset._replace(roles=tuple(roles))
+    return guessed._replace(roles=tuple(roles))
 
 
 def _find_column(option: str, word: str, titles: Sequence[str]) -> int:
+    """Return the index of the column that `word` names, by number or else by title. Raises ConfigError."""
     found = [at for at in range(len(titles)) if word == str(at + 1)]
     found = found or [at for at, title in enumerate(titles) if title and column_name(title) == column_name(word)]
     if len(found) != 1:
