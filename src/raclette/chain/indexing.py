@@ -45,9 +45,9 @@ class Index:
         *,
         on_demand: bool = False,
     ) -> None:
-        """Resume indexing. `decode` may cache the ledger's decoder. `on_demand` defers the work until a query."""
+        """Resume indexing. `decode` may cache the ledger's decoder. `on_demand` means that only queries call `turn`."""
         self.on_demand = on_demand
-        self.reader: Reader = store
+        self.reader: Reader = store  # for queries of the index
         self._chain, self._find_mentions, self._store = chain, mention_finder(ledger), store
         self._decode = decode or ledger.decode
         # (number, hash) of each checkpoint, newest first.
@@ -89,6 +89,7 @@ class Index:
                 blocks_done += 1
             budget -= len(chunk)
         if blocks_done:
+            # The only checkpoint now is the last finished block; add some of its ancestors.
             self._checkpoints += self._older_checkpoints(self._checkpoints[0][0])
             record = b"".join(number.to_bytes(NUMBER_BYTES) + block_hash for number, block_hash in self._checkpoints)
             batch.put(Table.META, REACHED_KEY, record + _VERSION_BYTE)
@@ -140,7 +141,7 @@ class Index:
         batch = Batch()
         batch.delete(Table.META, REACHED_KEY)
         self._store.write(batch)
-        # `MARK` is the key prefix of all rows of the address index.
+        # `MARK` is the key prefix of all rows of the address index, and `end_of` gives the first key after them.
         rows = self._store.scan(Table.INDEX, MARK, end_of(MARK))
         while chunk := [row for row, _ in islice(rows, ROWS_AT_ONCE)]:
             batch = Batch()
@@ -153,5 +154,6 @@ class Index:
 def _read_checkpoints(data: bytes) -> list[tuple[int, bytes]]:
     """Decode the stored checkpoints; the result is empty if `data` lacks the final byte `_VERSION_BYTE`."""
     size = NUMBER_BYTES + HASH_BYTES
+    # The version byte is recognised by the length alone: one byte is left over after the last checkpoint.
     parts = (data[at : at + size] for at in range(0, len(data) - 1, size) if len(data) % size == len(_VERSION_BYTE))
     return [(int.from_bytes(part[:NUMBER_BYTES]), part[NUMBER_BYTES:]) for part in parts]

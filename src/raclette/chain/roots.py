@@ -30,7 +30,7 @@ LeafRef: TypeAlias = Callable[[bytes], bytes]
 
 
 def ordered_root(items: Sequence[bytes], *, repeat: bool = False) -> bytes:
-    """Return the trie root of non-empty `items` in order. `repeat` caches leaves that recur across lists."""
+    """Return the trie root of `items`, none of which may be b"". `repeat` caches leaves that recur across lists."""
     if not items:
         return EMPTY_ROOT
     caches_leaves = repeat and max(map(len, items)) <= REPEATING_BYTES_MAX
@@ -85,7 +85,8 @@ def _subtree_ref(items: tuple[bytes, ...], start: int, end: int, nibbles: int, l
     shared = nibbles - 1 - child_nibbles
     if not shared:
         return branch
-    # The leading nibbles that all indexes share become an extension node above the branch.
+    # The leading nibbles that all indexes share become an extension node above the branch. They are cut out of the
+    # last index, since `start` may have moved.
     path = _encode_path(((end - 1) >> 4 * (child_nibbles + 1)) & ((1 << 4 * shared) - 1), shared, flag=0)
     return ref_of(wrap_list((encode_bytes(path), branch)))
 
@@ -111,6 +112,6 @@ def _encode_leaf(item: bytes, path: int, nibbles: int) -> bytes:
 
 def _encode_path(number: int, nibbles: int, flag: int) -> bytes:
     """Hex-prefix encode a number (Yellow Paper, appendix C): flag 2 for a leaf, 0 for an extension."""
-    if nibbles & 1:
+    if nibbles & 1:  # an odd length adds 1 to the flag; an even one is padded with a zero nibble
         return ((flag + 1) << (4 * nibbles) | number).to_bytes((nibbles + 1) >> 1)
     return (flag << (4 * nibbles + 4) | number).to_bytes((nibbles >> 1) + 1)

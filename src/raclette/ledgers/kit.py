@@ -186,7 +186,7 @@ class OwnLedger(Accounts):
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the state from the accounts and `begin`. Raises ConfigError with the path."""
         state = DictState({})
-        self.open_accounts(alloc, state)
+        self.open_accounts(alloc, state)  # writes the balances and names of `alloc`
         self.begin(OpenBook(state))
         # Add the initial validator registry and the initial holders of permissions.
         return state.entries | genesis_roll(alloc) | first_permissions(self.permission_rules, alloc)
@@ -223,6 +223,7 @@ class OwnLedger(Accounts):
             raise Refused("bad-action", f"invalid JSON action: {error}") from None
         if not (isinstance(action, list) and action and isinstance(action[0], str)):
             raise Refused("bad-action", 'an action must be a list that begins with its name, such as ["add", 5]')
+        # This bounds calls into C such as `math.factorial(n)`, which count as one step however long they take.
         if (largest := largest_integer(action)) > self.integer_max:
             raise Refused("bad-action", f"an integer is {largest}; accepted: at most {self.integer_max}")
         try:
@@ -238,13 +239,13 @@ class OwnLedger(Accounts):
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         """Check the nonce and, if it is the next one, try the action without keeping changes. Raises Refused."""
-        nonce = self.next_nonce(transaction, state)
+        nonce = self.next_nonce(transaction, state)  # raises Refused if the transaction's nonce is used
         if self.permission_rules is not None:
-            self.permission_rules.check(transaction, state)
+            self.permission_rules.check(transaction, state)  # raises Refused if the sender lacks a permission
         if transaction.nonce != nonce:
-            # Funds and cost are 0, since this ledger has no fees.
+            # An action with a later nonce cannot be tried yet. Funds and cost are 0, since this ledger has no fees.
             return Standing(nonce, funds=0, cost=0)
-        steps = Steps(self.steps_max, is_local=True)
+        steps = Steps(self.steps_max, is_local=True)  # `is_local` makes the node's step budget apply
         try:
             with self._step_budget.run(transaction.hash, steps):
                 # The journal takes the trial's writes, and is then dropped.
@@ -268,22 +269,25 @@ class OwnLedger(Accounts):
         """
         # `strict` means validating a block, and `is_ordered` that all replicas build it from the same ordered actions.
         # Otherwise (`is_local`) this node proposes the block and may leave actions out.
-        steps_used, is_local = 0, not strict and not context.is_ordered
+        is_local = not strict and not context.is_ordered
+        steps_used = 0
 
         def run(transaction: Transaction) -> bool | str:
             """Return whether the included action succeeded, or the reason code if the block cannot include it."""
             nonlocal steps_used
             nonce, balance = decode_account(state.get(transaction.sender))
             if transaction.nonce != nonce:
+                # `detail` is the decoded Ethereum transaction, which has the same nonce.
                 return "nonce-too-low" if transaction.detail.nonce < nonce else "nonce-too-high"
             before_nonce = state.checkpoint()
             state.set(transaction.sender, encode_account(nonce + 1, balance))
             before_action = state.checkpoint()
+            # A new step counter for this action. In validation its limit is higher, or absent without `stepLimit`.
             steps = steps_for(self.steps_max, strict=strict, has_step_limit=self._validates_steps, is_local=is_local)
             try:
                 with self._step_budget.run(transaction.hash, steps):
                     rejection = self._attempt(transaction, state, steps)
-            except TooLarge as excess:
+            except TooLarge as excess:  # includes `Undecided`, when the node's step budget has run out
                 # A block that is being built omits the action. A block that already contains it records a failure.
                 if not strict:
                     state.revert(before_nonce)
@@ -295,8 +299,9 @@ class OwnLedger(Accounts):
             return rejection is None
 
         if is_local:
+            # `takewhile` is lazy, so it sees the steps that `run` has added so far.
             transactions = takewhile(lambda _: steps_used < self.steps_max, transactions)
-        result = run_in_order(context, transactions, run, strict=strict)
+        result = run_in_order(context, transactions, run, strict=strict)  # also counts gas and makes the receipts
         self.reward(context, state)
         return result
 
@@ -340,8 +345,9 @@ class OwnLedger(Accounts):
             return None
         # A transaction to this address changes the validator registry (the "roll") and has no action.
         if transaction.detail.to == ROLL_ADDRESS:
-            if obstacle := self.obstacle_to_enter(transaction.sender, state):
+            if obstacle := self.obstacle_to_enter(transaction.sender, state):  # the sender has no stake
                 return obstacle
+            # `enter` adds or removes the sender's node, and returns whether it could.
             return None if self.enter(transaction, state) else ("roll", "the validator registry rejects this change")
         action, *arguments = self.read(transaction.detail, transaction.sender)
         method, guarded_state = getattr(self, _DO + action), GuardedState(state)

@@ -1,13 +1,13 @@
 """Trial run that finds a large integer argument used as a size, as in `2 ** n`, `[0] * n` or `sum(range(n))`.
 
-A node limits user code, such as a custom ledger's methods, by counting *steps*: executed lines (`ledgers.steps`). Such
-an operation is one step and cannot be interrupted, while refusing all large integers would refuse amounts and times. So
+A node limits user code, such as a custom ledger's methods, by counting *steps*: executed lines (`ledgers.steps`). But
+`2 ** n` is one step and cannot be interrupted, while refusing all large integers would refuse amounts and times. So
 the code first runs with *watched* integers, which charge steps for the size of a result before it is computed. The
 result of the trial is discarded.
 
 The trial does not see an integer that an earlier transaction stored, or sizes passed to other compiled functions
-(`math.factorial(n)`). It replaces `range`, `int` and `type` only in functions of the called one's module that are
-reached by their name or through `self`.
+(`math.factorial(n)`). It replaces the builtins `range`, `int` and `type` only in the tried function, and in helpers
+of the same module that are reached by their name or through `self`.
 
 Arithmetic on watched integers is slow, so an endless loop takes long to reach the step limit. Where nodes need not
 agree on the result (`Steps.is_local`), the trial is therefore aborted after `OPERATIONS_MAX` operations. A second run
@@ -55,8 +55,8 @@ def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[A
     while trials:
         replaced, trial_value = trials.pop(0)
         try:
-            # The function's own errors are left to the real run. Neither `OutOfSteps` nor `_TrialAborted` is an
-            # `Exception`.
+            # The function's own errors are left to the real run. `OutOfSteps` and `_TrialAborted` pass through, since
+            # neither is an `Exception`.
             with suppress(Exception):
                 _with_builtins(function, replaced)(*arguments(trial_value))
         except _TrialAborted:
@@ -65,7 +65,8 @@ def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[A
                 ({"range": _ChargingRange}, steps.uncounted(deepcopy, value)),
                 (watched_builtins, _watched_copy(value)),
             ]
-        # The function may have caught an interruption: restore tracing, and raise if it has exceeded the limit.
+        # The function may have caught `OutOfSteps`. Restore the trace function that counts lines, which Python removes
+        # when it raises. Spending nothing then raises again if the limit was exceeded.
         steps.resume()
         steps.spend(0)
         steps.used, steps.operations_left = used_before, 0
@@ -84,7 +85,7 @@ def charge_size(value: Any) -> None:
             spend(len(part) // ITEMS_PER_STEP)
         elif isinstance(part, (dict, list, tuple)):
             spend(len(part) * STEPS_PER_ITEM)
-            parts += [*part, *part.values()] if isinstance(part, dict) else part
+            parts += [*part, *part.values()] if isinstance(part, dict) else part  # a dictionary's keys count too
 
 
 def largest_integer(value: Any) -> int:
@@ -104,7 +105,10 @@ class _AnyInteger(type):
 
 
 class _WatchedInt(int, metaclass=_AnyInteger):
-    """An integer argument, or a value computed from it. This class replaces the builtin `int` in the trial."""
+    """An integer argument, or a value computed from it. This class replaces the builtin `int` in the trial.
+
+    `_install_operator` adds its arithmetic methods.
+    """
 
 
 def _trial_type(value: object) -> type:
@@ -143,12 +147,13 @@ def _install_operator(operation: str, *, is_reflected: bool) -> None:
 
     def apply(self: int, *others: Any) -> Any:
         # Every call of a Python function runs the trace function, which is slow, so the common case avoids calls.
-        if (steps := RUNNING.get()) is not None and steps.operations_left:
+        if (steps := RUNNING.get()) is not None and steps.operations_left:  # the running call's counter
             steps.operations_left -= 1
             if not steps.operations_left:
                 raise _TrialAborted
         if len(others) == 1:  # otherwise it is a unary operation or `pow` with a modulus, and both are cheap
             other = others[0]
+            # Only powers, left shifts and the repetition of a sequence are charged.
             if operation in ("pow", "lshift") or not isinstance(other, int):
                 spend(
                     _operation_steps(operation, other, self)
@@ -156,6 +161,7 @@ def _install_operator(operation: str, *, is_reflected: bool) -> None:
                     else _operation_steps(operation, self, other)
                 )
         result = compute(self, *others)
+        # Other results include the pair from `divmod`, and NotImplemented.
         return _WatchedInt(result) if type(result) is int else _watched_copy(result)
 
     setattr(_WatchedInt, name, apply)
@@ -180,6 +186,7 @@ class _ChargingRange(Sequence[Any]):
         return self._range[index]
 
     def __contains__(self, item: object) -> bool:
+        # `range` tests a plain int at once, but would compare a watched one with each item.
         return isinstance(item, int) and int(item) in self._range
 
     def __iter__(self) -> Iterator[int]:
@@ -204,7 +211,7 @@ def _with_builtins(function: Callable[..., Any], replaced: Mapping[str, Any]) ->
     trial_globals = {"__builtins__": {**vars(builtins), **replaced}}
 
     def rebind(member: Any) -> Any:
-        """Rebind a function or method of this module to `trial_globals`; return anything else unchanged."""
+        """Rebind a function or method of the user's module to `trial_globals`; return anything else unchanged."""
         if type(member) is MethodType and getattr(member, "__globals__", None) is module_globals:
             return MethodType(rebind(member.__func__), _SelfProxy(member.__self__, rebind))
         if type(member) is not FunctionType or member.__globals__ is not module_globals:
@@ -221,7 +228,7 @@ class _SelfProxy:
     """Stand-in for `self` in the trial. It rebinds each method that is looked up to the replaced builtins."""
 
     def __init__(self, target: object, rebind: Callable[[Any], Any]) -> None:
-        object.__setattr__(self, "parts", (target, rebind))
+        object.__setattr__(self, "parts", (target, rebind))  # bypasses the forwarding to `target` below
 
     def __getattribute__(self, name: str) -> Any:
         target, rebind = object.__getattribute__(self, "parts")

@@ -41,7 +41,7 @@ class EffectQueue(Generic[E]):
         # How many of the waiting flushes the latest sync covers. They pass without another sync.
         self._flushes_covered = 0
         self._syncing = False
-        self._draining = False
+        self._draining = False  # keeps `add` from re-entering `_drain` when an effect queues more
         self._stopped = False
         self._sync_began = time.perf_counter()
         self.syncs = 0  # completed so far
@@ -104,7 +104,7 @@ class EffectQueue(Generic[E]):
                     self._flushes_covered -= 1
                     self._flushes_waiting -= 1
                 elif isinstance(entry, asyncio.Future):
-                    if not entry.done():
+                    if not entry.done():  # its waiter may have cancelled it
                         entry.set_result(None)
                 else:
                     self._execute(entry)

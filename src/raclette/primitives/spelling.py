@@ -13,7 +13,8 @@ _STRIPPED_CHARACTERS = (
     "\u2028\u2029\u202f\u205f\u3000"
     "\u200b\u200c\u200d\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\u2066\u2067\u2068\u2069\ufeff"
 )
-# Invisible characters outside the categories Cc and Cf: the grapheme joiner, fillers and variation selectors.
+# Invisible characters besides Unicode's control (Cc) and format (Cf) ones: grapheme joiner, fillers and variation
+# selectors.
 _BLANK = re.compile("[\u034f\u115f\u1160\u180b-\u180f\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef]")
 # The alphabet and maximum length of account names, in a wallet and in the registry of names on a chain.
 NAME_LETTERS = "abcdefghijklmnopqrstuvwxyz0123456789-"
@@ -70,7 +71,8 @@ def quoted(value: object) -> str:
     if isinstance(value, bytes):
         value = value[:QUOTED_MAX]
         text = value.decode(errors="ignore")
-        if not text.isprintable() or len(text.encode()) < len(value) - 3:  # truncation may leave 3 stray bytes
+        # Decoding drops invalid bytes. Up to 3 may belong to a truncated character; more mean that this is not text.
+        if not text.isprintable() or len(text.encode()) < len(value) - 3:
             return f"0x{value.hex()}"
         value = text
     return repr(value[:QUOTED_MAX]) if isinstance(value, str) else repr(value)[:QUOTED_MAX]
@@ -124,7 +126,7 @@ def name_key(name: str) -> str:
 def parse_hex(text: str) -> bytes:
     """Parse hex digits with an optional 0x or 0X. Raises ValueError."""
     digits = bare(text).lower().removeprefix("0x")
-    if digits.strip(hexdigits) or len(digits) % 2:
+    if digits.strip(hexdigits) or len(digits) % 2:  # stripping leaves a rest if any character is not a hex digit
         raise ValueError(f"{quoted(text)} is not hexadecimal; write two digits (0-9, a-f) for each byte")
     return bytes.fromhex(digits)
 

@@ -1,6 +1,6 @@
 """What a protocol reports about committees that change, for commands, the explorer and simulations.
 
-A protocol offers these through `Declaration.draw` or `Declaration.rotation`. No consensus rule reads them.
+A protocol offers these as `draw` or `rotation` in the `Declaration` that registers it. No consensus rule reads them.
 
 Committees change in two ways. Stake draws one for each block (`Draw`, as in `senate`). Or a separate mined chain elects
 one for each *day*, a committee's period of office (`Rotation`, as in `hybrid`). A *seat* is one unit of voting weight.

@@ -5,11 +5,12 @@ has the Python equivalents.
 
 A packed subtree is the RLP encodings of its Merkle-Patricia nodes in pre-order, so a node's first child follows
 it directly. A *ref* is the item that stands for a child in its parent: EMPTY, HASH and 32 bytes, or a short node's own
-encoding. A *path* has one byte per nibble and ends with the terminator 16.
+encoding. Even such an *embedded* child also follows as a node. A *path* has one byte per nibble and ends with the
+terminator 16, which its length (`nibbles`) includes. A leaf is [path, value], and an extension [path, ref].
 
 Nodes, items and paths are passed as memory addresses. An exported function gets each byte string as two arguments,
 address and length, even if it ignores the length. The function writes its result to the address `out` and returns the
-result's size.
+result's size. Even a small argument such as `slot` is a byte string, so it is read with `load8`.
 """
 
 from __future__ import annotations
@@ -51,41 +52,41 @@ def put_prefix(out: u64, count: u64, base: u64) -> u64:
 
 def _put_string(out: u64, source: u64, count: u64) -> u64:
     """Write an RLP string and return its end."""
-    if count != 1 or load8(source) >= _STRING:
+    if count != 1 or load8(source) >= _STRING:  # a single byte below 0x80 is its own encoding
         out = put_prefix(out, count, _STRING)
     copy(out, source, count)
     return out + count
 
 
-def _put_path(out: u64, path: u64, count: u64) -> None:
+def _put_path(out: u64, path: u64, nibbles: u64) -> None:
     """Write a leaf's path in hex-prefix form: the flag 0x20, or 0x30 and an odd nibble, then the pairs of nibbles."""
-    if count == 0:
+    if nibbles == 0:  # not even a terminator, so there is no leaf flag
         store8(out, 0)
         return
-    odd = (count - 1) & 1
+    odd = (nibbles - 1) & 1  # the terminator is not written
     store8(out, 0x20)
     if odd:
         store8(out, 0x30 | load8(path))
-    for pair in range((count - 1) // 2):
+    for pair in range((nibbles - 1) // 2):
         source = path + odd + 2 * pair
         store8(out + 1 + pair, load8(source) << 4 | load8(source + 1))
 
 
 @exported
 def encode_leaf(path: u64, nibbles: u64, value: u64, value_size: u64, out: u64) -> u64:
-    """Write the RLP of [hex-prefixed path, value]. The payload is written first, then moved up to its prefix."""
+    """Write the RLP of [hex-prefixed path, value]. The payload is written first, since the prefix needs its size."""
     # Leave room for the longest list prefix.
     payload = out + 10
     path_size = (nibbles + 1) // 2
     if nibbles == 0:
         path_size = 1
     end = payload
-    if path_size > 1:
+    if path_size > 1:  # a path of one byte is below 0x80, and needs no RLP prefix
         end = put_prefix(payload, path_size, _STRING)
     _put_path(end, path, nibbles)
     end = _put_string(end + path_size, value, value_size)
     start = put_prefix(out, end - payload, LIST)
-    copy(start, payload, end - payload)
+    copy(start, payload, end - payload)  # close the gap after the prefix
     return start + end - payload - out
 
 
@@ -104,7 +105,7 @@ def ref_of(subtree: u64, subtree_size: u64, out: u64) -> u64:
     if size < 32:
         copy(out, subtree, size)
         return size
-    store8(out, 0xA0)
+    store8(out, 0xA0)  # HASH
     keccak(subtree, size, out + 1)
     return 33
 
@@ -119,6 +120,7 @@ def _item_end(item: u64) -> u64:
         base = LIST
     if first - base < 56:
         return item + 1 + first - base
+    # The long form: the payload's length follows in `first - base - 55` bytes.
     count: u64 = 0
     for index in range(first - base - 55):
         count = count << 8 | load8(item + 1 + index)
@@ -128,7 +130,7 @@ def _item_end(item: u64) -> u64:
 def _first_item(node: u64) -> u64:
     """Return the address of a node's first item."""
     first = load8(node)
-    if first < 0xF8:
+    if first < 0xF8:  # a short list; otherwise `first - 0xF7` bytes of length follow
         return node + 1
     return node + 1 + first - 0xF7
 
@@ -138,13 +140,16 @@ def _payload(item: u64) -> u64:
     first = load8(item)
     if first < _STRING:
         return item
-    if first < 0xB8:
+    if first < 0xB8:  # a short string; otherwise `first - 0xB7` bytes of length follow
         return item + 1
     return item + 1 + first - 0xB7
 
 
 def _is_branch(node: u64) -> bool:
-    """Return whether the node has more than two items. The first item decides, unless it looks like a hash."""
+    """Return whether the node has more than two items. The first item decides, unless it looks like a hash.
+
+    A branch begins with a ref, and other nodes with a path. A path is never EMPTY or a list, but may have 32 bytes.
+    """
     item = _first_item(node)
     first = load8(item)
     if first != HASH:
@@ -175,7 +180,7 @@ def _subtree_end(node: u64) -> u64:
     if not _is_branch(node):
         if _is_leaf(node):
             return end
-        return _subtree_end(end)
+        return _subtree_end(end)  # an extension ends with its only child
     item = _first_item(node)
     for _slot in range(16):
         if load8(item) != EMPTY:
@@ -189,6 +194,7 @@ def kid_at(subtree: u64, subtree_size: u64, slot: u64, slot_size: u64, out: u64)
     """Write the subtree below a branch at nibble `slot`; nothing if there is none."""
     item = _first_item(subtree)
     child = _item_end(subtree)
+    # Skip the earlier slots: `item` moves over their refs, and `child` over their subtrees.
     for _slot in range(load8(slot)):
         if load8(item) != EMPTY:
             child = _subtree_end(child)
@@ -236,25 +242,25 @@ def put_value(
     while _is_branch(node) or not _is_leaf(node):
         item = _first_item(node)
         child = _item_end(node)
-        steps: u64 = 1
+        consumed: u64 = 1  # nibbles of the path that this node covers
         if _is_branch(node):
-            if load8(path) == 16:
+            if load8(path) == 16:  # the path ends at a branch
                 return 0
             for _slot in range(load8(path)):
                 if load8(item) != EMPTY:
                     child = _subtree_end(child)
                 item = _item_end(item)
         else:
-            steps = _match_extension(node, path, nibbles)
-            item = _item_end(item)
+            consumed = _match_extension(node, path, nibbles)
+            item = _item_end(item)  # an extension's ref is its second item
         # Give up if the path leaves an extension, the child is absent or embedded, or the leaf is too deep.
-        if steps == 0 or load8(item) != HASH or depth == DEPTH_MAX:
+        if consumed == 0 or load8(item) != HASH or depth == DEPTH_MAX:
             return 0
         store64(hash_offsets + 8 * depth, item + 1 - subtree)
         store64(child_offsets + 8 * depth, child - subtree)
         depth += 1
-        path += steps
-        nibbles -= steps
+        path += consumed
+        nibbles -= consumed
         node = child
     # Copy everything before the leaf, and write the new leaf. If its path differs from the old one's, the key is new.
     leaf_at = node - subtree
@@ -284,6 +290,7 @@ def put_value(
 
 def _hash_child(ref: u64, child: u64) -> u64:
     """Compute a child's hash if its ref is zeroed. Return the end of the child's subtree."""
+    # The four 64-bit words are the ref's 32-byte hash.
     if load8(ref) != HASH or load64(ref + 1) | load64(ref + 9) | load64(ref + 17) | load64(ref + 25) != 0:
         return _subtree_end(child)
     end = _hash_deferred(child)
@@ -362,12 +369,13 @@ def _put_changed(old: u64, new: u64, path: u64, depth: u64, out: u64) -> u64:
     if _is_branch(old) != _is_branch(new) or depth >= STEPS_MAX:
         return 0
     if not _is_branch(new):
+        # Only a leaf that has kept its path can be compared.
         if not _is_leaf(new) or not _are_equal(old_item, new_item):
             return 0
         return out
     for slot in range(16):
         if not _are_equal(old_item, new_item):
-            if load8(old_item) != HASH or load8(new_item) != HASH:
+            if load8(old_item) != HASH or load8(new_item) != HASH:  # a child is absent or embedded
                 return 0
             store8(path + depth, slot)
             out = _put_changed(old_child, new_child, path, depth + 1, out)

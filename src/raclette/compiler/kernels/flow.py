@@ -195,7 +195,7 @@ class Flow(Builder, ABC, Generic[V]):
         self._begin_block(break_label)
 
     def _do_break(self, node: ast.Break) -> None:
-        self._branch(self._loops[-1][1])
+        self._branch(self._loops[-1][1])  # the innermost loop's `break_label`
 
     def _do_continue(self, node: ast.Continue) -> None:
-        self._branch(self._loops[-1][0])
+        self._branch(self._loops[-1][0])  # the innermost loop's `continue_label`

@@ -5,7 +5,8 @@ so it is a consensus rule: a peer whose rule differs on one entry forks off. Gen
 peers with different names reject each other at the handshake; rename a rule when you change it. It must be pure: no
 clock, randomness, files or decisions by floats. A rule that raises, or needs too many steps, too much stack or memory
 (`user_code`), rejects the entry. A *step* is an executed line, and the rule's attribute `steps_max` limits them.
-Without a rule, every new signed entry is valid. `Past` is the sequence of the entries in a state.
+Without a rule, every new signed entry is valid. `Past` is the sequence of the entries in a state, and a transaction's
+`detail` is its decoded `Entry`.
 
 `maxDepth` bounds the JSON nesting of an entry before the rule runs. Without it, a recursive rule may exhaust the stack
 under some Python versions only.
@@ -15,6 +16,7 @@ genesis stakes: `alloc` is {address: {"balance", "node"}}.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
 from typing import Any, TypeAlias
 
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, address, quantity
@@ -56,7 +58,7 @@ Rule: TypeAlias = Callable[[Entry, Past], bool]
 
 # Maximum total of genesis balances. Even after 2**64 blocks with a reward of 2**128 each, a balance fits 256 bits.
 SUPPLY_MAX = 2**192
-ENTRIES_SHOWN_MAX = 1_000
+ENTRIES_SHOWN_MAX = 1_000  # in one answer to a query
 # Rejections, as (reason code, message).
 DUPLICATE = ("duplicate", "this author has added exactly this already")
 # The node's `StepBudget` cut the rule short. The entry is admitted to the mempool, and waits for a later proposal.
@@ -104,6 +106,8 @@ class Data:
         self.chain_id = chain_id
         self.gas_limit = gas_limit
         self._rule = rule
+        # Who may send entries; None without the parameter `permissions`. An entry whose data begins with
+        # `PERMISSIONS_ADDRESS` changes the permissions, and `change_data` extracts that change.
         self.permission_rules = read_permissions(parameters, data_of=change_data)
         self._steps_max = check_steps_max(getattr(rule, "steps_max", STEPS_MAX))
         # With `stepLimit`, steps are limited in the validation of blocks too, not only in admission and proposals.
@@ -121,7 +125,7 @@ class Data:
         state: dict[bytes, bytes] = {}
         for address_text, account in sorted(alloc.items()):
             path = f"alloc.{address_text}"
-            owner = address(address_text, path)
+            owner = address(address_text, path)  # parses the text; `path` is for the error message
             if not isinstance(account, Mapping):
                 raise ConfigError(f'{path} is {account!r}; accepted: an object like {{"balance": "1"}}')
             for key in account:
@@ -146,6 +150,7 @@ class Data:
         gas = intrinsic_gas(entry.data)
         if gas > self.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {gas}, limit {self.gas_limit}")
+        # Entries have no nonce. Those with the same `id`, the hash of author and data, conflict in the mempool.
         return Transaction(
             raw, keccak256(raw), entry.author, nonce=None, fee=0, gas=gas, conflicts=(entry.id,), detail=entry
         )
@@ -159,12 +164,12 @@ class Data:
         if transaction.detail in Past(state):
             raise Refused(*DUPLICATE)
         if self.permission_rules is not None:
-            self.permission_rules.check(transaction, state)
+            self.permission_rules.check(transaction, state)  # raises Refused if the author lacks a permission
         # `is_local`: the result decides only admission to this node's mempool, so the node's step budget applies.
         rejection = self._find_rejection(transaction, state, Steps(self._steps_max, is_local=True))
         if rejection is not None and rejection is not _UNDECIDED:
             raise Refused(*rejection)
-        return Standing(next_nonce=None, funds=0, cost=0)
+        return Standing(next_nonce=None, funds=0, cost=0)  # the mempool has no nonces or fees to track
 
     @enforces_permissions
     def execute(
@@ -182,6 +187,7 @@ class Data:
                 if strict:
                     raise InvalidBlock("gas-limit", f"entry {len(result.included)} exceeds {context.gas_limit} gas")
                 break
+            # A new step counter for this entry. In validation its limit is higher, or absent without `stepLimit`.
             steps = steps_for(
                 self._steps_max, strict=strict, has_step_limit=self._limits_steps_in_validation, is_local=is_local
             )
@@ -206,7 +212,7 @@ class Data:
         return result
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
-        """Return the sum of all balances."""
+        """Return the sum of all balances in the state's (key, value) pairs. A balance's key is its owner's address."""
         return sum(int.from_bytes(value) for key, value in entries if len(key) == ADDRESS_BYTES)
 
     def stake(self, account: bytes, state: StateReader) -> int:
@@ -228,8 +234,8 @@ class Data:
             case "entries", [int(first), int(count)] if first >= 0:
                 return [_entry_json(entry) for entry in past[first : first + max(0, min(count, ENTRIES_SHOWN_MAX))]]
             case "by", [account]:
-                newest = zip(range(ENTRIES_SHOWN_MAX), past.by(_address_argument(account)), strict=False)
-                return [_entry_json(entry) for _, entry in newest]
+                newest = islice(past.by(_address_argument(account)), ENTRIES_SHOWN_MAX)
+                return [_entry_json(entry) for entry in newest]
             case "balance", [account]:
                 return self.stake(_address_argument(account), state)
             case "nonce", [_]:

@@ -66,7 +66,7 @@ def name_and_abi_of(metadata: str) -> tuple[str, list[Any]]:
     """Return the contract's name and ABI from its metadata; empty if they are missing."""
     try:
         parsed = orjson.loads(metadata)
-        name = next(iter(parsed["settings"]["compilationTarget"].values()))
+        name = next(iter(parsed["settings"]["compilationTarget"].values()))  # {source file: contract name}
         abi = parsed["output"]["abi"]
     except (ValueError, KeyError, AttributeError, TypeError, StopIteration):
         return "", []

@@ -130,5 +130,5 @@ QUERIES: Mapping[str, tuple[QueryHandler, int]] = {
     "balance": (partial(_account_query, balance), 1),
     "nonce": (partial(_account_query, nonce), 1),
     "public_key": (public_key, 1),
-    "whois": (whois, 1),
+    "whois": (whois, 1),  # the account that owns a name
 }

@@ -38,8 +38,8 @@ class _Emitter:
     def __init__(self, module: ir.Module, builder: ir.IRBuilder) -> None:
         self._builder = builder
         self._instructions = {
-            name: ir.Function(module, ir.FunctionType(_FOUR, [_FOUR] * count), f"llvm.x86.sha256{name}")
-            for name, count in (("rnds2", 3), ("msg1", 2), ("msg2", 2))
+            name: ir.Function(module, ir.FunctionType(_FOUR, [_FOUR] * arity), f"llvm.x86.sha256{name}")
+            for name, arity in (("rnds2", 3), ("msg1", 2), ("msg2", 2))
         }
 
     def _intrinsic(self, name: str, *operands: ir.Value) -> ir.Value:
@@ -90,25 +90,24 @@ def search_module(lanes: int) -> ir.Module:
     entry, loop, again, found, missed = (
         function.append_basic_block(name) for name in ("entry", "loop", "again", "found", "missed")
     )
-    before, inside = ir.IRBuilder(entry), ir.IRBuilder(loop)
-    words = [before.load(before.gep(pointer, [ir.Constant(_WORD, index)])) for index in range(9)]
+    # `setup` emits the code that runs once before the loop, and `body` the code that tries one group.
+    setup, body = ir.IRBuilder(entry), ir.IRBuilder(loop)
+    words = [setup.load(setup.gep(pointer, [ir.Constant(_WORD, index)])) for index in range(9)]
     prehash = []
     for first in (0, 4):
         vector: ir.Value = ir.Constant(_FOUR, ir.Undefined)
         for element in range(4):
-            vector = before.insert_element(vector, words[first + element], ir.Constant(_WORD, element))
+            vector = setup.insert_element(vector, words[first + element], ir.Constant(_WORD, element))
         prehash.append(vector)
     # Message words 8 to 11: the nonce's high half, a gap for its low half, and the start of SHA-256's padding (a 1 bit,
     # zeros, and the message's length in bits).
-    template = before.insert_element(_constant(0, 0, 0x80000000, 0), words[8], ir.Constant(_WORD, 0))
+    template = setup.insert_element(_constant(0, 0, 0x80000000, 0), words[8], ir.Constant(_WORD, 0))
 
-    group, nonce = inside.phi(_LONG), inside.phi(_WORD)  # the loop's variables; `nonce` is a low half
-    emit = _Emitter(module, inside)
+    group, nonce = body.phi(_LONG), body.phi(_WORD)  # the loop's variables; `nonce` is a low half
+    emit = _Emitter(module, body)
     messages = []
     for lane in range(lanes):
-        nonce_words = inside.insert_element(
-            template, inside.add(nonce, ir.Constant(_WORD, lane)), ir.Constant(_WORD, 1)
-        )
+        nonce_words = body.insert_element(template, body.add(nonce, ir.Constant(_WORD, lane)), ir.Constant(_WORD, 1))
         messages.append([*prehash, nonce_words, _constant(0, 0, 0, 40 * 8)])
     padding = _constant(0x80000000, 0, 0, 0), _constant(0, 0, 0, 32 * 8)
     # Reorder each first digest into A B C D and E F G H, and hash it again.
@@ -120,9 +119,9 @@ def search_module(lanes: int) -> ir.Module:
     )
     hit: ir.Value = ir.Constant(ir.IntType(1), 0)
     for abef, _ in digests:
-        first_word = inside.extract_element(abef, ir.Constant(_WORD, 3))
-        hit = inside.or_(hit, inside.icmp_unsigned("<=", first_word, top))
-    inside.cbranch(hit, found, again)
+        first_word = body.extract_element(abef, ir.Constant(_WORD, 3))
+        hit = body.or_(hit, body.icmp_unsigned("<=", first_word, top))
+    body.cbranch(hit, found, again)
 
     advance = ir.IRBuilder(again)
     next_group = advance.add(group, ir.Constant(_LONG, 1))
@@ -133,5 +132,5 @@ def search_module(lanes: int) -> ir.Module:
     for phi, first, following in ((group, ir.Constant(_LONG, 0), next_group), (nonce, low, next_nonce)):
         phi.add_incoming(first, entry)
         phi.add_incoming(following, again)
-    before.branch(loop)
+    setup.branch(loop)
     return module

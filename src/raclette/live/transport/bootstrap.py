@@ -94,7 +94,8 @@ class Bootstrap:
 
     `file` is the genesis file, and `validators` returns the current validators' node ids. `configured` are the peers
     from the settings, and `tracker` is "id@host:port" or empty. `resets` are already encoded. On a tracker, `snapshots`
-    is None and `nodes` returns the addresses of the registered peers that are present.
+    is None and `nodes` returns the addresses of the registered peers that are present; by default it returns none.
+    `was_validator` says whether a node id is that of a former validator.
     """
 
     def __init__(
@@ -132,7 +133,7 @@ class Bootstrap:
         wait = self._rate_delay(now)
         try:
             with self._file.open("rb") as file:
-                size = file.seek(0, 2)  # seeks to the end
+                size = file.seek(0, 2)  # 2 is SEEK_END
                 file.seek(min(offset, size))
                 data = file.read(min(count, GENESIS_PART_BYTES_MAX))
         except OSError as error:

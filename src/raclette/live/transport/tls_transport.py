@@ -3,7 +3,8 @@
 A *link* is an authenticated connection, and a *frame* one message on it. Its first frame, the *hello*, describes the
 sender. Frames wait in *lanes*, send queues of different priorities. A *wanted* peer is redialled whenever it has no
 link. Peers of one *network* (IPv4 /24, IPv6 /64) share limits. The *tracker* is the peer discovery server, and a
-*clone* or *twin* is a second process with the same node key. See spec/network.md.
+*clone* or *twin* is a second process with the same node key. `link.dialled` is the address that we dialled, or None
+for an inbound link. Durations in `limits` are nanoseconds. See spec/network.md.
 
 If two nodes dial each other at once, both keep the connection dialled by the smaller node id (of several from one
 dialler, the newest). The other is *retired*: its queue moves to the winner and it is read to its end, so frames may be
@@ -88,7 +89,7 @@ class TlsTransport:
         self.limits = limits or TransportLimits()
         self.counters = TrafficCounters()
         self.clones = Clones()
-        self.port = 0
+        self.port = 0  # the listening port, once started
         self._listen = listen
         self._awaits_address = awaits_address
         self._advertise = advertise
@@ -125,7 +126,7 @@ class TlsTransport:
             self.node_id, self.limits, context_for(seed, server=False), self._new_link, self.live_link, self._banned_for
         )
 
-    # -- contract
+    # -- the interface `contract.Transport`
 
     async def start(self, handler: TransportHandler) -> None:
         """Start listening, if configured, and checking liveness. Raises ConfigError."""
@@ -133,7 +134,7 @@ class TlsTransport:
         self._peer_ranking = handler if isinstance(handler, ValuesPeers) else None
         if self._listen is not None:
             self.port = self._listener.open(*self._listen, awaits_address=self._awaits_address)
-            if self._advertise is None and self._listen[0] not in WILDCARDS:
+            if self._advertise is None and self._listen[0] not in WILDCARDS:  # the host is specific, unlike 0.0.0.0
                 self.hello = replace(self.hello, host=self._listen[0], port=self.port)
         self._watcher = asyncio.get_running_loop().create_task(self._watch())
 
@@ -154,20 +155,23 @@ class TlsTransport:
             self._listener.close()
             if self._watcher is not None:
                 self._watcher.cancel()
-        # One more turn, so that goodbyes written just now reach the sockets before the loop may end.
+        # Yield to the event loop, so that the goodbye frames of `close` reach the sockets before the loop may end.
         await asyncio.sleep(_DRAIN_SECONDS)
 
     def send(
         self, peers: tuple[bytes, ...], lane: Lane, frame: bytes, kind: str, service: Service = Service.NODE
     ) -> None:
-        """Queue `frame` for each linked one of `peers`."""
+        """Queue `frame` for each linked one of `peers`.
+
+        `kind` labels the frame in the counters, and `service` is the component of the receiver that gets it.
+        """
         head = frame_head(tag_of(service, lane), len(frame))
         sent = 0
         for peer in peers:
             link = self._links.get(peer)
             if link is None:
                 continue
-            if link.push(lane, head, frame):
+            if link.push(lane, head, frame):  # False if the lane is full
                 sent += 1
             else:
                 self.counters.frames_dropped[lane.name.lower(), kind] += 1
@@ -214,7 +218,7 @@ class TlsTransport:
         """Close the link and refuse the peer for `ban` nanoseconds."""
         if ban > 0:
             if len(self._bans) >= self.limits.bans_max:
-                self._bans.pop(min(self._bans, key=lambda banned: self._bans[banned]))
+                self._bans.pop(min(self._bans, key=lambda banned: self._bans[banned]))  # the ban that ends first
             self._bans[peer] = asyncio.get_running_loop().time() + ban / SECOND
         link = self._links.get(peer)
         if link is not None:
@@ -240,16 +244,16 @@ class TlsTransport:
             LinkStatus(
                 link.hello,
                 link.address,
-                link.dialled is not None,
-                link.round_trip_ns,
-                tuple(link.lanes.queued_bytes),
-                sum(link.lanes.dropped),
+                dialled=link.dialled is not None,
+                round_trip=link.round_trip_ns,
+                queued_bytes=tuple(link.lanes.queued_bytes),
+                dropped=sum(link.lanes.dropped),
             )
             for link in self._links.values()
             if link.hello is not None
         )
 
-    # -- more than the contract
+    # -- queries beyond that interface
 
     def network(self, peer: bytes) -> str:
         """Return a linked peer's network, or an empty string."""
@@ -315,7 +319,7 @@ class TlsTransport:
         link = self._links.get(peer)
         return link if link is not None and link.state is State.UP else None
 
-    # -- LinkOwner
+    # -- the interface `link.LinkOwner`, which the links call
 
     def admit(self, link: Link) -> bool:
         """Admit a link after a valid hello; return whether its peer is newly linked. Raises PeerFault."""
@@ -323,7 +327,7 @@ class TlsTransport:
         if self._stopping:
             raise PeerFault("shutdown")
         if peer == self.node_id:
-            # With our own instance id, this process has merely dialled itself.
+            # Another instance id counts as meeting a clone. With our own, this process has merely dialled itself.
             self.clones.met += link.hello_instance != self.hello.instance
             raise PeerFault("self", "this is your own key")
         if self._banned_for(peer) > 0:
@@ -333,7 +337,7 @@ class TlsTransport:
         if self.clones.greeted(peer, link.hello_instance):  # True when two processes prove to alternate under this key
             _log.warning("peer-cloned", peer=peer.hex()[:16], address=link.address)
         older = self._links.get(peer)
-        # `dialled` is None for an inbound link. That needs a free slot, unless we want the peer or have a link with it.
+        # An inbound link needs a free slot, unless we want the peer or have a link with it.
         if older is None and link.dialled is None and peer not in self._dialer.wanted:
             self._free_inbound_slot(link)
         if older is not None and older.hello is not None and older.hello.instance != link.hello_instance:
@@ -344,7 +348,7 @@ class TlsTransport:
         if older is not None and older.state is State.UP and not self._outranks(link, older):
             if link.dialled is None:
                 raise PeerFault("duplicate")
-            # The peer has accepted this connection, and may have sent frames over it already.
+            # The peer has accepted this connection and may have sent frames over it, so retire it instead of closing.
             link.yield_to(older)
             return False
         self._opening_or_retired.discard(link)
@@ -372,9 +376,9 @@ class TlsTransport:
             return
         evicted = choose_eviction(slots, newcomer, self._evicted_at)
         if evicted is not None:
-            self._evicted_at = newcomer.since
+            self._evicted_at = newcomer.since  # when the new connection opened
             self._links[evicted.peer].close("full", "another peer needs the place")
-        elif not newcomer.is_validator:
+        elif not newcomer.is_validator:  # a validator is admitted even beyond the limit
             raise PeerFault("full", f"{len(slots)} inbound links")
 
     def _slot_of(self, link: Link) -> InboundSlot:
@@ -397,7 +401,7 @@ class TlsTransport:
         self._network_buckets[link.network] = debt, now
         if len(self._network_buckets) > NETWORKS_MAX:
             del self._network_buckets[next(iter(self._network_buckets))]
-        return debt / rate - 1
+        return debt / rate - 1  # the first second's worth is free
 
     def file_part(self, peer: bytes, request: GetGenesis | GetSnapshot) -> tuple[float, bytes]:
         """Return the seconds to wait and an encoded part of the genesis file or a snapshot. Raises PeerFault."""
@@ -448,7 +452,7 @@ class TlsTransport:
         else:
             self._report_down(peer, link)
 
-    # -- inside
+    # -- helpers
 
     def _new_link(self, dialled: PeerAddress | None) -> Link:
         link = Link(self, dialled)
@@ -479,7 +483,7 @@ class TlsTransport:
     def _report_down(self, peer: bytes, link: Link) -> None:
         """Remove the peer's current link, and report the peer as down."""
         del self._links[peer]
-        reason_code = link.reason.partition(":")[0]
+        reason_code = link.reason.partition(":")[0]  # a reason is "code" or "code: detail"
         count_reason(self.counters.links_lost, reason_code)
         if reason_code == "twin":  # the peer says that another process uses our key
             self.clones.reported(peer)
@@ -506,7 +510,7 @@ class TlsTransport:
         count_reason(self.counters.refusals, reason)
 
     def _banned_for(self, peer: bytes) -> float:
-        """Return the remaining seconds of the peer's ban."""
+        """Return the remaining seconds of the peer's ban; 0 or less if it has none. An expired ban is forgotten."""
         until = self._bans.get(peer)
         if until is None:
             return 0.0
@@ -523,7 +527,7 @@ class TlsTransport:
             slept_at = loop.time()
             await asyncio.sleep(interval_s)
             now = loop.time()
-            # This process was suspended, so the peers' data is still unread. The peers must not count as silent.
+            # A long oversleep means that this process was suspended. The peers are not silent: their data is unread.
             if now - slept_at > interval_s + self.limits.ping_interval / SECOND:
                 for link in self._links.values():
                     link.reset_timeouts(now)

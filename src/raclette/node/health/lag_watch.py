@@ -1,13 +1,16 @@
 """Derivation of a node's `Horizon`, which tells clients whether its answers may be out of date.
 
-The input is a `HeightEvidence`. Of its heights, `known` is proven, `believed` adds what all peers claim unrefuted, and
-`claimed` adds refuted claims too. `safe` is the last final block, or a deep one on a mined chain. `age_ms` is the age
-of the node's *assurance*, the last time at which it was confirmed to be current. There are two verdicts.
+The input is a `HeightEvidence`. The node has the blocks from `first` to `head`. The chain's height `known` is proven.
+`believed` also counts a height that all peers claim, unless one has failed to show its headers; `claimed` counts it
+even then. `safe` is the last final block, or a deep one on a mined chain.
+
+`age_ms` is the age of the node's *assurance*, the last time at which peers confirmed that it is current. It is
+NO_EVIDENCE_MS if they never have, and None where no quorum decides blocks. There are two verdicts.
 
 A node is *behind* if it knows of later blocks. Wallets refuse to sign at such a node, so neither a Byzantine peer
 beside honest ones nor blocks in transit may cause that verdict. A healthy node falls behind only if a lag of
 BEHIND_BLOCKS is proven, or its peers have pruned its next block. A node that is catching up, as after a start, also
-believes what all its peers claim, and stays behind until it has reached its goal.
+believes what all its peers claim, and stays behind until it has reached its *goal*, `_target_height`.
 
 A node *doubts* if it cannot rule out later blocks, above all if its assurance is old. A doubt only warns. REP-n are
 rules of spec/repetition.md.
@@ -38,7 +41,8 @@ class _MissingBlock(NamedTuple):
     def is_settled(self, evidence: HeightEvidence) -> bool:
         """Return whether the node has reached the block, or the chain has since gone on without it.
 
-        It has gone on if a new block is safe that may have been made after `seen_at`.
+        The chain has gone on if a block above the old head is now safe, and may have been made after `seen_at`.
+        `safe_made_at` is the latest time at which that block can have been made. Times are monotonic, in ns.
         """
         return evidence.head >= self.number or (evidence.safe > self.head and evidence.safe_made_at >= self.seen_at)
 
@@ -65,34 +69,36 @@ class LagWatch:
         self._lost = _MissingBlock(height_before, evidence.head, evidence.now)
 
     def look(self, evidence: HeightEvidence, conditions: Sequence[Condition], *, awaits_peers: bool) -> Horizon:
-        """Return the horizon, given the active health `conditions`.
+        """Update the goal and the missing blocks, and return the horizon. `conditions` are the active health problems.
 
         `awaits_peers` means that the node has just started, and expects a peer to report its height.
         """
-        head, known = evidence.head, evidence.known
-        # `is_pruned_away` means that the peers with later blocks have all pruned the one that this node needs next.
+        head, height = evidence.head, evidence.known  # `height` is what we take for the chain's height
+        # Believe the peers' claims only while starting or catching up, or if those with later blocks have all pruned
+        # the block that this node needs next (`is_pruned_away`).
         if self._target_height is None or head < self._target_height or evidence.is_pruned_away:
-            known = max(known, evidence.believed)
-        if known - head >= BEHIND_BLOCKS or evidence.is_pruned_away:
-            self._target_height = known
+            height = max(height, evidence.believed)
+        if height - head >= BEHIND_BLOCKS or evidence.is_pruned_away:
+            self._target_height = height
         elif self._target_height is not None:
             # A small lag never raises the goal, but the goal falls if its evidence has gone.
-            self._target_height = min(self._target_height, known)
+            self._target_height = min(self._target_height, height)
         elif evidence.is_heard or not awaits_peers:
             # Set the first goal, once a peer has reported its height or none is expected to.
-            self._target_height = known
-        goal = known if self._target_height is None else self._target_height
-        self._update_missing_blocks(min(goal, evidence.known), evidence)
+            self._target_height = height
+        goal = height if self._target_height is None else self._target_height
+        self._update_missing_blocks(min(goal, evidence.known), evidence)  # remember only the proven part of the goal
+        # An obstacle is always reported. Other doubts matter only if the node is not behind anyway.
         doubt = self._why_stuck(evidence, conditions) or ("" if head < goal else self._doubt(evidence, conditions))
         age_ms = None if evidence.age_ms == NO_EVIDENCE_MS else evidence.age_ms
         # The horizon's `highest` block, the third field, is above the head only while the node is behind.
-        return Horizon(evidence.first, head, known if head < goal else head, doubt, age_ms)
+        return Horizon(evidence.first, head, height if head < goal else head, doubt, age_ms)
 
     def _update_missing_blocks(self, proven: int, evidence: HeightEvidence) -> None:
         """Record the `proven` height if the node lacks it, and forget missing blocks that are settled or refuted."""
-        # An assurance from after `seen_at` refutes `_unfetched`. It does not refute `_lost`, since a restored
-        # validator's own confirmation counts towards its assurance. NO_EVIDENCE_MS is the age that stands for "never".
-        age_ms = NO_EVIDENCE_MS if evidence.age_ms is None else evidence.age_ms
+        # An assurance (given at `now` minus its age) from after `seen_at` refutes `_unfetched`. It does not refute
+        # `_lost`, since a restored validator's own confirmation counts towards its assurance.
+        age_ms = NO_EVIDENCE_MS if evidence.age_ms is None else evidence.age_ms  # None counts as "never"
         if self._unfetched.is_settled(evidence) or evidence.now - age_ms * MILLISECOND > self._unfetched.seen_at:
             self._unfetched = _MissingBlock()
         if proven > evidence.head and proven >= self._unfetched.number:
@@ -120,8 +126,8 @@ class LagWatch:
             return "no peer has reported the chain's height yet"
         if evidence.claimed - evidence.head >= BEHIND_BLOCKS:
             return f"its peers claim block {evidence.claimed:,}, but have not sent it"
-        # The condition `no-quorum` begins before the assurance is old. Without a doubt, users would take it to mean
-        # that the chain has halted, although the other validators may be going on.
+        # `misses_quorum` means that the unreachable validators are a quorum. The condition `no-quorum` begins before
+        # the assurance is old. Unless warned, users would take it for a halted chain, although the others may go on.
         if evidence.misses_quorum and any(one.name == "no-quorum" for one in conditions):
             return "the validators that it cannot reach are enough to make blocks"
         if evidence.age_ms is not None and evidence.age_ms > EVIDENCE_AGE_MAX_MS:

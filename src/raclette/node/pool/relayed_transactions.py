@@ -61,7 +61,7 @@ class RelayedTransactions:
         tally.worthless = max(0, tally.worthless + worthless)
         if refused:
             lowest = sorted(tally.sample | refused)[:SAMPLE_SIZE]
-            tally.sample = {item: tally.sample.get(item) or refused[item] for item in lowest}
+            tally.sample = {tx_hash: tally.sample.get(tx_hash) or refused[tx_hash] for tx_hash in lowest}
         if tally.worthless <= WORTHLESS_MAX * RIVALS_PER_IMPOSSIBLE:
             return False
         if tally.blamed_at is not None and now - tally.blamed_at < PENALTY_INTERVAL:

@@ -15,7 +15,7 @@ anti-DoS headers sync"). The first pass sums the weight and notes the hash of ev
 branch is heavier or proven, the second pass queues each span that ends with the noted hash, which commits to all
 headers below it. (Bitcoin notes a bit of each.) Both passes use ordinary requests, so peers of any version can answer.
 
-`mark` labels a rare branch that randomised tests must reach. It is unrelated to a download's `marks`.
+`mark` labels a rare code path that randomised tests must reach. It is unrelated to a download's `marks`.
 """
 
 from collections import OrderedDict, deque
@@ -37,12 +37,13 @@ def time_for(engine: Engine, header: Header, certificate: bytes, now: int) -> in
     That is `now`, but where a quorum vouches for headers, at least the header's own timestamp. Otherwise a node with a
     correct clock could not follow a chain made by clocks that ran ahead.
     """
+    # `before` means that the header was accepted earlier, here by a quorum.
     return judged_at(header, now, before=engine.needs_certificate or bool(certificate))
 
 
 def is_deep_fork(engine: Engine, fork: int, head: int) -> bool:
     """Return whether a branch that forks at block `fork` must outweigh ours before its blocks are fetched."""
-    max_depth = optional_members(engine).light_fork_max
+    max_depth = optional_members(engine).light_fork_max  # None if the engine sets no limit
     return max_depth is not None and fork + max_depth < head
 
 
@@ -63,7 +64,7 @@ class HeaderDownload:
     # The parent of the first held or noted header, and the value of `gain` at that block.
     fork: Header | None = None
     fork_gain: int = 0
-    # First pass: the last hash of each span of headers that was weighed and dropped.
+    # First pass: the last hash of each *span*, a run of up to `headers_max / 2` headers that was weighed and dropped.
     noted: list[bytes] = field(default_factory=list)
     # Second pass: the last hash of each span that is still to come.
     marks: deque[bytes] = field(default_factory=deque)
@@ -85,15 +86,16 @@ class HeaderDownload:
     tried: dict[bytes, None] = field(default_factory=dict)  # peers that failed to complete this fetch
     # Headers put into the queue by the last answer.
     queued: list[Header] = field(default_factory=list)
-    # Blocks that we have, with the certificates that we lacked.
+    # (header, certificate) of stored blocks whose certificate the engine must still get.
     proven: list[tuple[Header, bytes]] = field(default_factory=list)
     taken: int = 0  # headers accepted in all answers
-    # Answers in a row that have brought no header for the queue, no certificate, and no second pass.
+    # Answers in a row that have brought no header for the queue, no certificate, and no second pass. The scheduler
+    # pauses a peer that sends too many.
     barren: int = 0
-    # `taken` and the time (ns) when this peer's turn as the main download began.
+    # The value of `taken`, and the time (ns), when this peer became the source of the main download.
     turn: int = 0
     turn_since: int = 0
-    # The peer that named the target, for `fetches_per_peer`.
+    # The peer that named the target. The fetch counts towards that peer's limit `fetches_per_peer`.
     owner: bytes = b""
 
     @property
@@ -133,7 +135,7 @@ class HeaderCheck:
         """Refuse an invalid block's header for a while."""
         self._invalid_until[block_hash] = now + self._limits.bad_age
         if len(self._invalid_until) > self._limits.bad_max:
-            self._invalid_until.popitem(last=False)
+            self._invalid_until.popitem(last=False)  # forget the oldest
 
     def accept(self, now: int, download: HeaderDownload, answer: Headers, locator: Container[bytes] = ()) -> int:
         """Validate the answer to a request with `locator`; return the number of useful headers.
@@ -151,9 +153,9 @@ class HeaderCheck:
         def lookup(block_hash: bytes) -> Header | None:
             return held.get(block_hash) or self._queue.header(block_hash) or self._chain.header(block_hash)
 
-        useful = 0
+        useful = 0  # headers accepted from this answer, including those that we have already
         previous: Header | None = None
-        proof: Header | None = None
+        proof: Header | None = None  # the answer's last header that proves its ancestors
         for header, certificate in answer.items:
             parent = previous if previous is not None else lookup(header.parent_hash)
             if parent is None and header.parent_hash in locator:
@@ -181,14 +183,14 @@ class HeaderCheck:
             ends_term = self._is_last_of_term(header)
             if self._is_proof(header, certificate):
                 proof = header
-                self._queue.certify(header.hash, certificate)
+                self._queue.certify(header.hash, certificate)  # in case it was queued without its certificate
                 self.border = header.hash if ends_term else self.border
             if is_stored and certificate and self._lacks_certificate(header):
                 self._engine.check_certificate(header, certificate)
                 download.proven.append((header, certificate))
                 has_news = True
             elif is_stored and ends_term and header is proof:
-                # A stored block that ends the term goes to the engine again, even if it lacks no certificate.
+                # A stored block that ends the term goes to the engine again, even if we have its certificate.
                 download.proven.append((header, certificate))
                 has_news = True
             if is_stored and self._is_canonical(header):
@@ -203,7 +205,7 @@ class HeaderCheck:
                 break
         download.taken += useful
         has_advanced = old_tip is None or download.tip is None or download.tip.number > old_tip.number
-        download.barren += 1
+        download.barren += 1  # before `_release`, which resets it if a second pass begins
         self._release(download, proof)
         if download.queued or download.proven:
             download.barren = 0
@@ -219,6 +221,7 @@ class HeaderCheck:
             mark("fetched-branch-lost")
             download.lost = True  # we requested this branch, and it has lost since: not the peer's fault
             return False
+        # The main download met an uncertified header.
         if self._engine.needs_certificate and not (certificate or download.target):
             # TERM-34: do not let the engine judge this header, since its term may have begun with a reset that we do
             # not know. It is released only once it is proven, and then a quorum has judged it.
@@ -232,6 +235,7 @@ class HeaderCheck:
         return True
 
     def _hold(self, download: HeaderDownload, header: Header, certificate: bytes, parent: Header) -> None:
+        """Hold a header. The first one fixes `fork`, from which a second pass would start."""
         if not download.held and not download.is_long:
             download.fork, download.fork_gain = parent, download.gain
         download.held.append((header, certificate))
@@ -252,6 +256,7 @@ class HeaderCheck:
         return is_needed and not self._chain.certificate(header.hash)
 
     def _check(self, now: int, header: Header, certificate: bytes, parent: Header, lookup: Lookup) -> None:
+        """Validate a new header and its certificate. Raises PeerFault, or NotYet if it may become valid later."""
         if now < self._invalid_until.get(header.hash, 0):
             raise InvalidHeader("known-bad", f"block {header.number}")
         _check_number(header, parent)
@@ -265,7 +270,7 @@ class HeaderCheck:
         """Put into the queue what may be fetched now. `proof` is the answer's last header that proves its ancestors."""
         self._queue_matching_spans(download)
         if download.marks:
-            return
+            return  # the second pass is still under way
         # `count` is the number of held headers that qualify: those up to the proof, or else all or none.
         if self._ends_term is not None and not download.target:
             count = 0 if proof is None else sum(header.number <= proof.number for header, _ in download.held)
@@ -281,11 +286,12 @@ class HeaderCheck:
             # A fetch does not wait for more weight; such a branch is left to the main download.
             download.ended, download.held = True, []
         elif len(download.held) >= self._limits.headers_max:
+            # Too many headers wait, so go on as a first pass. Give up if even their noted hashes become too many.
             span = self._limits.headers_max // 2
             download.fold(span, keep=span)
             download.ended = download.ended or len(download.noted) > self._limits.notes_max
         if proof is not None:
-            self._queue.prove(proof.hash)
+            self._queue.prove(proof.hash)  # marks the block and its queued ancestors as decided
 
     def _needs_no_weight(self, download: HeaderDownload) -> bool:
         """Return whether the download's blocks may be fetched regardless of weight."""
@@ -299,7 +305,8 @@ class HeaderCheck:
             elif self._lacks(header.hash):
                 self._queue.add(header, certificate, download.peer)
                 download.queued.append(header)
-        download.fork = download.held[count - 1][0]
+        # The last released header is the parent of those that stay held.
+        download.fork, _ = download.held[count - 1]
         del download.held[:count]
         download.fork_gain = download.gain - sum(self._engine.weight(header) for header, _ in download.held)
 
@@ -309,10 +316,12 @@ class HeaderCheck:
     def _start_second_pass(self, download: HeaderDownload, count: int) -> None:
         """Start the second pass at the fork, since the branch is heavier or proven up to the `count`th held header."""
         span = self._limits.headers_max // 2
-        ends = (download.held[min(end, count) - 1][0].hash for end in range(span, count + span, span))
+        # Cut the first `count` held headers into spans too, of which the last may be shorter.
+        span_ends = (download.held[min(end, count) - 1][0].hash for end in range(span, count + span, span))
         mark("second-pass-of-headers")
-        download.marks, download.certificate = deque((*download.noted, *ends)), download.held[count - 1][1]
+        download.marks, download.certificate = deque((*download.noted, *span_ends)), download.held[count - 1][1]
         download.noted, download.held, download.released, download.ended = [], [], False, False
+        # Rewind, so that the next request continues after the fork.
         download.tip, download.gain, download.barren = download.fork, download.fork_gain, 0
 
     def _queue_matching_spans(self, download: HeaderDownload) -> None:
@@ -325,6 +334,7 @@ class HeaderCheck:
             self._enqueue(download, hashes.index(span_end) + 1)
             download.released = not download.marks
             if self._ends_term is not None:
+                # The first pass has proven every span, but the saved certificate belongs only to the last.
                 self._queue.certify(span_end, b"" if download.marks else download.certificate)
                 self._queue.prove(span_end)
         # If more than a span has arrived without the expected hash, this is not the branch of the first pass.
@@ -337,7 +347,7 @@ class HeaderCheck:
         return ours is not None and ours.hash == header.hash
 
     def _weigh_from(self, download: HeaderDownload, fork: Header) -> None:
-        """Start weighing above the last common block."""
+        """Start weighing anew. If `fork` is on a side branch, the gain begins with that branch's weight up to it."""
         if self._engine.needs_certificate:
             return
         base: Header | None = fork

@@ -2,7 +2,7 @@
 
 Each message lists its *claims*: the (signer, digest, signature) triples that the node verifies before the engine sees
 it. A `certificate` is the encoded set of votes that elected a block, and `proof` holds the claims of those votes, which
-`codec` derives from it. BAL-n are rules of spec/ballot.md.
+the decoder (`ballot.codec`) derives from it. BAL-n are rules of spec/ballot.md.
 """
 
 from dataclasses import dataclass, replace

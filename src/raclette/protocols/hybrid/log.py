@@ -3,16 +3,20 @@
 The *log* is the chain with the transactions. HYB-n are rules of spec/hybrid.md. Terms:
 
 - A *day* is the term of one committee, which orders blocks with an *inner* BFT engine. Its *election* is the block of
-  the proof-of-work *snail chain* that gave out its *seats* (votes). A log block *ends* its day if its `mix_hash` names
-  the next day's election.
+  the proof-of-work *snail chain* that gave out its *seats* (votes); `day.snail_hash` is that block's hash. A log
+  block's `mix_hash` names its day's election. If it names the next day's instead, the block *ends* its day.
 - An *entry* is what a member signs for an ordered block. A *proof* is an entry signed by the *threshold*, a third of
   the seats rounded up, which includes an honest member (HYB-20 to HYB-25). Miners *record* proofs in snail blocks.
-- A day that does not end in time is *cut*: its members stop signing, and only blocks up to a recorded one count.
+- A day that does not end in time is *cut*: its members stop signing, and only blocks up to a recorded one count. The
+  snail chain later *closes* such a day, that is, ends it by force.
 - *Stable* means too deep in the snail chain to be reverted. A *held* block is buffered until it can be validated.
 
 Proofs cost one extra hop, but followers need no inner engine's codec. A member's tip runs ahead of finality, and it
-persists a block before signing it. With `ancestor_proofs`, a proof of a cut or ended day also finalises the blocks
-below it (HYB-25). A `peer` of None means that the proof was not sent by a peer.
+persists a block before signing it. With the parameter `ancestor_proofs`, a proof of a cut or ended day also finalises
+the blocks below it (HYB-25). A `peer` of None means that the proof was not sent by a peer.
+
+There are three messages: `Signed` is one member's signature, `Logged` a block with its encoded proof (*certificate*),
+and `Unproven` a request for a proof. `import_block` executes a block, and returns whether the chain has accepted it.
 """
 
 from collections.abc import Callable
@@ -35,9 +39,9 @@ from raclette.protocols.hybrid.proofs import PROOFS_KEPT, Proofs
 from raclette.protocols.hybrid.records import Proof, claims_of, decode_proof, encode_proof
 from raclette.protocols.hybrid.snail_chain import SnailChain
 
-# Key prefix of the persisted blocks that are ordered but not final.
+# Database key prefix of the blocks that are ordered but not final. It is unrelated to the snail chain's records.
 RECORD = b"log/"
-# Hashes of the blocks that this node has signed: after a restart it repeats those signatures, even after the cut.
+# Key prefix for the blocks that this node has signed: after a restart it repeats those signatures, even after the cut.
 RECORD_SIGNED = b"signed/"
 # Signatures are kept for this many heights above the final block: more than any pipeline of an inner engine.
 AHEAD_MAX = 64
@@ -57,20 +61,20 @@ class Log:
         self.tip = self.final = core.chain.finalized
         # Headers above `final` up to `tip`, by number (the chain adopts them only after the event).
         self._ordered: dict[int, Header] = {}
-        # The highest proofs of the last two days, for the snail chain to record.
+        # Day number -> its highest proof, for the snail chain to record. Only the last two days are kept.
         self._proofs = Proofs()
         # number -> proof of a block that we have ordered, above one whose proof we lack.
         self._queued_proofs: dict[int, Proof] = {}
         # Block number -> signer -> its signed entry; only above the final block.
         self._signed: dict[int, dict[bytes, Signed]] = {}
-        self._held = HeldBlocks()
+        self._held = HeldBlocks()  # by block hash, each with its peer and proof
         # (number, hash, peer) of the highest block that could not be validated yet, to fetch it again later.
         self._sync_target: tuple[int, bytes, bytes] | None = None
         # Hash -> number of the blocks that are persisted under `RECORD`.
         self._persisted: dict[bytes, int] = {}
         # Hashes of blocks above the last final one that this node has signed.
         self._own_signed_hashes: set[bytes] = set()
-        # Number of the final block at the last tick, and ticks without progress; -1 before the first tick.
+        # The final block's number at the last tick (call of `ask_again`), and ticks without progress; -1 at first.
         self._final_at_tick = self._stalled_ticks = -1
         # Number of the last block whose proof was asked for.
         self._requested_height = 0
@@ -95,7 +99,7 @@ class Log:
 
     def next_day(self, parent: Header) -> Day | None:
         """Return the day that orders the block after `parent`; None if that is not known yet (HYB-17)."""
-        day = day_named_by(self.snail, parent)
+        day = day_named_by(self.snail, parent)  # the day whose election the parent's `mix_hash` names
         if day is None:
             return None
         depth = self.snail.depth_of(day.snail_hash)  # None if the election is on a side branch
@@ -124,6 +128,8 @@ class Log:
         """Return whether a day is past its cut and its end is not stable yet, so it may not sign (HYB-15)."""
         schedule = self.snail.schedule()
         following = schedule.find(day.number + 1)
+        # The cut comes a fixed number of snail blocks after the next day's election. `schedule.number` is the height of
+        # the snail chain.
         is_late = following is not None and schedule.number >= self._rules.cut_height(following)
         return is_late and self._stable_schedule.end_of(day.number) is None
 
@@ -150,6 +156,7 @@ class Log:
 
     def _check_signers(self, day: Day, proof: Proof) -> None:
         """Check that the signers are members and reach the threshold (HYB-20). Raises InvalidHeader."""
+        # `proof.nodes` are the signers. `day.weights` has each member's number of seats, and `weigh` sums them.
         non_members = [node_id for node_id in proof.nodes if node_id not in day.weights]
         if non_members:
             raise InvalidHeader("entry-stranger", f"{non_members[0].hex()[:16]} has no seat on day {day.number}")
@@ -163,7 +170,7 @@ class Log:
 
     def _check_in_time(self, day: Day, entry: Entry) -> None:
         """Check that an entry of a cut or ended day is recorded (HYB-15, HYB-25). Raises NotYet, InvalidHeader."""
-        end = self._stable_schedule.end_of(day.number)
+        end = self._stable_schedule.end_of(day.number)  # the day's last log block; None if it has not ended
         if end is not None:
             if entry.number > end.number or (entry.number == end.number and entry.block_hash != end.block_hash):
                 raise InvalidHeader("entry-late", f"day {day.number} ended with block {end.number}")
@@ -171,7 +178,7 @@ class Log:
             raise NotYet("entry-age", f"whether day {day.number} is over is not known here")
         elif self.is_cut(day):
             # A record in a shallower snail block may still be replaced, and the day closed without it.
-            record = self._stable_schedule.record_of(day.number)
+            record = self._stable_schedule.record_of(day.number)  # the day's highest recorded entry
             if record is None or record.number < entry.number:
                 raise NotYet("entry-late", f"block {entry.number} of day {day.number} is not recorded")
 
@@ -201,6 +208,7 @@ class Log:
         while ancestor is not None and ancestor.number > self.tip.number:
             path.append(ancestor)
             ancestor = self._core.chain.header(ancestor.parent_hash)
+        # The blocks must continue our tip, and all belong to this day.
         if ancestor is None or ancestor.hash != self.tip.hash or any(day_of(link) != day.number for link in path):
             if header.number > self.tip.number:
                 self.conflicts += 1
@@ -212,6 +220,7 @@ class Log:
         return path
 
     def _extend(self, block: Block) -> None:
+        """Make a block the tip, and tell the node to adopt it as the chain's head."""
         self.tip = self._ordered[block.number] = block.header
         self._core.emit(Adopt(block.hash))
 
@@ -221,6 +230,7 @@ class Log:
         self._core.emit(Persist(RECORD + block.hash, block.encoded))
 
     def _sign(self, entry: Entry) -> None:
+        """Persist that we sign the entry's block, then broadcast our signature and count it."""
         if entry.block_hash not in self._own_signed_hashes:
             self._own_signed_hashes.add(entry.block_hash)
             self._core.emit(Persist(RECORD_SIGNED + entry.block_hash, b"\x01"))
@@ -243,16 +253,17 @@ class Log:
         """Load the highest proof of each of the last two days (HYB-6)."""
         header: Header | None = self.final
         while header is not None and header.number and len(self._proofs) < PROOFS_KEPT:
+            # The walk goes downwards, so the first certificate found for a day is its highest.
             if day_of(header) not in self._proofs and (certificate := self._core.chain.certificate(header.hash)):
                 self._proofs[day_of(header)] = decode_proof(certificate)
             header = self._core.chain.header(header.parent_hash)
 
     def resend_signatures(self) -> bool:
-        """Resend own signatures for unfinalised blocks, and return whether any remain (HYB-26)."""
+        """Resend our signatures for unfinal blocks and ask for a proof; return whether such blocks remain (HYB-26)."""
         for number in range(self.final.number + 1, self.tip.number + 1):
             # The header may be gone: a signature earlier in this loop can have finalised several blocks.
             header = self._ordered.get(number)
-            day = ordering_day(self.snail, header) if header is not None else None
+            day = ordering_day(self.snail, header) if header is not None else None  # None if the election is unknown
             if header is None or day is None:
                 continue
             entry = day.entry(number, header.hash, ends=header.mix_hash != day.snail_hash)
@@ -366,6 +377,7 @@ class Log:
 
     def on_unproved_block(self, block: Block) -> None:
         """Import a fetched block without a proof if a descendant's proof may finalise it (HYB-25)."""
+        # Such a descendant waits among the held blocks for its ancestors.
         if self._held and self._proves_ancestors(block.header):
             import_block(self._core.chain, block)
 
@@ -379,8 +391,9 @@ class Log:
         self._finalize_or_hold(peer, block, proof)
         if is_new and self.final is old_final:
             self.on_new_proof()  # HYB-6: record the proof anyway, since the block may be final at other nodes
-        if peer is not None and old_final.number < self._requested_height <= self.final.number < self.tip.number:
-            # HYB-26: the requested proof has come. Ask for the next now: one per tick would never catch up.
+        request_is_met = old_final.number < self._requested_height <= self.final.number
+        if peer is not None and request_is_met and self.final.number < self.tip.number:
+            # HYB-26: more of our blocks lack proofs. Ask for the next now: one per tick would never catch up.
             self._requested_height = self.final.number + 1
             self._core.emit(Send(peer, Unproven(self._requested_height)))
 
@@ -417,6 +430,7 @@ class Log:
             if ordered.parent_hash != self.final.hash and not self._proves_ancestors(ordered):
                 return
             next_proof = self._queued_proofs.pop(ordered.number)
+            # `final` can stand in for the parent, which serves only to find the day in charge.
             if next_proof is not proof and not self._validate(None, Block(ordered), self.final, next_proof):
                 return
             self._finalize(ordered, next_proof)
@@ -489,7 +503,7 @@ class Log:
         return block.hash in self._held
 
     def _finalize(self, header: Header, proof: Proof) -> None:
-        """Finalise a block and its ancestors, drop their records and announce it if that is our task (HYB-22)."""
+        """Finalise a block and its ancestors, drop their persisted copies, and announce it if we should (HYB-22)."""
         core = self._core
         for number in range(self.final.number + 1, header.number + 1):
             self._ordered.pop(number, None)
@@ -498,7 +512,7 @@ class Log:
         core.emit(Finalize(header.hash, encode_proof(proof)))
         for block_hash in [key for key, number in self._persisted.items() if number <= header.number]:
             del self._persisted[block_hash]
-            core.emit(Persist(RECORD + block_hash, None))
+            core.emit(Persist(RECORD + block_hash, None))  # None deletes the key
             if block_hash in self._own_signed_hashes:
                 self._own_signed_hashes.remove(block_hash)
                 core.emit(Persist(RECORD_SIGNED + block_hash, None))
@@ -526,14 +540,16 @@ class Log:
     def recheck(self) -> None:
         """Recheck held blocks and signatures after the snail chain or the tip has moved."""
         self._abandon_expired()
-        for held in self._held.in_order():
+        for held in self._held.in_order():  # a copy, lowest block first
             if held.block.hash in self._held:
-                del self._held[held.block.hash]
+                del self._held[held.block.hash]  # it is held again if it still cannot be judged
                 self.on_proved_block(held.peer, held.block, held.proof)
         for number in sorted(self._signed):
+            # Try each distinct entry. An earlier proof in this loop may have finalised this height and removed it.
             for entry in dict.fromkeys(signed.entry for signed in self._signed.get(number, {}).values()):
                 self._try_prove(number, entry)
         self._finalize_recorded()
+        # Once nothing is held, fetch the highest block that had to wait, since there may have been no room for it.
         target = self._sync_target
         if target is not None and not self._held:
             self._sync_target = None
@@ -552,7 +568,7 @@ class Log:
             if proof is None or block is None:
                 return
             self.on_proved_block(None, block, proof)
-            if self.final.number < number:
+            if self.final.number < number:  # the proof has not finalised the block
                 return
 
     def _abandon_expired(self) -> None:
@@ -589,9 +605,11 @@ class Log:
         The engine calls this at each *tick* of its retransmission timer. A stall is a tick without a new final block.
         """
         lowest = self._held.lowest()
-        stalled, self._final_at_tick = self._final_at_tick == self.final.number, self.final.number
+        stalled = self._final_at_tick == self.final.number
+        self._final_at_tick = self.final.number
         # The first tick counts as 1, so that a restarted node republishes at once.
-        self._stalled_ticks = self._stalled_ticks + 1 if stalled else int(self._stalled_ticks < 0)
+        is_first_tick = self._stalled_ticks < 0
+        self._stalled_ticks = self._stalled_ticks + 1 if stalled else int(is_first_tick)
         if self._stalled_ticks:
             self._republish()
         if stalled:
@@ -631,6 +649,7 @@ class Log:
     @staticmethod
     def _highest_recorded(schedule: Schedule) -> int:
         """Return the number of the highest log block that the snail chain has recorded."""
+        # `past` is the latest ended day. `entry` and `entry_before` are the highest records of the two open days.
         ends = [schedule.past.end.number] if schedule.past is not None else []
         return max(
             [*ends, *(entry.number for entry in (schedule.entry, schedule.entry_before) if entry is not None)],

@@ -1,10 +1,12 @@
 """Finalisation for kit protocols: from local quorums, from peers' announcements and from sync.
 
-`Learner` is the middle layer of `Replica`, the base class that the *kit* offers for writing a consensus protocol. Each
-protocol defines its *proof* of finality, such as a quorum of *words* (signed messages). A block's stored *certificate*
-is a proof for it, or for a descendant (`top`) plus the headers up to that one. A *claim* is a signature with its
-author. Inherited are `final` (the last final header), `wanted` (the open block requests) and `me` (this replica's
-number, or None on an *observer*, which has no vote).
+The *kit* offers the base class `Replica` for writing a consensus protocol. It inherits from `Learner`, and that from
+`Speaker`, which handles messages. Inherited here are `final` (the last final header), `wanted` (the open block
+requests), `round` (the current round) and `me` (this replica's number, or None on an *observer*, which has no vote).
+
+Each protocol defines its *proof* of finality, such as a quorum of *words* (signed messages). A block with a proof is
+*decided*, and to *settle* it is to make it final here. A block's stored *certificate* is a proof for it, or for a
+descendant (`top`) plus the headers up to that descendant. A *claim* is a signature with its author.
 """
 
 from collections.abc import Mapping
@@ -28,7 +30,7 @@ ROUND_BYTES = 8
 
 @dataclass(frozen=True, slots=True)
 class Settled(Decided):
-    """A final block with its proof."""
+    """The gossiped announcement of a final block, with its certificate."""
 
     kind: ClassVar[str] = "settled"
 
@@ -41,11 +43,12 @@ def extra_data(node_id: bytes, round: int) -> bytes:
 class Learner(Speaker):
     """Replica layer that finalises blocks oldest first, each with a self-contained certificate."""
 
-    # Block hash -> finality proof, until the block has been fetched.
+    # Block hash -> finality proof, until the block has been fetched. All instances share this default, so the mapping
+    # is replaced instead of changed.
     _missing: Mapping[bytes, Any] = MappingProxyType({})
     # The number of proofs seen that conflict with the final chain. It stays 0 unless too many replicas are Byzantine.
     conflicts = 0
-    # Whether transactions are known to wait.
+    # Whether transactions are known to wait. `Replica` sets it, and reads it to tell whether a block is needed.
     _pending = False
 
     def round_of(self, header: Header) -> int:
@@ -78,9 +81,9 @@ class Learner(Speaker):
 
     def finalize_found(self) -> None:
         """Finalise decided blocks that have arrived since their decision."""
-        arrived = {block: proof for block, proof in self._missing.items() if self.chain.header(block) is not None}
+        arrived = {key: proof for key, proof in self._missing.items() if self.chain.header(key) is not None}
         if arrived:
-            self._missing = {block: proof for block, proof in self._missing.items() if block not in arrived}
+            self._missing = {key: proof for key, proof in self._missing.items() if key not in arrived}
             for block_hash, proof in arrived.items():
                 self.finalize(block_hash, proof)
             # At most `WANTED_MAX` requests stay open, so those for other decided blocks may have been dropped.
@@ -90,7 +93,7 @@ class Learner(Speaker):
                     self.header_of(block_hash, proof)
 
     def is_ahead(self, block_hash: bytes) -> bool:
-        """Return whether a block is unknown or not below the last final one."""
+        """Return whether a block may still matter: it is unknown, or not below the last final block."""
         header = self.chain.header(block_hash)
         return header is None or header.number >= self.final.number
 
@@ -99,13 +102,13 @@ class Learner(Speaker):
         if header.number <= self.final.number:
             return
         path = self.path_from_final(header)
-        if path is None:
+        if path is None:  # the block does not descend from `final`
             self.conflicts += 1
             return
         # `path` runs from the child of `final` up to `header`. Each block's certificate has the headers above it.
-        for index, block in enumerate(path):
-            self._settle_one(block, DecodedCertificate(decoded.proof, (*path[index + 1 :], *decoded.descendants)))
-            self.wanted.pop(block.hash, None)
+        for index, ancestor in enumerate(path):
+            self._settle_one(ancestor, DecodedCertificate(decoded.proof, (*path[index + 1 :], *decoded.descendants)))
+            self.wanted.pop(ancestor.hash, None)
         self._moved(header)
         self.on_final(decoded.proof)
 
@@ -133,8 +136,8 @@ class Learner(Speaker):
         self.final = final
         # If transactions remain after this block, the node sends another `Pending` event, which sets the flag again.
         self._pending = False
-        self.forget_bodies(self.round_of(final))
-        self.end_requests(self.round_of(final), self._missing)
+        self.forget_bodies(self.round_of(final))  # deletes the copies that were stored before voting
+        self.end_requests(self.round_of(final), self._missing)  # requests for the `_missing` blocks stay open
         self.forget_words()
 
     def overtaken(self) -> None:
@@ -158,8 +161,9 @@ class Learner(Speaker):
         # Limit how far above the final block an uncertified block may be, so that a peer cannot fill memory. Each round
         # since the final block's can have added one block, and peers may be `WINDOW` rounds ahead of us.
         unfinal_max = max(0, self.round - self.round_of(self.final)) + WINDOW
+        # This executes the block and, if it is certified, calls `_settle` with the decoded certificate.
         import_synced(self, block, certificate, self.codec.finality.decode, self._settle, unfinal_max)
 
     def is_sound(self, block: Block) -> bool:
-        """Submit a block to the chain's check and return whether it passed."""
+        """Execute a block and return whether it is valid. The chain keeps a valid block, but does not adopt it."""
         return import_block(self.chain, block)

@@ -34,7 +34,7 @@ class RuleDifficulty:
 
     def __init__(self, rule: Rule, genesis: Header) -> None:
         self._rule = rule
-        self._standard = make_rule(common_parameters(rule), genesis)
+        self._standard = make_rule(common_parameters(rule), genesis)  # the difficulty adjustment of `nakamoto`
         # MIN-2: how many ancestors the rule may read. Nodes have only `ANCESTORS_KEPT` of a new block's ancestors for
         # certain, and must also compute the difficulty of a reference that is `reference_depth` below it.
         self._lookback = min(LOOKBACK, ANCESTORS_KEPT - 1 - rule.reference_depth)
@@ -116,7 +116,7 @@ class RuleHeaders(HeaderRules):
 
 
 def shares(rule: Rule, header: Header, lookup: Lookup) -> list[tuple[bytes, Number]]:
-    """Return the accounts that a block pays, with amounts in block rewards. Raises RuleError."""
+    """Return the accounts that a block pays, each with an exact fraction of the block reward. Raises RuleError."""
     paid = decisions.rewards(rule, new_block(header, lookup))
     for account, _ in paid:
         if type(account) is not bytes or len(account) != ADDRESS_BYTES:

@@ -27,7 +27,7 @@ CANDIDATES_MAX = 4
 # Longest wait on a new head if the next timestamp would be too far in the future. That covers quick blocks and small
 # clock skew. A chain that is further ahead was made by wrong clocks, and continues with this wait before each block.
 REST_MAX = 2 * SECOND
-# The delay before breaking a tie is up to `REST_MAX`, doubled for each empty block at the tip, at most this often.
+# The longest delay before breaking a tie is `REST_MAX`, doubled for each empty block at the tip, up to this many times.
 DOUBLINGS_MAX = 5
 # Effects that stop the search and its renewal; they are immutable, hence shared.
 STOP: tuple[Effect, ...] = (StopSealing(), CancelTimer(REFRESH))
@@ -46,13 +46,14 @@ class Mining:
         self._rule = rule
         self._refresh_ns = parameters.refresh_ms * MILLISECOND
         self._time_refresh_ns = parameters.time_refresh_ms * MILLISECOND
-        self._candidates: list[Block] = []
+        self._candidates: list[Block] = []  # oldest first, all on `_head`
         self._refresh_timer = SetTimer(REFRESH, self._time_refresh_ns)
-        self._head: bytes | None = None
+        self._head: bytes | None = None  # hash of the head last passed to `start`; None while stopped
         # When the latest candidate was built, and when the timer `REFRESH` is due (None: not set).
         self._built_at = 0
         self._refresh_at: int | None = None
-        # Whether the first candidate on this head is delayed (NAK-24, NAK-53). In a tie, transactions end the delay.
+        # `waits`: the first candidate on this head is delayed until the timer `MINE`, because its timestamp would be
+        # too far ahead (NAK-24) or because of a tie (NAK-53). `_waits_in_tie` marks the second case.
         self.waits = self._waits_in_tie = False
 
     @property
@@ -68,37 +69,42 @@ class Mining:
     def start(self, now: int, head: Header, rival: bytes | None = None) -> list[Effect]:
         """Build a candidate on `head`, unless it is too early or would be empty without `mine_empty`.
 
-        `rival` is the tip of another branch with equal work.
+        `rival` is the hash of the tip of another branch with equal work. The effects either stop the miner, delay it
+        until the timer `MINE`, or start the search.
         """
         if head.hash != self._head:
             self._candidates.clear()
             self._head, self.waits = head.hash, False
-        has_waited, self.waits, self._waits_in_tie = self.waits, False, False
+        # A second call for the same head ends the delay.
+        has_waited = self.waits
+        self.waits = self._waits_in_tie = False
         if not self._parameters.mine_empty and not self._chain.has_pending(head):  # NAK-26
             if rival is None:
                 self._candidates.clear()
                 self._refresh_at = None
                 return list(STOP)
+            # Break the tie with an empty block. Only the first candidate on this head is delayed.
             delay = 0 if has_waited or self._candidates else self._tie_delay(head, rival)
             if delay:
                 self.waits = self._waits_in_tie = True
                 return [StopSealing(), SetTimer(MINE, delay)]
-        clock = time_of_day(self._chain, now)
+        wall_ns = time_of_day(self._chain, now)
         # A timestamp must exceed the median of the last 11, even if that is ahead of the wall clock.
-        timestamp = max(clock // SECOND, median_time_past(head, self._chain.header) + 1)  # NAK-24
-        too_early_ns = (timestamp - self._parameters.future_limit_s) * SECOND - clock
-        # Wait at most once per head. Peers accept the least valid timestamp however far ahead it is.
+        timestamp = max(wall_ns // SECOND, median_time_past(head, self._chain.header) + 1)  # NAK-24
+        # The time until the timestamp is no more than `future_limit_s` ahead of the wall clock.
+        too_early_ns = (timestamp - self._parameters.future_limit_s) * SECOND - wall_ns
+        # Wait at most once per head. That suffices, since peers accept the median plus one however far ahead it is.
         if too_early_ns > 0 and not (has_waited or self._candidates):
             self.waits = True
             return [StopSealing(), SetTimer(MINE, min(too_early_ns, REST_MAX))]
-        difficulty = self._rule.after(head, self._chain.header)
+        difficulty = self._rule.after(head, self._chain.header)  # `chain.header` looks up ancestors by hash
         header = self._add_candidate(head, Draft(timestamp, self._beneficiary, difficulty, self.tag))
         self._built_at, self._refresh_at = now, now + self._time_refresh_ns
         return [Seal(header, target_of(difficulty)), self._refresh_timer]
 
     def _add_candidate(self, head: Header, draft: Draft) -> Header:
         """Build and remember a block; return the header to seal."""
-        block = self._chain.build(head, draft)
+        block = self._chain.build(head, draft)  # adds transactions to the header fields in `draft`
         self._candidates.append(block)
         if len(self._candidates) > CANDIDATES_MAX:
             del self._candidates[0]
@@ -125,11 +131,12 @@ class Mining:
 
     def on_pending(self, now: int) -> list[Effect]:
         """Renew the candidate for new transactions once it is `refresh_ms` old (NAK-26)."""
+        # Transactions end the delay of a tie, but not the wait for the clock.
         if self._head is None or (self.waits and not self._waits_in_tie):
             return []
         self.waits = self._waits_in_tie = False
         due = max(self._built_at + self._refresh_ns, now) if self._candidates else now
-        if self._refresh_at is not None and self._refresh_at <= due:
+        if self._refresh_at is not None and self._refresh_at <= due:  # the timer fires soon enough already
             return []
         self._refresh_at = due
         return [SetTimer(REFRESH, due - now)]

@@ -6,7 +6,8 @@ last block that it accepted in the view, so its PREPARE for h covers the chain u
 That last accepted block is the *tip*. It starts at the view's *base*, the block carried over by the view change. The
 *window* is the range of heights between the watermarks, and a *slot* holds the messages of one height. `core.me` is
 this replica's number (None without a vote), and `core.active` is False during a view change. `core.frame` decides when
-an empty block is wanted or allowed. PBFT-n are rules of spec/pbft.md.
+an empty block is wanted or allowed. A vote's *statement* is what it is about: view, height and block hash. PBFT-n are
+rules of spec/pbft.md.
 """
 
 from collections.abc import Callable, Sequence
@@ -43,7 +44,7 @@ class Ordering:
         self.finality = finality
         # Called with (header, parent, wall clock in ns). Raises InvalidHeader or NotYet.
         self.check_header = check_header
-        # (phase, view, height, sender) of equivocations already reported.
+        # (phase, view, height, sender) of equivocations already reported: a set that keeps the oldest first.
         self.accused: dict[tuple[str, int, int, int], None] = {}
 
     # --- receiving ------------------------------------------------------------------------------------------------
@@ -56,11 +57,12 @@ class Ordering:
             return
         if self.on_vote(message.vote) is Filing.CONFLICT:
             return
+        # The PREPARE is recorded. The proposal itself is of use only in this view, with its body, and above the tip.
         if message.view != core.view or message.block is None or (core.tip is not None and height <= core.tip.number):
             return
         if not core.final.number < height <= core.final.number + BUFFERED_PIPELINES * core.parameters.pipeline:
             return
-        slot = core.slot(height)
+        slot = core.slot(height)  # creates the slot if necessary
         # PBFT-10: the first proposal of a view for a height is the only one.
         if slot.proposal is None or slot.proposal.view < message.view:
             slot.proposal = message
@@ -71,13 +73,13 @@ class Ordering:
         if vote.sender == core.me or not core.in_window(vote.height):
             return Filing.OLD
         slot = core.slot(vote.height)
-        phase_votes: dict[int, Any] = slot.prepares if isinstance(vote, Prepare) else slot.commits
-        filing = file_vote(phase_votes, vote)
+        by_sender: dict[int, Any] = slot.prepares if isinstance(vote, Prepare) else slot.commits
+        filing = file_vote(by_sender, vote)
         if filing is Filing.NEW:
             # `advance` checks the heights in `touched` for a quorum.
             core.touched.add(vote.height)
         elif filing is Filing.CONFLICT:
-            self._accuse(phase_votes[vote.sender], vote)
+            self._accuse(by_sender[vote.sender], vote)
         return filing
 
     def on_phase(self, votes: Sequence[Message]) -> bool:
@@ -125,6 +127,8 @@ class Ordering:
         core = self.core
         if core.me is None:
             return
+        # Each pass accepts all buffered proposals that continue the tip, and then checks the lowest height with new
+        # votes for quorums. The tip is None while the view's base is missing.
         while True:
             if core.tip is None:
                 self._find_base(core.me)
@@ -146,8 +150,10 @@ class Ordering:
         core = self.core
         if core.tip is not None or core.voted or not core.active:
             return
+        # `chain.genesis` is the block on which this engine began, and `core.start` its number.
         base = core.chain.genesis if core.base_height == core.start else core.chain.header(core.base_hash)
         if base is None:
+            # Fetch it from the primary.
             core.want(core.base_hash, core.committee.ids[core.committee.primary(core.view)])
             return
         core.tip = base
@@ -176,7 +182,7 @@ class Ordering:
             return False
         slot.proposal = None
         if reason:
-            slot.refused_view = core.view
+            slot.refused_view = core.view  # no other proposal for this height is considered in this view
             core.accuse(core.committee.primary(core.view), reason)
             return False
         prepare = self._record_prepare(me, header)
@@ -190,14 +196,14 @@ class Ordering:
         # PBFT-12: the parent is the block we accepted before it in this view.
         if header.parent_hash != tip.hash:
             return "proposal-parent"
-        # PBFT-13: the header must name this view's primary, and an empty block needs the consent of `frame.worth`.
+        # PBFT-13: the header must name this view's primary. `frame.worth` is False for an unwarranted empty block.
         if header.extra_data != core.committee.ids[sender]:
             return "proposal-author"
         if not core.frame.worth(block):
             return "proposal-empty"
         try:
             self.check_header(header, tip, core.clock)
-            core.chain.check(block)
+            core.chain.check(block)  # executes the block, and keeps it if it is valid
         except NotYet:
             raise
         except PeerFault as fault:
@@ -210,7 +216,7 @@ class Ordering:
         height = header.number
         if height not in core.voted:
             # PBFT-49: the vote covers the block and its ancestors, so store them all; a peer may need them from us.
-            core.persist_branch(header, _HEIGHT)
+            core.persist_branch(header, _HEIGHT)  # `_HEIGHT` gives the position under which each block is stored
             key = records.vote_key(height, core.parameters.window)
             # PBFT-14: without this record, a restarted replica could vote for another block at the same height.
             core.persist(key, records.encode_vote(core.view, height, header.hash))
@@ -231,15 +237,15 @@ class Ordering:
         if committee.weigh(slot.prepares) < committee.quorum:
             return
         statement = core.statement(core.view, height, block_hash)
-        votes = signatures_for(slot.prepares, committee.prepare_digest(statement))
+        votes = signatures_for(slot.prepares, committee.prepare_digest(statement))  # (replica, signature) pairs
         if committee.weigh_votes(votes) < committee.quorum:
             return
         if core.prepared is None or (core.view, height) > core.prepared.rank:
             # PBFT-21: store our highest prepared certificate before the COMMIT, since any later VIEW-CHANGE must show
-            # it.
+            # it. `fewest_votes` trims the votes to a minimal quorum.
             core.prepared = Certificate(statement, committee.fewest_votes(votes))
             core.persist(records.PREPARED, records.encode_certificate(core.codec, core.prepared))
-        slot.committed_view = core.view
+        slot.committed_view = core.view  # our COMMIT is made only once per view
         commit = core.own_commit(core.view, height, block_hash, me)
         slot.commits[me] = commit
         core.broadcast(commit)
@@ -251,7 +257,7 @@ class Ordering:
         slot = core.slots.get(height)
         if slot is None or height <= core.final.number or committee.weigh(slot.commits) < committee.quorum:
             return
-        # Try the vote of the replica that was added last first: it has most likely completed the quorum.
+        # The newest voter has most likely completed the quorum. Failing that, try one vote for each statement.
         if not self._try_finalize(slot.commits, slot.commits[next(reversed(slot.commits))]):
             for commit in distinct_votes(slot.commits):
                 if self._try_finalize(slot.commits, commit):
@@ -289,6 +295,7 @@ class Ordering:
         # PBFT-17: propose only between the watermarks, and only once for each height in a view.
         if not core.in_window(height) or height in core.voted:
             return
+        # A block needs waiting transactions, unless an empty one is due.
         if not core.chain.has_pending(tip) and not core.frame.wanted(tip):
             return
         # This sets the timestamp (PBFT-18) and the header fields that `core.frame` supplies (PBFT-72).

@@ -34,6 +34,7 @@ class Finality:
         if block is None:
             core.fetch_from_voter(votes, block_hash)
             return False
+        # `owners` has the node id of each seat's holder.
         certificate = core.codec.encode_finality(round_number, work.senate.owners, votes)
         # SENATE-42: the deciding round's leader and the block's director announce it.
         announces = core.me in (work.senate.leader(round_number), self._director(block.header))
@@ -56,7 +57,8 @@ class Finality:
 
     def _director(self, header: Header) -> bytes:
         """Return the node id of the block's builder: the author of the lottery ticket in its header."""
-        return self.core.statements.lots(header)[0].author
+        ticket, _next_seed = self.core.statements.lots(header)
+        return ticket.author
 
     def on_committed(self, peer: bytes, message: Committed) -> None:
         """Process a peer's announcement of a final block."""
@@ -78,7 +80,7 @@ class Finality:
         if block.number == work.height and certificate:
             self._accept_certified(peer, block, certificate)
         elif block.number == work.height and block.hash in core.wanted and block.parent_hash == work.parent.hash:
-            import_block(core.chain, block)
+            import_block(core.chain, block)  # executes and keeps the block, without finalising it
         if core.chain.header(block.hash) is not None:
             core.wanted.pop(block.hash, None)
 
@@ -97,9 +99,8 @@ class Finality:
             return
         # `validate_header` checks the header and the director's stake, and returns None on failure. With `decided`, it
         # accepts a timestamp that is ahead of our clock.
-        if self.directing.validate_header(block.header, blamed, decided=True) is not None and import_block(
-            core.chain, block
-        ):
+        is_header_valid = self.directing.validate_header(block.header, blamed, decided=True) is not None
+        if is_header_valid and import_block(core.chain, block):
             self.finalize(block.header, certificate)
 
     def finalize(self, header: Header, certificate: bytes) -> None:
@@ -108,5 +109,5 @@ class Finality:
         core.emit(Adopt(header.hash))
         core.emit(Finalize(header.hash, certificate))
         core.final = header
-        core.forget_bodies(header.number)
+        core.forget_bodies(header.number)  # deletes the engine's stored copies of blocks up to this height
         core.wanted.clear()

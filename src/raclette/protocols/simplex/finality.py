@@ -118,7 +118,7 @@ class Finality:
         core.promises = Promises(
             iteration,
             voted=b"",
-            dummied=False,
+            dummied=False,  # no vote for the dummy block, which skips an iteration
             finalized_iteration=record.finalized_iteration,
             finalized_hash=record.finalized_hash,
         )

@@ -101,9 +101,10 @@ class Presence:
         return ", and ".join(reasons)
 
     def silent_newcomers(self, record: TermRecord, signers: Collection[bytes]) -> str:
-        """Return a suffix for a status text, naming the silent newcomers that are not in `signers`; empty for none."""
+        """Return a status suffix naming the silent newcomers that have not approved (`signers`); empty for none."""
         silent = _hex_list([one for one in self._term.newcomers(record) if one not in signers and self._is_silent(one)])
         cause = "as after a restore or with active = false (`raclette status` there says what to do)"
+        # An empty `silent` is returned as it is.
         return silent and f"; these new validators run but do not sign, {cause}: {silent}"
 
 

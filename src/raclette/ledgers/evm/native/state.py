@@ -1,12 +1,16 @@
 """The compiled EVM's cache of the accounts and storage slots that a block uses, and its journal for reverts.
 
-Entries are allocated in the *arena* and found through the *index*, a hash table with linear probing. They are keyed by
-(key, *group*): accounts have group 0, and slots the number in their account's `storage`. Fields such as `warm`,
-`touched` and `since` hold a transaction's number, so they expire without a reset. `layout` describes all fields.
+Entries lie one after another in the *arena*, a memory region, and are found through the *index*, a hash table with
+linear probing. They are keyed by (key, *group*): accounts have group 0, and slots the number in their account's
+`storage`. Fields such as `warm`, `touched` and `since` hold a transaction's number (`machine.transaction`), so they
+expire without a reset. `layout` describes all fields.
 
-These functions are compiled to machine code (`raclette.primitives.kernel`); records are pointers, and may be 0. Missing
-state and larger memory regions come from the *host*, the Python side: the caller returns a request (ASK_*) with its
-argument in `machine.wanted` and the owning account in `machine.about`, and `store_host_answer` stores the reply.
+These functions are compiled to machine code (`raclette.primitives.kernel`), and Python calls the `exported` ones.
+Values such as `Account` are pointers to structs, and may be 0: `Account(x)` and `u64(account)` are casts.
+
+Missing state and larger memory regions come from the *host*, the Python side. The compiled code returns a request
+(ASK_*) with its argument in `machine.wanted` and the owning account in `machine.about`. The host then calls it again,
+and `store_host_answer` stores the reply.
 """
 
 from __future__ import annotations
@@ -77,7 +81,7 @@ def find_entry(machine: Machine, key: u256, group: u64) -> u64:
     """Return the address of the entry, or 0."""
     bucket = _home_bucket(machine, key, group)
     while True:
-        entry = Entry(load64(machine.index + 8 * bucket))
+        entry = Entry(load64(machine.index + 8 * bucket))  # a bucket is an 8-byte pointer, or 0 if empty
         if u64(entry) == 0 or (entry.group == group and entry.key == key):
             return u64(entry)
         bucket = (bucket + 1) & machine.mask
@@ -85,7 +89,7 @@ def find_entry(machine: Machine, key: u256, group: u64) -> u64:
 
 def add_entry(machine: Machine, key: u256, group: u64, size: u64) -> u64:
     """Add a zeroed entry of `size` bytes and return its address. The caller has checked for room (`is_nearly_full`)."""
-    entry = Entry(machine.arena)
+    entry = Entry(machine.arena)  # the arena's first free byte
     machine.arena += size
     fill(u64(entry), 0, size)
     entry.key = key
@@ -123,6 +127,7 @@ def lacks_room(machine: Machine, byte_count: u64) -> bool:
 
     An entry takes more than 128 bytes, so `byte_count` bytes hold at most `byte_count >> 7` new entries.
     """
+    # The regions hold the entries, the journal, the list of touched accounts, and the code created in this block.
     return (
         machine.arena + byte_count > machine.arena_end
         or machine.journal_next + byte_count > machine.journal_end
@@ -165,7 +170,7 @@ def undo(machine: Machine, journal_offset: u64) -> None:
     checkpoint = machine.journal + journal_offset
     while machine.journal_next > checkpoint:
         entry = machine.journal_next - _JOURNAL_ENTRY_BYTES
-        if load64(entry + 8) != 0:
+        if load64(entry + 8) != 0:  # the flag for a 256-bit write
             store256(load64(entry), load256(entry + 16))
         else:
             store64(load64(entry), load64(entry + 16))
@@ -248,6 +253,7 @@ def store_host_answer(machine: Machine) -> None:
             store256(cache_entry, machine.wanted + 1)  # the block number plus one, since 0 marks an unused entry
             store256(cache_entry + 32, machine.answer)
         case 5:  # ASK_PRECOMPILE
+            # The host has run the precompile, and left the remaining gas and the output in the `call_` fields.
             machine.frame.gas = machine.call_gas
             machine.frame.output = machine.call_data
             machine.frame.output_length = machine.call_length
@@ -301,11 +307,11 @@ def touch(machine: Machine, account: Account) -> None:
         if account.key == RIPEMD160:
             account.touched = machine.transaction  # set before it is journalled, so that a revert keeps it
         journalled_store64(machine, address_of(account.touched), machine.transaction)
-        store64(machine.touched_next, u64(account))
+        store64(machine.touched_next, u64(account))  # append it to the transaction's list of touched accounts
         machine.touched_next += 8
     if account.exists == 0:
         journalled_store64(machine, address_of(account.exists), 1)
-    account.changed = 1
+    account.changed = 1  # for `gather_accounts`; it means "may differ", so a revert can leave it set
 
 
 @inline
@@ -316,7 +322,7 @@ def is_absent_or_empty(account: Account) -> bool:
 
 @inline
 def has_code(account: Account) -> bool:
-    """Return whether an account has code."""
+    """Return whether an account has code. A code hash of 0 counts like the hash of empty code."""
     return account.code_hash != EMPTY_HASH and account.code_hash != 0
 
 
@@ -366,7 +372,10 @@ def access_slot(machine: Machine, slot: Slot) -> u64:
 
 
 def write_slot(machine: Machine, account: Account, slot: Slot, value: u256, gas: u64) -> u64:
-    """Execute SSTORE; return the remaining gas, or NO_GAS."""
+    """Execute SSTORE; return the remaining gas, or NO_GAS.
+
+    `machine.refund` needs no journal, since a frame that reverts restores the value with which it began.
+    """
     cold_gas = access_slot(machine, slot)
     if cold_gas:
         cold_gas += GAS_WARM  # `access_slot` assumes that the fixed gas covered a warm access, but SSTORE has none

@@ -46,7 +46,7 @@ class Table(dict[Key, Value]):
         return value
 
     def changed(self) -> dict[Key, Value]:
-        """Return the entries that differ from their loaded values."""
+        """Return the entries that differ from their loaded values. Each key must have been read before it was set."""
         loaded = self.loaded
         return {key: value for key, value in self.items() if value != loaded[key]}
 
