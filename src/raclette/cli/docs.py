@@ -73,7 +73,7 @@ def _print_contents(as_json: bool) -> None:
 def _print_page(topic: str, as_json: bool) -> None:
     file, text = manual.read(topic)
     is_markdown = file.suffix == ".md"
-    text = manual.with_topics(file, text) if is_markdown else text
+    text = manual.with_topics(file, text) if is_markdown else text  # links become `raclette docs` commands
     if as_json:
         print_json({"topic": manual.topic_of(file), "file": str(file), "text": text})
     elif is_markdown and console.is_terminal:

@@ -12,6 +12,7 @@ import typer
 from raclette.primitives.errors import ConfigError
 from raclette.store.times import WITHOUT_ZONE, format_time
 
+# In these years, every day in any zone has a positive Unix time, and `date` can represent the day after it.
 _YEARS = range(1971, 9999)
 # The end of a period without a last day.
 _NEVER = 2**53 - 1
@@ -78,7 +79,7 @@ def _local_zone_name() -> str:
         return setting
     if found := re.search("/zoneinfo[^/]*/(.+)", os.path.realpath(setting)):
         return found[1]
-    if time.timezone or time.altzone:
+    if time.timezone or time.altzone:  # the offsets from UTC, without and with daylight saving time
         raise ConfigError(f"the time zone in {setting} has no name; add --zone, such as --zone Europe/Zurich")
     return "UTC"
 

@@ -41,7 +41,7 @@ BASE_FEE = 7
 
 def with_idle_blocks(protocol: str, ledger: str, chosen: Mapping[str, Any]) -> dict[str, Any]:
     """Return the chosen protocol parameters, with idle blocks by default for contracts. Raises ConfigError."""
-    mines = "mine_empty" in find_protocol(protocol).parameters.model_fields
+    mines = "mine_empty" in find_protocol(protocol).parameters.model_fields  # a parameter of mining protocols
     idles = not mines and traits_of(ledger).contracts
     return {"idle_interval_ms": IDLE_INTERVAL_MS, **chosen} if idles else dict(chosen)
 
@@ -100,6 +100,7 @@ def with_permissions(
     if has_elections and "organisers" not in genesis.ledger_parameters:
         restricted = [*restricted, ORGANISE]
     # ALLOC stands for all accounts of genesis except contracts. Administrators may deploy without being listed.
+    # `format_subject` writes an address or a node id as text.
     initial_holders = {SEND: ALLOC, ORGANISE: ALLOC, DEPLOY: [], CONNECT: list(map(format_subject, nodes))}
     section = {ADMIN: list(map(format_subject, admins))} | {name: initial_holders[name] for name in restricted}
     genesis = replace(genesis, ledger_parameters={**genesis.ledger_parameters, PERMISSIONS: section})
@@ -113,7 +114,8 @@ def with_common_contracts(genesis: Genesis) -> Genesis:
     if not traits_of(genesis.ledger, genesis.ledger_parameters).contracts:
         return genesis
     taken = set(owners_of(genesis.alloc))
+    # `history_alloc` has the contract for past block hashes (EIP-2935), if the chain activates Prague.
     contracts = {**common_contracts(), **history_alloc(genesis.ledger_parameters)}
-    added = {text: entry for text, entry in contracts.items() if parse_address(text) not in taken}
+    added = {address: entry for address, entry in contracts.items() if parse_address(address) not in taken}
     base_fee = genesis.base_fee or (0 if genesis.ledger_parameters.get(FREE_GAS) else BASE_FEE)
     return replace(genesis, alloc={**genesis.alloc, **added}, base_fee=base_fee)

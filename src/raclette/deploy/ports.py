@@ -48,7 +48,7 @@ class PortPool:
 
     def take(self) -> int:
         """Return a free port, wrapping around at the end of the range. Raises NoPort."""
-        for attempt in range(2):
+        for attempt in range(2):  # first the rest of the current pass over the range, then a new pass
             for port in self._ports:
                 if port not in self._avoided and is_free(port):
                     return port
@@ -82,6 +82,7 @@ class PortPool:
         """Reserve this very port until the process exits; return False if another program holds it."""
         if port not in self._hold_locks:
             with suppress(OSError):  # an unusable lock folder, as in `claim`
+                # The prefix keeps this lock apart from those of `take` and `claim`.
                 if (lock_file := self._locked(f"only-{port}")) is None:
                     return False
                 self._hold_locks[port] = lock_file
@@ -90,7 +91,7 @@ class PortPool:
 
     def _candidate_ports(self) -> Iterator[int]:
         """Yield the ports of this pool's blocks, then those of blocks that can be locked."""
-        own_blocks = [int(Path(lock_file.name).stem) for lock_file in self._block_locks]
+        own_blocks = [int(Path(lock_file.name).stem) for lock_file in self._block_locks]  # as first ports
         for first in own_blocks:
             yield from range(first, first + BLOCK)
         for first in range(FIRST, END, BLOCK):
@@ -143,7 +144,7 @@ def can_listen(port: int, host: str | None = None) -> bool:
         if probe.connect_ex((host, port)) == 0:
             return False
     with socket.socket() as probe:
-        prepare_listener(probe)
+        prepare_listener(probe)  # sets SO_REUSEADDR, except on Windows
         try:
             probe.bind((host, port))
         except OSError:

@@ -86,6 +86,7 @@ class Editing:
         add(both, "setNonce", self.set_nonce, address, nonce)
         add(both, "setCode", self.set_code, address, code)
         add(both, "setStorageAt", self.set_storage, address, slot, word, returns="true")
+        # Ganache's names for the same edits.
         add("evm", "setAccountBalance", self.set_balance, address, amount)
         add("evm", "setAccountNonce", self.set_nonce, address, nonce)
         add("evm", "setAccountCode", self.set_code, address, code)

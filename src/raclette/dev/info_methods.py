@@ -1,7 +1,8 @@
 """Test-only RPC methods for node information, logging, the fork URL and `anvil_reset`.
 
 `rpc_table` registers them. A *fork* continues a remote node's chain, whose state is `DevChain.origin`; on other chains,
-`origin` is None. The handlers' docstrings appear in the RPC reference.
+`origin` is None. `origin.node` is the client of that node, or None if the fork reads only from its cache. The handlers'
+docstrings appear in the RPC reference.
 """
 
 import platform
@@ -58,7 +59,7 @@ class InfoMethods:
     def node_info(self, context: Context) -> dict[str, Any]:
         """Return the head, the next block's rules and fees, and the fork configuration."""
         dev, head, origin = self._dev, self._dev.head, self._dev.origin
-        terms = terms_after(dev.ledger, head)
+        next_block = terms_after(dev.ledger, head)
         return {
             "currentBlockNumber": hex(head.number),
             "currentBlockTimestamp": head.timestamp,
@@ -66,9 +67,9 @@ class InfoMethods:
             "hardFork": dev.ledger.fork_of(context.view.next_context(), dev.state).name.lower(),
             "transactionOrder": "fees",
             "environment": {
-                "baseFee": hex(terms.base_fee),
+                "baseFee": hex(next_block.base_fee),
                 "chainId": dev.ledger.chain_id,
-                "gasLimit": hex(terms.gas_limit),
+                "gasLimit": hex(next_block.gas_limit),
                 "gasPrice": gas_price(context),
             },
             "forkConfig": {
@@ -141,7 +142,8 @@ class InfoMethods:
             if isinstance(dev.store, MemoryStore) and dev.head.number > WAY_BACK_MAX:
                 await self._backend.replace_chain(dev.reset_copy())
                 return
-            self._backend.publish_reverted(dev.reset())
+            reverted_blocks = dev.reset()
+            self._backend.publish_reverted(reverted_blocks)  # notifies subscribers
             return
         # The reset starts, changes or ends a fork, which needs a new genesis.
         if not isinstance(dev.store, MemoryStore):
@@ -163,7 +165,7 @@ class InfoMethods:
         await self._backend.replace_chain(DevChain(genesis, origin=origin))
 
     def register(self, table: MethodTable) -> None:
-        """Add these methods."""
+        """Add these methods. With the prefixes "anvil hardhat", a method is both `anvil_NAME` and `hardhat_NAME`."""
         table.add("web3_clientVersion", Reads.NODE, returns="text")(self.client_version)
         eth_call = table.methods["eth_call"]
         table.methods["eth_call"] = replace(eth_call, handler=self._with_console_output(eth_call.handler))
@@ -182,6 +184,7 @@ def _read_forking(options: Any) -> ForkOptions | None:
     """Parse the reset options; None means no fork. Raises ValueError."""
     if not options:
         return None
+    # The fields are either under "forking" or at the top level.
     forking = read_object(options, ("forking",)).get("forking", options) if isinstance(options, dict) else None
     if not isinstance(forking, dict):
         raise ValueError('expected an object such as {"forking": {"jsonRpcUrl": …, "blockNumber": …}}')
@@ -191,4 +194,6 @@ def _read_forking(options: Any) -> ForkOptions | None:
     return ForkOptions(None if url is None else str(url), number)
 
 
-FORKING = Kind("forking", "An object with `jsonRpcUrl` and `blockNumber`, alone or under `forking`.", _read_forking, {})
+FORKING = Kind(
+    "forking", "An object with `jsonRpcUrl` and `blockNumber`, alone or under `forking`.", _read_forking, example={}
+)

@@ -64,7 +64,8 @@ def _set_getter_result(dev: DevChain, context: BlockContext, token: bytes, calld
         if (field := _find_field(getter_result)) is not None:
             shift, bits = field
             other_bits = decode_word(dev.state.get(slot_key(address, slot))) & ~((2**bits - 1) << shift)
-            if amount >> bits or getter_result(other_bits | amount << shift) != amount:
+            is_too_wide = amount >> bits != 0
+            if is_too_wide or getter_result(other_bits | amount << shift) != amount:
                 raise server_error(f"this contract cannot store the amount {amount}: it has {bits} bits for it")
             dev.edit(address, storage={slot: other_bits | amount << shift})
             return
@@ -76,7 +77,8 @@ def _find_field(getter_result: Callable[[int], int | None]) -> tuple[int, int] |
 
     `getter_result` gives the getter's result with a word in the slot. A token may pack other values into it.
     """
-    if getter_result(0) != 0 and getter_result(_PROBE) != _PROBE:  # an empty slot may stand for a default
+    # Rule out unrelated slots early. Zero alone cannot decide, since the getter may return a default for an empty slot.
+    if getter_result(0) != 0 and getter_result(_PROBE) != _PROBE:
         return None
     shift = next(
         (shift for shift in range(0, _WORD_BITS - _PROBE.bit_length(), 8) if getter_result(_PROBE << shift) == _PROBE),

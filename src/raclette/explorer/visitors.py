@@ -55,8 +55,9 @@ class VisitorUploads:
         if earlier.size + size > CLIENT_BYTES_MAX:
             earlier = _Uploads(client, 0, ())
         self._uploads[visitor] = _Uploads(client, earlier.size + size, (*earlier.contracts, *contracts))
+        # Evict the oldest visitors: first of this client, then of any.
         while self._used_bytes(client) > CLIENT_BYTES_MAX:
-            del self._uploads[next(name for name, one in self._uploads.items() if one.client == client)]
+            del self._uploads[next(token for token, one in self._uploads.items() if one.client == client)]
         while self._used_bytes() > BYTES_MAX:
             self._uploads.popitem(last=False)
         return visitor
@@ -65,7 +66,7 @@ class VisitorUploads:
         return sum(one.size for one in self._uploads.values() if client in (None, one.client))
 
     def find(self, visitor: str, code: bytes) -> KnownContract | None:
-        """Return this visitor's upload that matches the code, or None."""
+        """Return this visitor's latest upload that matches the deployed code, with its verified sources, or None."""
         uploads = self._uploads.get(visitor)
         contracts = uploads.contracts if uploads else ()
         matching = next((one for one in reversed(contracts) if one.runtime.matches(code)), None)
@@ -83,7 +84,7 @@ def _size(contract: Compiled) -> int:
     return (
         _CONTRACT_BYTES
         + len(contract.code)
-        + len(contract.runtime.template)
+        + len(contract.runtime.template)  # the deployed code
         + _BYTES_PER_CHAR * text_chars
         + _ABI_FACTOR * abi_bytes
     )

@@ -24,9 +24,9 @@ _kernel = cache(make_kernel)
 def difficulty_after(node: Node, genesis: Genesis, parent: Header) -> int:
     """Return the expected hashes of the block after `parent`; the parent's if the protocol declares no `draft`."""
     plan_block = declaration_of(genesis.protocol).draft
-    return (
-        plan_block(genesis.protocol_parameters, node.chain, parent, node.node_id, 0) if plan_block else parent
-    ).difficulty
+    now_s = 0  # a placeholder, since only the difficulty is used
+    planned = plan_block(genesis.protocol_parameters, node.chain, parent, node.node_id, now_s) if plan_block else parent
+    return planned.difficulty
 
 
 def draft(node: Node, genesis: Genesis, parent_hash: bytes, raw: bytes, now: int) -> Block:
@@ -37,9 +37,10 @@ def draft(node: Node, genesis: Genesis, parent_hash: bytes, raw: bytes, now: int
     parent = node.chain.header(parent_hash)
     if parent is None:
         raise Misuse(f"there is no block {parent_hash.hex()} here")
-    planned = plan_block(genesis.protocol_parameters, node.chain, parent, node.node_id, now // SECOND)
+    now_s = now // SECOND
+    planned = plan_block(genesis.protocol_parameters, node.chain, parent, node.node_id, now_s)
     block = node.chain.build(parent, planned._replace(transactions=(raw,)))
-    if not block.transactions:
+    if not block.transactions:  # `build` leaves out an invalid transaction
         if (state := node.chain.state(parent_hash)) is not None:
             node.ledger.admit(node.decode(raw), state)  # raises with the ledger's reason
         raise Refused("rule", "the rule of this chain does not allow it")
@@ -49,7 +50,8 @@ def draft(node: Node, genesis: Genesis, parent_hash: bytes, raw: bytes, now: int
 def would_lead(node: Node, genesis: Genesis, header: Header) -> bool:
     """Return whether a new, valid block is sure to become the head.
 
-    For a block on a side branch, this can be predicted only if the fork choice is by most work.
+    For a block on a side branch, this can be predicted only if the fork choice is by most work. That excludes GHOST
+    and *mining rules*, the variants of Bitcoin's protocol that may have their own fork choice.
     """
     if header.parent_hash == node.chain.head.hash:
         return True
@@ -61,7 +63,7 @@ def would_lead(node: Node, genesis: Genesis, header: Header) -> bool:
     lead = 0
     while old is not None and new is not None:
         if old.hash == new.hash:
-            return lead > 0 and old.number >= node.chain.finalized.number
+            return lead > 0 and old.number >= node.chain.finalized.number  # a final block is never reverted
         if new.number >= old.number:
             lead, new = lead + node.engine.weight(new), node.chain.header(new.parent_hash)
         else:

@@ -52,11 +52,12 @@ class Tracker:
         folder: str | Path | None = None,
     ) -> None:
         """Prepare to listen at `host` and `port` (0: any). `folder` stores key and peers. Raises ConfigError."""
+        # `valid` is the program's rule for accepting a record, and `members` are the validators' node ids.
         self.genesis = genesis or make_genesis(valid, protocol, parameters, members)
-        self._chain = identity_of(self.genesis, make_ledger(self.genesis, valid))
+        self._chain = identity_of(self.genesis, make_ledger(self.genesis, valid))  # chain id and genesis hash
         self._where, self._name = (host, port), name
         self._folder = None if folder is None else Path(folder).absolute()
-        self._background: Background | None = None
+        self._background: Background | None = None  # the event loop's thread; None while not listening
 
     @property
     def address(self) -> tuple[str, int]:
@@ -70,7 +71,7 @@ class Tracker:
         """Names of the peers that are members now."""
         if self._background is None:
             return []
-        book = self._host.machine.book
+        book = self._host.machine.book  # the peers that have joined, whether validators or not
         return self._background.call(lambda: sorted(book.record(node_id).name for node_id in book.listed()))
 
     def start_listening(self, *, wait: bool = False) -> None:
@@ -111,6 +112,7 @@ class Tracker:
         atexit.register(self._close_at_exit)
 
     async def _start(self) -> None:
+        """Open the store and start listening, on the loop's thread. Sets the attributes of a running tracker."""
         chain, folder = self._chain, self._folder
         identity = Identity() if folder is None else Identity.kept_in(folder)
         store: Store = (
@@ -119,8 +121,10 @@ class Tracker:
         async with AsyncExitStack() as cleanup:
             cleanup.callback(store.close)
             random = Random(secrets.randbits(64))  # peers see its choices, so it must not depend on the key
-            # With port 0 the system picks a new port that no former member knows, so do not wait for them to rejoin.
-            limits = TrackerLimits() if self._where[1] else TrackerLimits(rejoin_time=0)
+            _, port = self._where
+            # With port 0 the system picks a new port that no former peer knows, so do not wait for them to rejoin.
+            limits = TrackerLimits() if port else TrackerLimits(rejoin_time=0)
+            # The machine has the tracker's logic, and the `TrackerHost` connects it to the network.
             machine = TrackerMachine(store, chain.chain_id, NeighbourPolicy.parse("all"), random, limits)
             self._transport = TlsTransport(identity.seed, chain, listen=self._where, name=self._name, role=Role.TRACKER)
             self._host = TrackerHost(machine, self._transport, store)
@@ -128,7 +132,7 @@ class Tracker:
             await self._host.start()
             self._running = asyncio.create_task(self._host.wait())
             self._running.add_done_callback(lambda _: self._ended.set())
-            self._ending = cleanup.pop_all()
+            self._ending = cleanup.pop_all()  # the start has succeeded, so `close` takes over the cleanup
 
     def close(self) -> None:
         """Stop listening. Idempotent."""
@@ -139,7 +143,7 @@ class Tracker:
 
     def _close_at_exit(self) -> None:
         if self._background is not None and self._background.is_inherited:
-            return
+            return  # this is a forked child, and the tracker belongs to its parent
         self.close()
         if not self._transport.counters.links_made:
             advice = "to keep it serving, call start_listening(wait=True)"

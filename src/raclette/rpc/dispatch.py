@@ -1,7 +1,7 @@
 """JSON-RPC 2.0 dispatcher: parses a request body, calls the handlers in order and encodes the response.
 
-Consecutive `eth_sendRawTransaction` calls of a batch are the hot path: the host gets them together and decodes them in
-threads. Invalid requests get error responses and never stop the server.
+Consecutive `eth_sendRawTransaction` calls of a batch (*sends*) are the hot path: the *host*, which runs the node, gets
+them together and decodes them in threads. Invalid requests get error responses and never stop the server.
 
 `http.app` and `http.session` pass each *body* (one call or a batch) to `Dispatcher.respond`. The dispatcher shares the
 event loop with consensus; `await asyncio.sleep(0)` lets `http.loop_time_budget` interrupt a long batch.
@@ -69,7 +69,7 @@ class _Draft:
     """The calls of a body, and their answers so far, in order."""
 
     def __init__(self) -> None:
-        self.items: list[Any] = []
+        self.items: list[Any] = []  # the parsed calls, not validated yet; empty until `read`
         self.answers: list[Pieces] = []
         # The number of calls processed. Unlike `answers`, it includes notifications.
         self.answered = 0
@@ -114,11 +114,12 @@ class Dispatcher:
     def __init__(self, table: MethodTable, limits: RpcLimits) -> None:
         self._methods = table.methods
         self._limits = limits
-        self._admission = Admission(limits)
+        self._admission = Admission(limits)  # the queue of bodies that wait for a request slot
 
     async def answer(self, body: bytes | bytearray, context: Context) -> bytes:
         """Return the response to a body; empty for notifications only. Never raises for invalid input."""
-        return b"".join((await self.respond(body, context))[0])
+        pieces, _admitted = await self.respond(body, context)
+        return b"".join(pieces)
 
     async def respond(
         self, body: bytes | bytearray, context: Context, reservation: Reservation | None = None
@@ -136,7 +137,8 @@ class Dispatcher:
                     if reservation is not None:
                         await reservation.wait_for_room()
                     async with self._admission.slot(context.client, len(body)):
-                        # Responses may have piled up during the wait for the slot.
+                        # Responses may have piled up during the wait for the slot. If the client now holds more than
+                        # half of its share of memory (`is_tight`), release the slot and wait again.
                         if reservation is None or not reservation.is_tight:
                             draft.read(self._parse(body))
                             await self._answer_all(draft, context, reservation)
@@ -147,14 +149,14 @@ class Dispatcher:
             return draft.pieces(), False
         except TooManyUnread as error:
             await self._fail_remaining(draft, body, error)
-        except RpcError as error:
+        except RpcError as error:  # `_parse` has rejected the whole body, so there is no id
             return (failure(None, error),), True
         return draft.pieces(), True
 
     async def _fail_remaining(self, draft: _Draft, body: bytes | bytearray, error: RpcError) -> None:
         """Answer each unanswered call with `error` under its id; keep finished responses."""
-        await asyncio.sleep(0)  # many requests may time out at once
-        if not draft.items:
+        await asyncio.sleep(0)  # yield, since many requests may time out at once
+        if not draft.items:  # the body is not parsed yet, but the errors need its ids
             try:
                 draft.read(self._parse(body))
             except RpcError as unreadable:
@@ -162,12 +164,12 @@ class Dispatcher:
         for item in draft.items[draft.answered :]:
             request = read_request(item)
             if isinstance(request, RpcError) or not request.is_notification:
-                draft.add([(failure(_id_of(item), error),)], size=0)
+                draft.add([(failure(_id_of(item), error),)], size=0)  # no size limit applies any more
 
     def _parse(self, body: bytes | bytearray) -> Any:
         """Parse a body after cheap checks of its complexity. Raises RpcError."""
         containers = body.count(b"{") + body.count(b"[")
-        if containers > self._limits.nodes_max:
+        if containers > self._limits.nodes_max:  # nodes of the JSON tree
             raise RpcError(
                 INVALID_REQUEST,
                 f"request has {containers} objects and arrays, but the limit is {self._limits.nodes_max}",
@@ -189,17 +191,18 @@ class Dispatcher:
         """Answer the draft's calls in order. Raises TooManyUnread if `reservation` has no room for the responses."""
         items = draft.items
         while draft.answered < len(items):
-            position, raws = draft.answered, []
+            position, sends = draft.answered, []
             if len(items) > 1:
                 await asyncio.sleep(0)  # yield if the time slice is used up
-                raws = _consecutive_sends(items, position) if SEND in self._methods else []
-            if len(raws) > 1:
-                answers = await self._send_many(items[position : position + len(raws)], raws, context)
+                sends = _consecutive_sends(items, position) if SEND in self._methods else []
+            if len(sends) > 1:
+                answers = await self._send_many(items[position : position + len(sends)], sends, context)
             else:
                 answers = [
                     await self._answer_one(items[position], context, self._limits.response_bytes_max - draft.size)
                 ]
             size = sum(map(size_of, answers))
+            # Short responses are not counted. `count` grows the reservation, and returns False if there is no room.
             is_long = draft.size + size > UNCOUNTED_BYTES_MAX
             if is_long and reservation is not None and not reservation.count(draft.size + size):
                 raise TooManyUnread
@@ -224,14 +227,14 @@ class Dispatcher:
                 context.require(request.method)  # raises a more helpful error if the operator disabled it
                 raise method_not_found(request.method)
             arguments = method.read(request.params)
-            # If the method has block parameters, `begin` first builds the pending block where one names it.
+            # `blocks` lists the block parameters. If one is "pending", `begin` builds that block before the call.
             result = await method.begin(context, arguments) if method.blocks else method.handler(context, *arguments)
             if isawaitable(result):
                 result = await result
             answer = success(request.id, result)
         except RpcError as error:
             answer = (failure(request.id, error),)
-        except Pruned as error:
+        except Pruned as error:  # the node has deleted the requested old data
             answer = (failure(request.id, pruned(error)),)
         except Exception:
             log.exception("method %s crashed", request.method)
@@ -241,7 +244,7 @@ class Dispatcher:
     async def _send_many(self, items: list[dict[str, Any]], raws: list[bytes], context: Context) -> list[Pieces]:
         """Submit well-formed sends in one host call and return their responses."""
         try:
-            outcomes = await context.backend.submit_many(raws)
+            outcomes = await context.backend.submit_many(raws)  # for each, its hash or the refusal
         except Exception:
             log.exception("submit_many crashed")
             error = RpcError(INTERNAL_ERROR, "method handler crashed")
@@ -267,7 +270,7 @@ def read_request(item: Any) -> _Request | RpcError:
 
 def success(request_id: Id, result: Any) -> Pieces:
     """Encode a result response."""
-    if isinstance(result, Json):
+    if isinstance(result, Json):  # encoded already
         return b'%b%b,"result":' % (_PREFIX, orjson.dumps(request_id)), result.text, b"}"
     return (orjson.dumps({"jsonrpc": "2.0", "id": request_id, "result": result}),)
 

@@ -45,6 +45,7 @@ class PendingBlocks:
         self._cache: SnapshotCache[Pending] = SnapshotCache()
         self._newest_hash = b""
         # (`view.version`, block timestamp) of the newest block, which is up to date while these stay the same.
+        # `view.version` changes with the head's state and the mempool.
         self._version: object = None
         # Until this monotonic time, the newest block may be reused even if it is out of date.
         self._reuse_until = 0.0
@@ -66,6 +67,7 @@ class PendingBlocks:
         """
         async with self._build_lock:
             newest = self.find(self._newest_hash)
+            # A development chain sets `pending_is_exact`: its pending block must reflect the mempool at once.
             may_be_stale = not view.pending_is_exact and time.monotonic() < self._reuse_until
             context = view.next_context()
             version = view.version, context.timestamp
@@ -112,7 +114,7 @@ def _build(
         parent_hash=head.hash,
         block_hash=block_hash,
     )
-    state = StateJournal(snapshot.state)
+    state = StateJournal(snapshot.state)  # takes the writes, so that the snapshot stays unchanged
     result = ledger.execute(context, candidates, state, strict=False)  # skips invalid transactions
     raws = [transaction.raw for transaction in result.included]
     blob_gas = optional_members(ledger).blob_gas_of(result.included)
@@ -132,11 +134,13 @@ def draft(
         beneficiary=context.beneficiary,
         state_root=ZERO_HASH,
         transactions_root=ordered_root(raws),
+        # `repeat` caches the trie leaves that recur between blocks.
         receipts_root=ordered_root([receipt.encode() for receipt in receipts], repeat=True),
         logs_bloom=bloom_of_receipts(receipts),
         gas_limit=context.gas_limit,
         gas_used=receipts[-1].cumulative_gas if receipts else 0,
         base_fee=context.base_fee,
+        # The header fields from forks after London, if this ledger has any.
         later=optional_members(ledger).later_fields(context.number, context.timestamp),
         **fields,
     )

@@ -2,6 +2,7 @@
 
 A *node* is a node of pytest's collection tree: a test (`pytest.Item`), class, module, package or session. A *restore
 point* is the result of `chain.remember()`, of type `Return`: calling it puts the chain back into the saved state.
+A *scope* is a node that has a restore point; it is *narrower* than its ancestors in the tree.
 """
 
 from collections.abc import Callable, Iterator
@@ -24,15 +25,16 @@ class _Change:
 
     fixture: object
     undo: Return | None
-    is_set_up: bool = False
-    is_over: bool = False
+    is_set_up: bool = False  # the fixture's setup has finished
+    is_over: bool = False  # the fixture has been torn down
 
 
 class ChainRestorer:
     """Restores each open chain when a test, class, module, package or session ends.
 
     Each chain has a stack of (node, restore point), with the widest scope first. A node's point is saved before its
-    first fixture runs, and is restored after its last fixture has ended.
+    first fixture runs, and is restored after its last fixture has ended. A fixture can also end before its scope, so
+    the changes of each fixture that is wider than a test are tracked separately.
     """
 
     def __init__(self) -> None:
@@ -46,25 +48,28 @@ class ChainRestorer:
     def pytest_fixture_setup(self, fixturedef: Any, request: pytest.FixtureRequest) -> Iterator[None]:
         """Save restore points before a fixture runs, and record afterwards which chains it has changed."""
         node, chains = request.node, tuple(open_chains)
+        # `_open_scope` saves the node's restore point on each chain, unless a narrower scope is open there.
         in_narrower_scope = [chain for chain in chains if not self._open_scope(chain, node)]
-        if isinstance(node, pytest.Item):
+        if isinstance(node, pytest.Item):  # a function-scoped fixture is undone with its test
             return (yield)
+        # `chain.silent` is the underlying `InProcessChain`. Its `version` changes with anything that can be restored.
         tracked = [(chain, chain.silent.version, self._track_fixture(chain, fixturedef)) for chain in chains]
         try:
             return (yield)
         finally:
-            for chain, version, change in tracked:
+            for chain, version_before, change in tracked:
                 change.is_set_up = True
-                if chain.silent.is_closed or chain.silent.version == version:  # nothing to undo
+                if chain.silent.is_closed or chain.silent.version == version_before:  # nothing to undo
                     self._changes[chain].remove(change)
                 elif chain in in_narrower_scope:
-                    # Within a test, a fixture of a wider scope has changed the chain. That has to outlast the test.
+                    # A fixture that was set up within a narrower scope, such as a test, must outlast that scope.
                     self._keep_until_end_of(chain, node)
 
     def _track_fixture(self, chain: Chain, fixture: object) -> _Change:
+        """Record that the fixture's setup begins, with a restore point unless another setup is under way."""
         changes = self._changes.setdefault(chain, [])
-        is_inner = any(not change.is_set_up for change in changes)
-        changes.append(_Change(fixture, None if is_inner else chain.remember()))
+        is_nested_setup = any(not change.is_set_up for change in changes)
+        changes.append(_Change(fixture, None if is_nested_setup else chain.remember()))
         return changes[-1]
 
     def pytest_fixture_post_finalizer(self, fixturedef: Any, request: pytest.FixtureRequest) -> None:
@@ -75,13 +80,14 @@ class ChainRestorer:
         for chain, changes in tuple(self._changes.items()):
             for change in changes:
                 change.is_over |= change.fixture is fixturedef
+            # Pop the ended fixtures from the top. The oldest restore point among them undoes them all.
             undo = None
             while changes and changes[-1].is_over:
                 undo = changes.pop().undo or undo
             stack = self._stacks.get(chain, [])
             if undo is None or any(isinstance(scope, pytest.Item) for scope, _ in stack):
-                continue
-            with suppress(ValueError):  # the chain was reset: the end of the scope reports that
+                continue  # nothing to undo, or a test is still running on this state
+            with suppress(ValueError):  # the chain was reset; the scope's finalizer will report that error
                 undo()
                 now = chain.remember()
                 # The points of narrower scopes may include the undone changes, so they move to the present.
@@ -98,7 +104,7 @@ class ChainRestorer:
         stack = self._stacks.setdefault(chain, [])
         if any(_is_within(scope, node) for scope, _ in stack):
             return False
-        if not stack or stack[-1][0] is not node:
+        if not stack or stack[-1][0] is not node:  # the innermost open scope is not yet `node`
             stack.append((node, chain.remember()))
             node.addfinalizer(self._finalizer_for(chain, node))
         return True
@@ -122,10 +128,11 @@ class ChainRestorer:
         narrower = [(scope, point) for scope, point in stack if _is_within(scope, node)]
         del stack[-len(narrower) :]
         if not stack or stack[-1][0] is not node:
+            # `node` has no point yet. It takes over the earliest one, which is from before the fixture's changes.
             _, oldest_point = narrower[0]
             stack.append((node, oldest_point))
             node.addfinalizer(self._finalizer_for(chain, node))
-        # The narrower scopes' finalizers are registered already, so that they run after those of the fixtures.
+        # The narrower scopes keep their existing finalizers, which run after those of their fixtures.
         now = chain.remember()
         stack += [(scope, now) for scope, _ in narrower]
 

@@ -100,6 +100,7 @@ class Downloader:
         try:
             url = _parse_untrusted_link(link)
             trusted_origin = _origin_of(url) if is_trusted else None
+            # Each byte that is reported postpones the deadline.
             async with progress_timeout(LAG_LIMIT_S) as report_progress:
                 for _ in range(1 + REDIRECTS_MAX):
                     addresses = await self._allowed_addresses(url, is_trusted=_origin_of(url) == trusted_origin)
@@ -133,12 +134,14 @@ class Downloader:
         """Fetch from the first address that answers. Returns where a redirect leads, or None when all is written."""
         import httpx
 
+        # Plain HTTP and an injected transport need no TLS context.
         verify = httpx.create_ssl_context() if url.scheme == "https" and self._transport is None else False
         client = httpx.AsyncClient(transport=self._transport, verify=verify, trust_env=False, timeout=SILENCE_S)
         headers = {"host": url.netloc.decode(), "accept-encoding": "identity", "user-agent": "raclette"}
         failure: httpx.HTTPError = httpx.ConnectError("no address")
         async with client:
             for address in addresses:
+                # Connect to the checked IP address. The Host header and TLS still use the host's name.
                 url_by_ip = url.copy_with(host=address, fragment=None)
                 extensions = {"sni_hostname": url.raw_host.decode()}
                 try:

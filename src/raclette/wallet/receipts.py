@@ -3,6 +3,7 @@
 The file is the result of the RPC method `raclette_proveTransaction`. It includes the transaction's execution result,
 which is the class `Receipt`. A *term* is the period of one validator set, and a *border* proves the change to the next
 set. A *pin* is the wallet's record of a trusted chain, found by its *fingerprint*, the hash of block 0.
+A *reset* is a change of validators without their vote. The chain's *rules* are its genesis without the accounts.
 """
 
 import json
@@ -60,7 +61,7 @@ def read_receipt(file: Path) -> Any:
     except TextError as error:
         raise FalseReceipt(f"{file} {error.said}") from None
     try:
-        check_density(data)
+        check_density(data)  # rejects JSON that would take too much memory when parsed
         return parse_json(decode(data), _without_duplicates)
     except TextError as error:
         raise FalseReceipt(f"{file} is truncated or is not a receipt: {error.said}") from None
@@ -108,7 +109,7 @@ def check_receipt(document: Any, expect: Callable[[bytes], Pin]) -> ProvenTransa
         borders = [Border.decode(read_hex(one)) for one in document["borders"]]
         if any(border.record.number != number for number, border in enumerate(borders, 1)):
             raise DecodeError("border-order", "the terms are not numbered from 1 on")
-        chain.follow(borders)
+        chain.follow(borders)  # verifies each border
     with _blaming_fields("headers"):
         if not document["headers"]:
             raise DecodeError("count", "expected at least 1")
@@ -117,7 +118,7 @@ def check_receipt(document: Any, expect: Callable[[bytes], Pin]) -> ProvenTransa
             raise DecodeError("parent", "each must be the parent of the next")
     with _blaming_fields("certificate", "headers"):
         chain.verify(headers[-1], read_hex(document["certificate"]))
-        chain.check_within_term(headers[0])
+        chain.check_within_term(headers[0])  # limits what former validators can forge with their old keys
     header, index = headers[0], document["index"]
     with _blaming_fields("transactionProof", "index"):
         raw = proven_item(header.transactions_root, index, list(map(read_hex, document["transactionProof"])))

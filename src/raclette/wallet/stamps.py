@@ -34,7 +34,7 @@ def entry_of(digest: bytes) -> bytes:
 
 
 async def _uses_entries(client: RpcClient) -> bool:
-    """Return whether the chain's stamps are entries. Raises Refused if it has none."""
+    """Return whether the chain's stamps are entries. Raises Refused if it does not support stamps."""
     if has_own_entries(await operations.capabilities_of(client)):
         return True
     await operations.require_capability(client, STAMPS, "files are stamped")
@@ -53,10 +53,13 @@ async def own_stamp(client: RpcClient, key: AccountKey, digest: bytes) -> dict[s
 
 
 async def submit(client: RpcClient, key: AccountKey, digest: bytes, keep: Keep) -> dict[str, Any]:
-    """Submit a stamp and return {"hash", "nonce"}. If an equal stamp is pending, return its hash. Raises Refused."""
+    """Submit a stamp and return {"hash", "nonce"}. If an equal stamp is pending, return its hash. Raises Refused.
+
+    `keep` records the signed transaction before the node gets it.
+    """
     if await _uses_entries(client):
         return await operations.add_entry(client, key, entry_of(digest), keep)
-    if earlier := await find_stuck_duplicate(client, key.address, equal_request(NOTARY_ADDRESS, 0, digest)):
+    if earlier := await find_stuck_duplicate(client, key.address, equal_request(NOTARY_ADDRESS, value=0, data=digest)):
         return {"hash": earlier, "nonce": None}
     chain = await operations.chain_id(client)
     return await operations.send_next(
@@ -71,7 +74,7 @@ async def find(client: RpcClient, digest: bytes, progress: Callable[[int, int], 
     their total. Raises Refused, FalseAnswer.
     """
     search = _scan_entries if await _uses_entries(client) else _list_stamps
-    with refusing_malformed(_QUERY):
+    with refusing_malformed(_QUERY):  # turns the errors from a malformed response into FalseAnswer
         return (await search(client, digest, progress))[:FOUND_MAX]
 
 
@@ -129,8 +132,8 @@ def stamp_in(proven: ProvenTransaction, digest: bytes) -> dict[str, Any] | None:
     Raises FalseReceipt if its transaction is no successful stamp.
     """
     transaction = ledger_of(proven.rules).decode(proven.raw)
-    detail = transaction.detail
-    if isinstance(transaction, PartTransaction) and detail.to == NOTARY_ADDRESS:
+    detail = transaction.detail  # the fields that are specific to the ledger
+    if isinstance(transaction, PartTransaction) and detail.to == NOTARY_ADDRESS:  # the ledger `community`
         is_same = detail.data == digest
     elif isinstance(detail, Entry) and detail.data.startswith(b'{"stamp":'):
         is_same = detail.data == entry_of(digest)

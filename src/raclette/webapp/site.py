@@ -1,7 +1,7 @@
 """Serves the wallet and election pages from `static`, under a content security policy that allows no other source.
 
-`static/NAME.html` is served at `/NAME`, and the home page at `/`. `elections.html`, whose scripts are in `booth`, also
-serves the routes below `/elections`. These placeholders in the HTML files are filled in:
+`static/NAME.html` is served at `/NAME`, and the home page at `/`. `elections.html`, with its scripts in `static/booth`,
+also serves the routes below `/elections`. These placeholders in the HTML files are filled in:
 
 - `<!--scripts-->`: the import map, and the loader `start.js`, which loads the page's modules.
 - `<!--preloads-->`: preload links for the modules and fonts that the route needs.
@@ -48,7 +48,7 @@ _CONTENT_TYPES = {
 }
 # The entry module of each HTML file.
 _MAINS = {"index.html": "wallet/main.js", "elections.html": "booth/main.js"}
-# The module that `booth/main.js` imports for each role in an election's route.
+# Role in an election's route -> its *view*, the module that `booth/main.js` imports for that role.
 _VIEWS = {"vote": "voter", "trustee": "trustee", "organiser": "organiser", None: "public"}
 _ELECTION = re.compile(r"elections/[a-z0-9-]+(?:/(vote|trustee|organiser))?")
 # Some mail programs encode the `#` of a link.
@@ -70,10 +70,10 @@ class StaticSite:
         self._home = f"{home}.html"
         # Cached responses by (file name, view, is immutable, accepts gzip).
         self._pages: dict[tuple[str, str, bool, bool], Page] = {}
-        files = [file for file in visible(STATIC, "**/*") if file.is_file()]
+        files = [file for file in visible(STATIC, "**/*") if file.is_file()]  # sorted, without dotfiles
         self._files = {file.relative_to(STATIC).as_posix(): file.read_bytes() for file in files}
         self.digest = sha256(b"".join(self._files.values()))[:6].hex()
-        self._files |= page_catalogues(self._files)
+        self._files |= page_catalogues(self._files)  # adds each page's subset of the translations
         languages = " ".join(file.stem for file in files if file.match("texts/*.json"))
         for name, body in self._files.items():
             if name.endswith(".html"):
@@ -92,7 +92,7 @@ class StaticSite:
         if name not in self._files:
             return Page(b"not found: the wallet page is at /\n", 404, _TEXT)
         is_immutable = _is_vendored(name) or digest == self.digest
-        view = _VIEWS[election[1]] if election else ""
+        view = _VIEWS[election[1]] if election else ""  # group 1 is the role
         key = name, view, is_immutable, visit.accepts_gzip
         if key not in self._pages:
             self._pages[key] = self._build_response(

@@ -1,9 +1,11 @@
 """Commands `raclette send`, `inbox`, `balance` and `register`.
 
 The *directory* is the chain's table of account names, and a *faucet* is a node's service that funds new accounts.
-`at_node` runs an async function with an RPC client. `Sender` keeps a repeated command from paying twice: the tuple
-passed to its `send` identifies the command, and `keep` records the signed transaction. It returns an outcome, which has
-the key `waits` if the transaction is still pending: see `cli.sending`.
+`at_node` runs an async function with an RPC client, and `@signs` first waits until the node has caught up.
+
+`Sender.send` keeps a repeated command from paying twice. Its tuple argument identifies the command, and the function
+after it submits the transaction, which `keep` records. The result is an *outcome*, a dictionary with the key `waits` if
+the transaction is still pending: see `cli.sending`. An encrypted message is called a *memo* or a *letter*.
 """
 
 import re
@@ -53,6 +55,7 @@ from raclette.wallet.pruned_nodes import pruning_note
 from raclette.wallet.rpc_errors import Unreachable
 from raclette.wallet.sending import StepRecorder
 
+# Matches the start of a decimal number, but not of an address (0x…).
 _NUMBER_START = re.compile(r"(?!0[xX])[-+.]?\d")
 
 
@@ -109,16 +112,20 @@ def send(
             if message and len(amount) > 1:
                 raise ConfigError(f'{error}. A message of several words needs quotes: --message "…"') from None
             raise
-    bid = gas_price_source(fee)
+    gas_price_at = gas_price_source(fee)
     key = signing_key(user_wallet, sender, rpc)
     to = at_node(rpc, partial(_recipient, user_wallet, who)) if isinstance(who, str) else who
 
     async def work(client: RpcClient) -> tuple[str, dict[str, Any]]:
+        # The name may come from a peer: `bare` trims it, and `readable` makes it safe to print.
         what = f"{show_money(wei, await currency_of(client))} to {readable(bare(to.name))}"
 
         async def pay(keep: StepRecorder) -> Sent:
-            return await operations.send(client, key, to, wei, message, await bid(client), again=keep.again, keep=keep)
+            return await operations.send(
+                client, key, to, wei, message, await gas_price_at(client), again=keep.again, keep=keep
+            )
 
+        # With `asks`, the user decides what to do if an earlier run's payment is still pending.
         return what, await sending.send(client, key, (to.address, wei, message), pay, asks=True)
 
     what, result = sending.run(rpc, work)
@@ -168,7 +175,8 @@ def _read_amount(text: str, rpc: str) -> int:
         return parse_amount(text)
     except ConfigError:
         with suppress(Unreachable):
-            if text.strip("+-.,0123456789 ") and (currency := at_node(rpc, currency_of)):
+            unit = text.strip("+-.,0123456789 ")
+            if unit and (currency := at_node(rpc, currency_of)):
                 return currency.parse(text)
         raise
 
@@ -200,8 +208,9 @@ def register(
 
     With --fund, the node's faucet pays the account first. It pays only once, so the command is safe to repeat.
     """
-    wei, bid = None if fund is None else parse_amount(fund), gas_price_source(fee)
-    name = same_text(name)
+    wei = None if fund is None else parse_amount(fund)
+    gas_price_at = gas_price_source(fee)
+    name = same_text(name)  # trims it and normalises its Unicode
     check_name(name.encode())
     sending = Sender("register", wallet, wait, again, payment_id)
     user_wallet = Wallet(wallet)
@@ -220,12 +229,12 @@ def register(
         """Get the faucet's payment if --fund asks for it, then register the name unless the account has it already."""
         if wei is None:
             return await publish(client)
-        registered = await operations.is_registered(client, key.address, name)  # before anything is paid
+        registered = await operations.is_registered(client, key.address, name)  # may raise, so before the payment
         funded = await get_funds(client, key.address, wei, name)  # first, since the registration costs a fee
         if "waits" in funded:
             return funded | {"funded": funded}
         if not json:
-            before = " before" if funded["again"] else ""
+            before = " before" if funded["again"] else ""  # the faucet had paid before this command
             console.print(f"the faucet has paid {format_amount(wei)}{before}", markup=False)
         if registered:
             return funded | {"funded": funded, "registered": "before"}
@@ -233,13 +242,14 @@ def register(
 
     async def publish(client: RpcClient) -> dict[str, Any]:
         async def submit(keep: StepRecorder) -> dict[str, Any]:
-            return await operations.register(client, key, name, await bid(client), keep)
+            return await operations.register(client, key, name, await gas_price_at(client), keep)
 
         return await sending.send(client, key, (name,), submit)
 
     try:
         result = at_node(rpc, work)
     except Refused as error:
+        # Add advice only if the default account was used, and has a different name on the chain.
         if error.reason != "has-a-name" or sender is not None:
             raise
         current_name = at_node(rpc, lambda client: operations.name_of(client, checksum_address(key.address)))
@@ -270,8 +280,10 @@ async def _displaced_peers(client: RpcClient, user_wallet: Wallet, name: str, ad
 
 def _refuse_two_candidates(user_wallet: Wallet, name: str, rpc: str) -> None:
     """Raise ConfigError if the default account, too, could take the name of the wallet's account `name`."""
+    # `has_choice` says whether the user has set a default account.
     if not user_wallet.has_choice or (default := user_wallet.default()).address == user_wallet.find(name).address:
         return
+    # The default account is a candidate unless it has a different name on the chain.
     if at_node(rpc, lambda client: operations.name_of(client, checksum_address(default.address))) in (None, "", name):
         raise ConfigError(
             f"both the account {name} and the default account {default.name} could get this permanent name; "
@@ -296,27 +308,27 @@ def inbox(
         raise ConfigError(f"{name!r} and --from {sender!r} both name the account that reads; give only one of them")
     user_wallet = Wallet(wallet)
     key = unlocked(user_wallet, name or sender)
-    labels: dict[str, str] = {}
+    labels: dict[str, str] = {}  # address -> name to display
     # If the node has pruned old blocks, this receives the number of the first block that could be read.
     first_blocks: list[int] = []
     removal_notes: list[str] = []
 
     async def work(client: RpcClient) -> tuple[list[operations.DecryptedMemo], Heights]:
-        await operations.capabilities_for(client, "inbox")
+        await operations.capabilities_for(client, "inbox")  # raises if the ledger lacks this command
         heights = await heights_of(client)
         memos = await operations.letters(client, key, first_blocks.append)
-        for removal, text in await notices_of(client, user_wallet, key.address):
+        for removal, text in await notices_of(client, user_wallet, key.address):  # payments that a fork has removed
             removal_notes.append(text)
             if memo := await operations.removed_letter(client, key, removal):
                 removal_notes.append(f"  {memo.text}")
-        names = names_at(client, user_wallet, is_bulk=True)
+        names = names_at(client, user_wallet, is_bulk=True)  # many names: save rate-limited queries
         for who in () if json else sorted({who for letter in memos for who in (letter.sender, letter.receiver)}):
             address = parse_address(who)
             known_name = await names.name_of(address)
             labels[who] = readable(await names.label(known_name, address)) if known_name else who
         return memos, heights
 
-    memos, heights = at_node(rpc, work, user_wallet.folder)
+    memos, heights = at_node(rpc, work, user_wallet.folder)  # warns if the wallet expects another chain there
     if first_blocks:
         errors.print(
             f"Only messages from block {first_blocks[-1]:,} on{pruning_note(first_blocks[-1])}.", soft_wrap=True
@@ -353,6 +365,7 @@ def balance(
 
     async def work(client: RpcClient) -> tuple[dict[str, int], Currency | None]:
         lookup = names_at(client, user_wallet)
+        # A balance needs no public key, hence the None.
         accounts = {account.name: Recipient(account.address, None, account.name) for account in own_accounts}
         accounts |= {name: await lookup.resolve(name) for name in names or ()}
         balances = {}
@@ -361,14 +374,15 @@ def balance(
             balances[name] = int(await client.call("eth_getBalance", "0x" + to.address.hex(), "latest"), 16)
         return balances, await currency_of(client) if balances and not json else None
 
-    reader = Reader(rpc, wallet, verify, fingerprint)
+    reader = Reader(rpc, wallet, verify, fingerprint)  # with --verify, it checks the node's answers by proofs
     balances, currency = reader.run(work)
     if json:
+        # `has_own_keys` says that the JSON keys are user data.
         reader.print_json({name: str(wei) for name, wei in balances.items()}, has_own_keys=True)
     elif balances:
         rows = ((labels[name], show_money(wei, currency)) for name, wei in balances.items())
         title = "balance" if currency else "coins"
         print_table("", ("account", title), rows, numbers=(title,))
-        reader.print_block()
+        reader.print_block()  # names the verified block, if there is one
     else:
         console.print(user_wallet.advice_if_empty, soft_wrap=True, markup=False)

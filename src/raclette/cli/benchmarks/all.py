@@ -55,6 +55,7 @@ SHORT_RUNS = 3
 BEST_OF = "again:"
 # Benchmarks of live nodes run this often and the median counts, since their wall time can double between runs.
 LIVE_RUNS = 3
+# The "signature limit" is the throughput that the validators would reach if they only checked signatures.
 ROWS = {
     "live": Row("throughput of 4 live validators, as a share of the signature limit", LIVE, "share_of_limit", "", 0.55),
     "single": Row("latency of one transfer, 4 idle validators", LIVE, "single_p50_ms", "ms", 5, at_most=True),
@@ -112,7 +113,7 @@ def everything(only: Only = None, json: bool = Json) -> None:
     chosen = only or list(ROWS)
     if unknown := [name for name in chosen if name not in ROWS]:
         raise ConfigError(f"--only: {unknown[0]!r} is not a row; accepted are {', '.join(ROWS)}")
-    machine_info, measure = machine(), cache(run)
+    machine_info, measure = machine(), cache(run)  # the cache lets rows share a command's measurement
     rows = [measure_row(name, measure) for name in ROWS if name in chosen]
     if json:
         print_json({"machine": machine_info, "rows": rows})
@@ -172,6 +173,7 @@ def measure_row(name: str, measure: Callable[[str], dict[str, Any]]) -> dict[str
 def run(words: str) -> dict[str, Any]:
     """Run a Raclette command; return its JSON output or its CPU time, or `error` if it failed."""
     if words.startswith(BEST_OF):
+        # A failed run has no "cpu_s", so it counts as the minimum and its error is returned.
         return min(
             (run(words.removeprefix(BEST_OF)) for _ in range(SHORT_RUNS)), key=lambda output: output.get("cpu_s", 0.0)
         )

@@ -57,9 +57,9 @@ def measure(count: int, anvil: str | None) -> dict[str, dict[str, float]]:
         servers = [stack.enter_context(Server("raclette", python_command("-m", "raclette", "dev")))]
         if anvil is not None:
             servers.append(stack.enter_context(Server("anvil", [anvil])))
-        for kind, times in KINDS.items():
-            results[f"{kind}s"] = _compare(servers, kind, count * times, batch_size=1)
-            results[f"{kind}s_in_batches"] = _compare(servers, kind, count * times, BATCH)
+        for kind, factor in KINDS.items():
+            results[f"{kind}s"] = _compare(servers, kind, count * factor, batch_size=1)
+            results[f"{kind}s_in_batches"] = _compare(servers, kind, count * factor, BATCH)
     return results
 
 
@@ -68,8 +68,8 @@ def _compare(servers: Sequence["Server"], kind: str, count: int, batch_size: int
     builder = CallBuilder()
     setup = [[call] for call in builder.setup_calls()]
     warm_up, *portions = (
-        _bodies([getattr(builder, kind)(index) for index in range(part)], batch_size)
-        for part in (int(count * WARM_UP_FRACTION), *_portion_sizes(count))
+        _bodies([getattr(builder, kind)(index) for index in range(size)], batch_size)
+        for size in (int(count * WARM_UP_FRACTION), *_portion_sizes(count))
     )
     for server in servers:
         server.reset(setup)
@@ -104,7 +104,7 @@ class CallBuilder:
         self._keys = derive_keys(PHRASE, ACCOUNTS)
         self._addresses = [key.address for key in self._keys]
         self._nonces = [0] * ACCOUNTS
-        self._contract = created_address(self._addresses[0], 0)
+        self._contract = created_address(self._addresses[0], nonce=0)
         self._token = contract_called("Token")
 
     def setup_calls(self) -> list[Any]:
@@ -140,7 +140,7 @@ class Server:
 
     def __init__(self, name: str, command: Sequence[str]) -> None:
         self.name, self._command = name, command
-        self._sent = 0
+        self._sent = 0  # transactions since the last reset
 
     def __enter__(self) -> "Server":
         port = free_port()
@@ -210,7 +210,7 @@ class Server:
 
     def cpu_seconds(self) -> float:
         """Return the user and system time so far."""
-        return sum(sum(process.cpu_times()[:2]) for process in self._processes)
+        return sum(sum(process.cpu_times()[:2]) for process in self._processes)  # the first two: user, system
 
 
 _ADDRESSES = ["0x" + key.address.hex() for key in derive_keys(PHRASE, ACCOUNTS)]

@@ -57,11 +57,11 @@ def attack(
 
     Also finds the smallest share of hash power at which withholding is profitable.
     """
-    need("numpy")
+    need("numpy")  # raises unless it is installed
     from raclette.lab.attack.search import Search, check_share
 
     check_share(share)
-    file_for(save, "--save")
+    file_for(save, "--save")  # fail before the search if the file cannot be written
     folder, name = _locate(rule)
     with progress_bar(elapsed=True) as bars:
         bar = bars.add_task(name, total=None)
@@ -75,9 +75,9 @@ def attack(
                 )
             bars.update(bar, description=stage)
 
-        with chdir(folder):
+        with chdir(folder):  # a custom rule is looked up in the working directory
             search = Search(name, gamma, read_values(chosen or []), on_progress)
-            result = search.confirm(search.attack(share, depth))
+            result = search.confirm(search.attack(share, depth))  # `confirm` checks the revenue by simulation
     if save is not None:
         write_file(follow_link(save), dumps(result.to_json()) + "\n")
     if json:
@@ -127,7 +127,8 @@ def _show(best: "Attack") -> None:
             letter = "d" if state.action == "adopt" and state.publish else state.action[0]
             cell = cells.setdefault((state.attacker, state.honest), set())
             cell.add(letter.upper() if state.last == "honest" else letter)
-    rows, columns = (range(max(cell[side] for cell in cells) + 1) for side in (0, 1))
+    rows = range(max(ours for ours, _ in cells) + 1)
+    columns = range(max(theirs for _, theirs in cells) + 1)
     table = ([ours, *("".join(sorted(cells.get((ours, theirs), "."))) for theirs in columns)] for ours in rows)
     print_table("", ("attacker \\ honest", *map(str, columns)), table)
     legend = (

@@ -75,7 +75,8 @@ def load(
 
     plan = LoadPlan(protocol, ledger, nodes, count, outstanding, accounts, outputs)
     plan.check()
-    # Load any custom protocol or ledger, and warn if the node processes will not see objects of this program.
+    # Load any custom protocol or ledger. The nodes load it from its files, so `send_to` warns if it depends on Python
+    # objects that exist only in this process. Nothing is sent.
     measured_code([protocol], [ledger]).send_to("real nodes")
     if keep is not None:
         result = asyncio.run(measure(plan, keep))
@@ -101,18 +102,18 @@ async def measure(plan: LoadPlan, folder: Path) -> dict[str, Any]:
     async with LocalNetwork(network_plan) as network:
         demand = Demand(plan.count, SEED, plan.accounts, outputs=(plan.outputs, plan.outputs))
         transactions = sample_transactions(network.genesis, demand)
-        senders = sample_turns_of(plan.ledger, plan.count, plan.accounts)
+        senders = sample_turns_of(plan.ledger, plan.count, plan.accounts)  # each transaction's account index
         clients = [node.client for node in network.nodes]
         generator = ClosedLoop(clients, transactions, senders, plan.outstanding)
         start, cpu = time.perf_counter(), network.cpu_seconds()
-        await generator.run(clients[0])
+        await generator.run(clients[0])  # the first node is watched for commits
         seconds, cpu_after = time.perf_counter() - start, network.cpu_seconds()
         # Imported late, because these modules take as long to import as all the others.
         from raclette.lab.testbed.observe import count_frames
         from raclette.sim.record import RunRecord
 
         record = RunRecord(protocol=plan.protocol, seed=SEED, nodes=plan.nodes, fidelity="processes")
-        await count_frames(network.nodes, record)
+        await count_frames(network.nodes, record)  # fills `sent` and `sent_bytes` from the nodes' metrics
         height = int(await clients[0].call("eth_blockNumber"), 16)
     last_commit_at = max(when for when, _ in generator.committed)
     p50, p99 = percentiles([latency for _, latency in generator.committed])
@@ -126,6 +127,7 @@ async def measure(plan: LoadPlan, folder: Path) -> dict[str, Any]:
         "committed_per_s": len(generator.committed) / (last_commit_at - start),
         "p50_ms": p50,
         "p99_ms": p99,
+        # Seconds per million transactions are microseconds per transaction.
         "cpu_us_per_transaction": used_per(len(generator.committed) / 1e6, cpu, cpu_after),
         "seconds": seconds,
         "messages": {kind: sum(by_node) for kind, by_node in sorted(record.sent.items())},

@@ -73,11 +73,11 @@ def sweep(
 
     if scheduler is not None and workers is not None:
         raise ConfigError("--workers: has no effect with --scheduler, which has its own workers; remove --workers")
-    need("pyarrow", *DRAWING, *(["distributed"] if scheduler is not None else []))
+    need("pyarrow", *DRAWING, *(["distributed"] if scheduler is not None else []))  # raises unless installed
     grid = read_grid(
         file,
         over or [],
-        put or [],
+        put or [],  # the values of --set
         range(first, first + seeds),
         beyond=beyond,
         metrics=metric or (),
@@ -96,5 +96,6 @@ def sweep(
                 progress=lambda _: progress.advance(bar),
             )
 
+    # The command line that reproduces these results.
     command = grid.command("sweep", put or [], ["--seeds", str(seeds), "--first", str(first)])
     run_grid(grid, out or Path(f"sweep-{grid.file.name}"), run_missing_cells, command=command, json=json)

@@ -5,7 +5,8 @@ does not trust the file: it verifies the chain, and warns of whatever cannot be 
 
 A *term* is the period of one validator set, and a `Border` is the change to the next. A *reset* is a border that the
 operators ordered without a vote; a node keeps each as a file in its data folder. *Grants* are the payments of a node's
-faucet, which it remembers to enforce its limits.
+faucet, which it remembers to enforce its limits. A *certificate* is the validators' proof that a block is final.
+Both files consist of a *manifest*, which describes the content, and of *rows*, the database's key-value pairs.
 """
 
 from collections.abc import Mapping
@@ -83,7 +84,7 @@ def backup(
         print_json(result | {"file": str(file), "bytes": size})
     else:
         console.print(f"wrote {file} ({format_size(size)}): {_summary(result)}", markup=False, soft_wrap=True)
-    if result["kept"]:
+    if result["kept"]:  # the new path of an earlier backup; "first" is the lowest block that is not pruned
         message = (
             f"the earlier backup has blocks below {result['first']:,}, which this node lacks: kept as {result['kept']}"
         )
@@ -115,20 +116,21 @@ def restore(
 def restore_database(file: Path, data_dir: Path, genesis: Path | None, jobs: int | None = None) -> dict[str, Any]:
     """Do the work of `raclette db restore`, and return its JSON. Raises ConfigError, StoreRefused."""
     with file.open("rb") as source, progress_bar() as progress:
-        reader = RowReader(source, str(file), KIND)
+        reader = RowReader(source, str(file), KIND)  # KIND marks the file as a backup
         if (format_version := reader.manifest.get("database_format")) not in range(1, FORMAT_VERSION + 1):
             raise StoreRefused(
                 f"{file}: has database format {format_version!r:.20}; this version reads up to {FORMAT_VERSION}: "
                 "install a newer one"
             )
-        settings = settings_nearby(data_dir / "db")
+        settings = settings_nearby(data_dir / "db")  # from the node's node.toml, else the defaults
         # Load and verify the rows. The new database is put in place only if this block raises nothing.
         with restoring(data_dir, settings.storage.options()) as store:
             bar = progress.add_task("reading bytes", total=file.stat().st_size)
             row_counts = load_rows(reader, store, lambda done: progress.update(bar, completed=done))
             progress.remove_task(bar)
             restored = _verify_restored(file, store, genesis, row_counts, jobs, progress)
-            result, resets = _describe(restored), _new_resets(file, restored, data_dir)
+            result = _describe(restored)
+            resets = _new_resets(file, restored, data_dir)
             result["warnings"] += _omitted_reset_warnings(restored, data_dir)
             if "grants" not in reader.manifest:
                 result["warnings"].append(
@@ -161,13 +163,14 @@ def snapshot(
         if store.get(Table.META, GENESIS_KEY) is None:
             raise StoreRefused(f"{folder}: has no chain, so it may be a tracker's database; name a node's database")
         definition = matching_genesis(folder, genesis, store, identity)
-        chain, _, engine, _ = open_chain_with_engine(store, definition)
+        opened = open_chain_with_engine(store, definition)
+        chain, engine = opened.chain, opened.engine
         if not isinstance(engine, TermsEngine):
             raise ConfigError(
                 f"protocol {definition.protocol} has no snapshots, since its blocks cannot be proven without the "
                 "history; use `raclette db backup`"
             )
-        frozen_chain = Moment(chain, store, engine.terms)
+        frozen_chain = Moment(chain, store, engine.terms)  # a view at the last certified block
         write_row_file(file, store, frozen_chain.manifest, frozen_chain.rows())
     size, block = file.stat().st_size, frozen_chain.header
     if json:
@@ -186,6 +189,7 @@ def _summary(result: Mapping[str, Any]) -> str:
 
 
 def _genesis_of(file: Path, store: RocksStore, genesis_file: Path | None) -> Genesis:
+    """Return the genesis of the backup's chain, from `genesis_file` or a file near the store."""
     identity = read_identity(store, file)
     if identity is None:
         raise StoreDamaged("it has no records")
@@ -209,9 +213,9 @@ def _verify_restored(
     """Check the store against the operator's genesis, up to the first problem. Raises ConfigError, StoreRefused."""
     try:
         open_chain = partial(open_chain_with_engine, genesis=_genesis_of(file, store, genesis_file))
-        plan = plan_check(store, open_chain, row_counts, jobs, progress)
+        plan = plan_check(store, open_chain, row_counts, jobs, progress)  # spreads the check over `jobs` processes
         restored = open_chain(store)
-        GrantBook(store)  # a damaged grant would keep the node from starting
+        GrantBook(store)  # raises for a damaged grant, which would keep the node from starting
         _refuse_later_rules(file, restored)
         with closing(examine(restored, plan=plan)) as problems:
             problem = next(problems, None)
@@ -220,7 +224,7 @@ def _verify_restored(
     except (ConfigError, StoreRefused):
         raise
     except (RacletteError, ValueError, LookupError, TypeError, ArithmeticError) as error:
-        # Readers of a database expect the records that a node writes.
+        # The decoders assume records that a node wrote, so a forged record can raise any of these errors.
         problem = error.what if isinstance(error, StoreDamaged) else f"unreadable record: {error}"
     raise StoreRefused(f"{file}: forged, or made from a damaged database: {problem}")
 
@@ -229,7 +233,8 @@ def _refuse_later_rules(file: Path, restored: CheckedChain) -> None:
     """Raise StoreRefused if the store has blocks of a term that this release cannot follow."""
     terms = restored.engine.terms.all if isinstance(restored.engine, TermsEngine) else ()
     # A term's `base` is the last block of the term before. Its `problem` says why this release cannot follow it.
-    for term, last in zip(terms, [*(later.base for later in terms[1:]), restored.chain.head], strict=False):
+    last_blocks = [*(later.base for later in terms[1:]), restored.chain.head]
+    for term, last in zip(terms, last_blocks, strict=False):
         if term.problem and last.number > term.base.number:
             raise StoreRefused(
                 f"{file}: this release cannot verify its blocks above {term.base.number:,}: {term.problem}"
@@ -246,6 +251,7 @@ def _new_resets(file: Path, restored: CheckedChain, data_dir: Path) -> list[Bord
     resets = [border for border in restored.engine.terms.borders if border.is_reset]
     known = stored_resets(data_dir, restored.chain.genesis.hash)
     for (path, own), reset in product(known.items(), resets):
+        # `record.number` is the number of the term that the reset begins.
         if own.record.number == reset.record.number and own != reset:
             raise StoreRefused(f"{file}: has another reset of term {own.record.number} than {path}")
     return [reset for reset in resets if reset not in known.values()]
@@ -259,6 +265,7 @@ def _omitted_reset_warnings(restored: CheckedChain, data_dir: Path) -> list[str]
     if not isinstance(restored.engine, TermsEngine):
         return []
     kept = (*restored.engine.terms.borders, *stored_resets(data_dir, restored.chain.genesis.hash).values())
+    # The database has its resets under the key prefix RESETS.
     resets = (Border.decode(value) for _, value in restored.store.scan(Table.CONSENSUS, RESETS, end_of(RESETS)))
     return [
         f"The backup's reset to term {reset.record.number} at block {reset.header.number} had not begun, and is not "
@@ -273,11 +280,11 @@ def _describe(restored: CheckedChain) -> dict[str, Any]:
     chain, warnings = restored.chain, [LOST_VOTES_WARNING]
     genesis_block, final, head = chain.genesis, chain.finalized, chain.head
     proven = genesis_block
-    if isinstance(restored.engine, TermsEngine):  # other protocols' certificates need more than genesis and borders
+    # Only with terms can a certificate be verified from the genesis and the borders alone.
+    if isinstance(restored.engine, TermsEngine):
         # Find the highest final block with a certificate. Blocks below `chain.first` are pruned.
-        headers = filter(
-            None, map(chain.canonical, range(final.number, max(genesis_block.number, chain.first - 1), -1))
-        )
+        numbers_downwards = range(final.number, max(genesis_block.number, chain.first - 1), -1)
+        headers = filter(None, map(chain.canonical, numbers_downwards))
         proven = next((header for header in headers if chain.certificate(header.hash)), genesis_block)
     if proven.number < head.number:
         warnings.append(
@@ -286,7 +293,7 @@ def _describe(restored: CheckedChain) -> dict[str, Any]:
         )
     if CONTRACTS in capabilities_of(chain.ledger):
         warnings.append("In account histories, transfers by contracts are taken from the file without proof.")
-    if next(iter(restored.store.scan(Table.EVIDENCE)), None):
+    if next(iter(restored.store.scan(Table.EVIDENCE)), None):  # any stored evidence of misbehaviour
         warnings.append("The file has evidence against nodes, whose signatures were not verified.")
     return {
         "chain_id": chain.chain_id,

@@ -3,6 +3,8 @@
 A *recovery* moves the balance and name of a community's member from a lost key to a new one. An administrator proposes
 it (`recover`). While it is *open*, the old key can `refuse` it and an administrator can `cancel` it. Once the waiting
 time is over (`due`), the new key can `claim` the account, which *retires* the old address.
+
+A `member` is the result of the ledger's query of that name. Its "recovery" is the one from or to the account, or None.
 """
 
 import math
@@ -69,6 +71,7 @@ def recover(
             not_before = math.ceil(time.time()) + seconds  # a block with an old time cannot shorten the wait
             return await submit_action(client, key, Recover(lost, successor, not_before), keep)
 
+        # The tuple identifies this command and `keep` records its transaction, so a repeated run does not send twice.
         result = await sending.send(client, key, (lost, successor), submit)
         if not result.get("succeeded"):
             return await with_failure_reason(client, result)
@@ -174,7 +177,7 @@ def claim(
     user_wallet = Wallet(wallet)
     account = acting_account(user_wallet, sender)
     _, new_member = _look_up(rpc, user_wallet, account.name)
-    if new_member["status"] != "new":
+    if new_member["status"] != "new":  # only an unused account can claim
         raise Refused(
             "not-new", f"{format_member(new_member)} is already in use on this chain; name the new key with --from"
         )

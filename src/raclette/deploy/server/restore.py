@@ -2,9 +2,10 @@
 
 `choose_snapshot` picks a candidate by its tags. The command downloads it into a `staged` folder, and `decide_restore`
 checks that no other snapshot has more blocks. Restoring an older snapshot *gives up* the later ones: from then on, they
-are ignored.
+are ignored. A snapshot's tags include `key` (the node's id), `final` (the number of its last final block) and `series`,
+which a server's backups share until its next restore. Backups of older releases lack some tags.
 
-A *recovery* is unrelated to backups: it moves a member's account to a new key, unless the member refuses in time. A
+A *recovery* is unrelated to backups: it moves a community member's account to a new key, unless they refuse in time. A
 backup may lack such a refusal, so `cancel_recoveries` can end open recoveries before any client connects.
 """
 
@@ -73,7 +74,7 @@ def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapsh
     if not snapshots:
         raise StoreRefused("the repository has no backup of `raclette node backup`; check its address")
     if wanted is not None:
-        if chosen := [one for one in snapshots if wanted.startswith(one.id)]:
+        if chosen := [one for one in snapshots if wanted.startswith(one.id)]:  # `id` is restic's short id
             return chosen[0]
         raise needs_choice(f"no readable backup {wanted!r}")
     candidates = not_given_up(snapshots)
@@ -81,10 +82,11 @@ def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapsh
         raise needs_choice("backups of several chains")
     if candidates[-1].final is None:  # the newest names no final block, so only the date can decide
         return candidates[-1]
-    # Among equal chains, the newest copy has the newest settings.
+    # Rank by final block, then by height, and prefer a date that is not in the future. The sort is stable, so among
+    # equals the newest comes first, which has the newest settings.
     comparable = [one for one in reversed(candidates) if one.final is not None]
     ranked = sorted(comparable, key=lambda one: (one.final, one.height, not is_dated_ahead(one)), reverse=True)
-    if ranked[0].last_transaction is None:
+    if ranked[0].last_transaction is None:  # unknown, as in a backup of an older release
         return ranked[0]
     # Prefer the highest block with a transaction: if the backups have forked, the longer branch may have only empty
     # blocks. Without a fork, this is the first of `ranked` anyway.
@@ -94,7 +96,10 @@ def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapsh
 def decide_restore(
     chosen: Snapshot, snapshots: Sequence[Snapshot], store: Store, key: str, *, is_named: bool
 ) -> RestoreDecision:
-    """Judge the `chosen` snapshot by its database and node key. One that the operator has named is never in doubt."""
+    """Judge the `chosen` snapshot by its database `store` and node id `key`.
+
+    `is_named` means that the operator chose this snapshot, which is then never in doubt.
+    """
     candidates = not_given_up(snapshots)
     compared = compare(candidates, store, key)
     later = later_snapshots(compared, chosen.time)
@@ -102,6 +107,8 @@ def decide_restore(
         return RestoreDecision(later)
     if any(one.key not in (key, None) for one in candidates):
         return RestoreDecision(later, "backups of several nodes' keys")
+    # `lacking` lists the snapshots with final blocks that `store` lacks. First ignore those whose extra blocks are
+    # known to be empty. If a doubt arises only from them, the restore would lose no transaction.
     with_transactions = [one for one in compared.lacking if not has_transactions_of(one, store)]
     if doubt := doubt_about(chosen, compared._replace(lacking=with_transactions)):
         return RestoreDecision(later, doubt)
@@ -121,7 +128,7 @@ def staged(folder: Path) -> Iterator[Path]:
     with folder_locked(folder.parent, "another restore is running there"):
         try:
             with suppress(FileNotFoundError):
-                shutil.rmtree(staging)  # of a restore that was killed
+                shutil.rmtree(staging)  # left over from a restore that was killed
             make_folder(staging)
             yield staging
             staging.chmod(0o700)
@@ -149,12 +156,13 @@ def refuse_former_node(folder: Path) -> None:
                 f"the former node {name} is still running, so nothing was restored. Stop it, and repeat the command: "
                 f"systemctl --user stop {name} {name}-backup.timer"
             )
-    refuse_other_node(folder)
+    refuse_other_node(folder)  # also detects a node outside systemd, by probing its ports
 
 
 async def cancel_recoveries(folder: Path, key: AccountKey, accounts: Sequence[bytes]) -> None:
     """Run the sole validator without clients or peers until these accounts have no recovery. Raises Refused."""
     settings = server_settings(folder)
+    # Replace these two sections by their defaults, and listen on a random loopback port that no peer knows.
     isolated = {"network": type(settings.network)(listen="127.0.0.1:0"), "metrics": type(settings.metrics)()}
     async with open_process(settings.model_copy(update=isolated)) as process:
         chain = process.node.chain
@@ -166,7 +174,8 @@ async def cancel_recoveries(folder: Path, key: AccountKey, accounts: Sequence[by
 
         for account in filter(is_open, accounts):
             # A cancellation is a transaction from the administrator's `key` to the treasury's address, `RESERVE`.
-            data, nonce = encode_action(*words_of(Cancel(account))), nonce_of(key.address, chain.state(chain.head.hash))
+            data = encode_action(*words_of(Cancel(account)))  # the call data
+            nonce = nonce_of(key.address, chain.state(chain.head.hash))
             gas, deadline = intrinsic_gas(data), time.monotonic() + _BLOCK_TIMEOUT_SECONDS
             await process.host.submit(
                 sign_transaction(key, chain_id=chain.chain_id, nonce=nonce, to=RESERVE, data=data, gas=gas)

@@ -2,6 +2,9 @@
 
 A *film* is the HTML replay of a simulated run; `raclette sim` builds it with `film_run`. The *report* has the run's
 results, the *record* has its blocks and their arrival times, and the *recorder* also has its messages.
+
+*Scenes* are the timed events that the film animates, *actors* are the nodes in them, and *steps* are the narration. A
+film is *grouped*, and shows groups of nodes, if there are too many nodes or the record has no data per node.
 """
 
 from collections import Counter
@@ -40,27 +43,26 @@ def film_run(
 ) -> Film:
     """Build the film of a run from its `SimReport.to_json` report.
 
-    `simulation` is the finished simulation of whole nodes. Without it, only the record is used.
+    `simulation` is the finished simulation, if it ran complete nodes. Without it, `recorder` is not used.
     """
     violations = [
         Broken(each["checker"], each["detail"], each["time_ms"] * MILLISECOND, each["node"])
         for each in report["violations"]
     ]
-    contents = {}
+    contents = {}  # block index -> summary of its transactions
     if simulation is None or is_grouped(record):
         scenes = scenes_from_record(record)
     else:
         scenes = recorder.scenes(actors_of(record), record.end)
         contents = read_contents(simulation, scenes)
         scenes.terms = record.terms
-    # The film counts votes towards a quorum only if each validator has one vote; 0 turns that off. If the
-    # validators changed, `scenes.terms` lists each set.
+    # The film counts votes towards a quorum only if each validator has one vote; 0 turns that off.
     quorum = (
         quorum_of(record.protocol, record.nodes)
         if simulation is not None and _every_node_has_one_vote(simulation)
         else 0
     )
-    if scenes.terms:
+    if scenes.terms:  # the validators changed; each term is the period of one validator set
         has_equal_votes = all(set(term.weights) == {1} for term in scenes.terms)
         quorum = scenes.terms[0].quorum if has_equal_votes and declaration_of(record.protocol).fixed_committee else 0
     return Film(
@@ -89,6 +91,7 @@ def quorum_of(protocol: str, nodes: int) -> int:
     """Return the quorum size in nodes, or 0 if the protocol has no fixed committee."""
     if not declaration_of(protocol).fixed_committee:
         return 0
+    # The quorum depends only on the number of members, so dummy ids will do.
     return Committee([b"%d" % node for node in range(nodes)], chain_id=0).quorum
 
 
@@ -126,12 +129,14 @@ def _facts(report: Mapping[str, Any], record: RunRecord) -> dict[str, str]:
         "Protocol": report["protocol"],
         "Nodes": f"{record.nodes:,}",
         "Simulated time": format_duration(record.end),
+        # Block 0 is not counted.
         "Blocks": f"{len(record.blocks) - 1:,}, of which {len(record.stale()):,} are not on the chain",
         "Messages": f"{sent:,}{per_block}" if sent else "",
         "Seed": str(report["seed"]),
         "Digest": report["digest"],
     }
-    # The coarsest simulation has three parties instead of nodes. Explain the names of the two honest ones.
+    # The coarsest simulation has three parties instead of nodes, and stores them as regions. Explain the names of the
+    # two honest ones. `group` is a phrase such as "hears the attacker first".
     for group, name in PARTY_NAMES.items():
         if group in record.regions and group != "attacker":
             facts[name[:1].upper() + name[1:]] = f"each honest miner that {group}"

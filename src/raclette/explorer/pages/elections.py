@@ -26,7 +26,7 @@ SECRET_ELECTIONS_MAX = 50
 async def show_many(reader: Reader) -> PageContent:
     """List elections, newest first."""
     names = reader.query_ledger("elections")
-    if names is None:
+    if names is None:  # the ledger has no such query
         raise NotFound(f"This chain has no elections: its ledger is {reader.view.ledger.name}.")
     tallies = [reader.query_ledger("tally", name) for name in names[::-1][:ELECTIONS_MAX]]
     secret_names, start = [], 0
@@ -57,9 +57,11 @@ async def show_one(reader: Reader, name: str) -> PageContent:
     if tally is None:
         raise NotFound(f"There is no election {name[:80]!r} here.")
     election = reader.query_ledger("election", name)
-    deadlines = {name: _format_deadline(election, name) for name in ("closes", "reveals")}
+    # "closes" ends the voting. In a commit-and-reveal election, "reveals" ends the revealing.
+    deadlines = {key: _format_deadline(election, key) for key in ("closes", "reveals")}
     values = {"tally": tally, "election": election, "ends": deadlines, "time_left": _time_left(reader, election)}
-    return PageContent("election.html", tally["question"], values | {"result": results_of(tally)[0]})
+    result = results_of(tally)[0]  # an ordinary election has one question
+    return PageContent("election.html", tally["question"], values | {"result": result})
 
 
 def _format_deadline(election: Mapping[str, Any], name: str) -> str:
@@ -83,7 +85,7 @@ def _time_left(reader: Reader, election: Mapping[str, Any]) -> str:
     is_mined = reader.view.head.difficulty > 1
     # While an election runs, even an idle chain makes a block every "idle_seconds", if that is set.
     block_interval_s = reader.block_interval() if is_mined else election["idle_seconds"]
-    blocks_left = election["closes"] - 1 - election["height"]
+    blocks_left = election["closes"] - 1 - election["height"]  # block "closes" itself takes no more votes
     return (
         f"{'in about' if is_mined else 'within'} {format_duration(blocks_left * block_interval_s)}"
         if block_interval_s

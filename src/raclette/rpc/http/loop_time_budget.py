@@ -1,9 +1,9 @@
 """Scheduler that limits RPC's share of the event loop's CPU time.
 
-Consensus and RPC share one thread, and a small body can request seconds of work. The server therefore steps request
+Consensus and RPC share one thread, and a small request can cause seconds of work. The server therefore steps request
 coroutines itself and measures each step in thread CPU time:
 
-- All requests together run for one slice per loop iteration.
+- All requests together run for one *slice* of `SLICE_S` seconds per loop iteration.
 - RPC then pauses until the loop is idle or other work has had several times RPC's time.
 - Clients take turns. Requests are classed by CPU time used so far, and each class gets an equal share, so a small
   request does not queue behind hundreds of large ones.
@@ -44,7 +44,8 @@ QUIET_ROUNDS = 2
 class LoopTimeBudget:
     """The CPU budget of one event loop.
 
-    `cpu_clock` returns CPU seconds; `wall_clock` is a cheaper wall clock; `changes` counts the mempool's changes.
+    `cpu_clock` returns CPU seconds; `wall_clock` is cheaper to read. `changes` returns the number of changes to the
+    mempool so far, from which the throttle estimates the node's load. In the methods, `caller` identifies a client.
     """
 
     def __init__(
@@ -57,13 +58,14 @@ class LoopTimeBudget:
         self._throttle = LoadThrottle(changes, wall_clock)
         # (wall clock, CPU clock) at the start of the last pause.
         self._pause_began = 0.0, 0.0
-        self._queues = tuple(FairQueue() for _ in CLASS_LIMITS_S)
-        # Seconds used by each class. An idle class accumulates at most one slice of credit.
+        self._queues = tuple(FairQueue() for _ in CLASS_LIMITS_S)  # one per class; false while empty
+        # CPU seconds used by each class.
         self._class_used_s = [0.0] * len(CLASS_LIMITS_S)
         self._slice_left_s = SLICE_S
         self._is_paused = False
-        # CPU seconds of RPC in this slice and of other work in this pause, and the CPU clock at the last check.
-        self._rpc_s = self._others_s = self._last_check = 0.0
+        self._rpc_s = 0.0  # CPU seconds of RPC in this slice
+        self._others_s = 0.0  # CPU seconds of other work in this pause
+        self._last_check = 0.0  # the CPU clock when `_others_s` was last updated
         self._quiet_rounds = 0
         # Seconds spent in `at_once` since the last pause, by caller and in total.
         self._at_once: dict[str, float] = {}
@@ -74,7 +76,7 @@ class LoopTimeBudget:
         return self._at_once_all < SLICE_S and self._at_once.get(caller, 0.0) < AT_ONCE_S
 
     def at_once(self, caller: str, work: Callable[[bytes], None], data: bytes) -> None:
-        """Call `work(data)`, and count the time as the caller's."""
+        """Call `work(data)` without queueing, and charge its wall time to the caller and to the slice."""
         began = self._wall_clock()
         try:
             work(data)
@@ -103,17 +105,19 @@ class LoopTimeBudget:
 
         `is_large` starts the request in the last class. Without `is_throttled`, it bypasses the load throttle.
         """
-        used_s, class_index, awaited = 0.0, len(CLASS_LIMITS_S) - 1 if is_large else 0, None
+        used_s = 0.0  # this request's CPU time so far
+        class_index = len(CLASS_LIMITS_S) - 1 if is_large else 0
+        awaited = None  # the future that `work` waits for, if any
         charged_s = 0.0  # `used_s` at the last turn in the throttle
         while True:
             thrown: BaseException | None = None
             try:
                 if awaited is not None:
-                    yield awaited
-                if used_s - charged_s >= LONG_S and is_throttled:
+                    yield awaited  # the asyncio task waits for this future
+                if used_s - charged_s >= LONG_S and is_throttled:  # one turn per LONG_S of CPU time
                     yield from self._throttle.take_turn(caller, used_s - charged_s).__await__()
                     charged_s = used_s
-                if self._is_paused or any(self._queues):
+                if self._is_paused or any(self._queues):  # do not overtake waiting requests
                     yield from self._queues[class_index].join(caller).__await__()
             except GeneratorExit:
                 work.close()
@@ -126,7 +130,7 @@ class LoopTimeBudget:
             try:
                 awaited = self._step(work, thrown, began, CLASS_LIMITS_S[class_index] - used_s)
             except StopIteration as done:
-                if charged_s:
+                if charged_s:  # only a request that has taken a turn in the throttle is charged for its remainder
                     self._throttle.charge(used_s - charged_s + self._cpu_clock() - began)
                 result: T = done.value
                 return result
@@ -174,9 +178,11 @@ class LoopTimeBudget:
         self._others_s += iteration_s
         self._quiet_rounds = self._quiet_rounds + 1 if iteration_s < QUIET_S else 0
         if self._quiet_rounds < QUIET_ROUNDS and self._others_s < OTHERS_SHARE * self._rpc_s:
+            # Other work is still going on, and has not had its share yet.
             asyncio.get_running_loop().call_soon(self._resume_if_due)
             return
         wall_start, cpu_start = self._pause_began
+        # If the pause took more wall time than CPU time, this thread had to wait for a processor.
         self._throttle.observe(self._wall_clock() - wall_start, now - cpu_start)
         self._is_paused = False
         self._slice_left_s, self._rpc_s = SLICE_S, 0.0
@@ -186,8 +192,9 @@ class LoopTimeBudget:
 
     def _wake_next(self) -> None:
         """Wake the next request of the class that has used the least time."""
+        # No class lags more than one slice behind, so an idle class cannot save up time and then starve the others.
         floor_s = max(self._class_used_s) - SLICE_S
         self._class_used_s = [max(used_s, floor_s) for used_s in self._class_used_s]
         for _, queue in sorted(zip(self._class_used_s, self._queues, strict=True), key=itemgetter(0)):
-            if queue.wake_next():
+            if queue.wake_next():  # false if no request waits there
                 return

@@ -6,6 +6,9 @@ it runs, `accounts` overrides parts of that state, and `block` overrides block f
 
 `rpc.read_only_calls` executes the calls (`ReadOnlyCall.ask`) and searches for the least gas (`estimate`). A ledger
 without contracts has nothing to execute, so its calls are only validated.
+
+The *pending block* is a preview of the next block, built from the mempool. On a development chain it is always up to
+date (`view.pending_is_exact`); on a network it may be stale.
 """
 
 from collections.abc import Mapping
@@ -60,6 +63,7 @@ async def estimate_gas(context: Context, fields: Fields, ref: BlockRef, accounts
         return hex(await _gas_without_contracts(context, fields, ref, accounts, block))
     requested_gas = fields.get("gas", 0)
     node_gas_cap = min(ledger.transaction_gas_max, context.limits.call_gas_max)
+    # A requested limit below the cost of a plain transfer counts as no limit.
     gas_cap = min(requested_gas, node_gas_cap) if requested_gas >= GAS_TRANSACTION else node_gas_cap
     if ref == NEXT:
         return hex(await _estimate_next(context, fields, accounts, block, gas_cap))
@@ -85,6 +89,7 @@ async def _check_permitted(context: Context, fields: Fields, ref: BlockRef) -> N
     _, state = await context.lookup.require_state(context.view, LATEST if ref == NEXT else ref)
     try:
         if fields.get("to") == PERMISSIONS_ADDRESS:
+            # A transaction to this address changes permissions.
             rules.check_change(fields["from"], fields.get("input", b""), fields.get("value", 0), state)
         rules.require(SEND, fields["from"], state)
     except Refused as refused:
@@ -98,9 +103,9 @@ async def _estimate_with_fees(context: Context, fields: Fields, prepared: ReadOn
     """
     gas, message = await estimate(prepared, gas_cap), prepared.message
     if gas == GAS_TRANSACTION or "gasPrice" in fields or {"maxFeePerGas", "maxPriorityFeePerGas"} <= fields.keys():
-        return gas
+        return gas  # a plain transfer, or the request has all its fee fields already
     tip, max_fee = fees_with_defaults(context.view, fields)
-    max_fee = max(max_fee, prepared.context.base_fee)
+    max_fee = max(max_fee, prepared.context.base_fee)  # the base fee of the call's block
     priced = replace(prepared, message=message._replace(max_priority_fee=tip, max_fee=max_fee))
     try:
         return gas if await suffices(priced, gas, gas_cap) else max(gas, await estimate(priced, gas_cap))
@@ -117,9 +122,10 @@ async def _prepare_first_in_next_block(
     snapshot = await context.lookup.snapshot(view, head)
     names = ("number", "timestamp", "beneficiary", "base_fee", "gas_limit", "parent_hash")
     block_fields = {name: getattr(next_block, name) for name in names} | dict(block)
-    # The block's system calls run before its first transaction.
+    # Without transactions, `advance` runs only the block's opening system calls. They write to a throwaway overlay.
     state = overlay_with_overrides(snapshot.state, {})
     require_contracts(view).advance((), next_block, state)
+    # The lambda serves BLOCKHASH, for which the head is now an ancestor too.
     after_head = StateSnapshot(
         state, lambda number: head.hash if number == head.number else snapshot.block_hash(number)
     )
@@ -150,7 +156,7 @@ async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, b
 def _may_depend_on_pending(context: Context, sender: bytes) -> bool:
     """Return whether pending transactions may affect the sender's next one.
 
-    On a network only the sender's own count: executing the whole mempool for each estimate would be too slow.
+    On a network only the sender's transactions count: executing the whole mempool for each estimate is too slow.
     """
     view = context.view
     if view.pending_is_exact:  # a development chain
@@ -165,7 +171,9 @@ async def create_access_list(context: Context, fields: Fields, ref: BlockRef, ac
     prepared = await prepare_call(context, fields, require_header(context.view, ref), accounts, {})
     accesses, result = await find_accesses(prepared)
     response: dict[str, Any] = {"accessList": access_list_json(accesses), "gasUsed": hex(result.gas_used)}
-    return response if result.error is None else {**response, "error": words_of(result.error)}
+    if result.error is None:
+        return response
+    return {**response, "error": words_of(result.error)}  # in geth's wording
 
 
 async def simulate(context: Context, plan: Plan, ref: BlockRef) -> list[Any]:
@@ -177,7 +185,8 @@ async def simulate(context: Context, plan: Plan, ref: BlockRef) -> list[Any]:
     header = require_header(view, ref)
     snapshot = await context.lookup.snapshot(view, header)
     simulation = Simulation(ledger, view.chain_id, snapshot, header, context.limits)
-    # Traced execution is slow and must not delay ordinary calls.
+    # A *watched* plan traces transfers or moves precompiles. That needs the slow Python EVM, which must not delay
+    # ordinary calls.
     run_in_thread = context.lookup.trace if plan.is_watched else context.lookup.run_contract_work
     return await encode_each(await run_in_thread(context.client, lambda: simulation.run(plan)))
 
@@ -200,7 +209,7 @@ async def _gas_without_contracts(
     context: Context, fields: Fields, ref: BlockRef, accounts: Accounts, block: Fields
 ) -> int:
     """Return the exact gas, which depends only on the transaction."""
-    gas_for = require_accounts(context.view)
+    gas_for = require_accounts(context.view)  # the ledger's gas formula; raises if it has no Ethereum accounts
     await _check_without_contracts(context, fields, ref, accounts, block)
     try:
         gas = gas_for(fields["to"], fields.get("input", b""), fields.get("accessList", ()))

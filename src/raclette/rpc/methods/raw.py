@@ -15,7 +15,8 @@ from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 def header_by_ref(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     """Return the block's header."""
     header = find_header(context.view, ref)
-    if ref.made is not None:  # the pending block
+    # `whole` says whether this caller gets all of the header's `extraData`.
+    if ref.made is not None:  # the pending block, which was built for this request
         return as_pending(header_json(ref.made.header, whole=context.whole_extra_data))
     return None if header is None else header_json(header, whole=context.whole_extra_data)
 
@@ -62,6 +63,7 @@ def raw_block(context: Context, ref: BlockRef) -> str:
 async def raw_receipts(context: Context, ref: BlockRef) -> list[str]:
     """Return the encoded receipts, to which `receiptsRoot` commits."""
     receipts = await context.lookup.receipts(context.view, _require_block(context, ref))
+    # Encode in the helper thread, to keep the event loop free.
     return await context.lookup.run_in_helper(lambda: [hex_data(receipt.encode()) for receipt in receipts])
 
 
@@ -75,19 +77,20 @@ def _require_block(context: Context, ref: BlockRef) -> Block:
 
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
-    block, block_hash, index = Parameter("block", BLOCK), Parameter("hash", HASH), Parameter("index", INDEX)
+    block, hash_, index = Parameter("block", BLOCK), Parameter("hash", HASH), Parameter("index", INDEX)
+    # `Reads` names what a method reads, so that a fork of a remote chain knows when to forward the request.
     add = table.add
     add("eth_getHeaderByNumber", Reads.BLOCK, block, returns="header or null")(header_by_ref)
-    add("eth_getHeaderByHash", Reads.BLOCK, block_hash, returns="header or null")(header_by_hash)
+    add("eth_getHeaderByHash", Reads.BLOCK, hash_, returns="header or null")(header_by_hash)
     add("eth_getRawTransactionByBlockNumberAndIndex", Reads.BLOCK, block, index, returns="data")(
         transaction_by_ref_and_index
     )
-    add("eth_getRawTransactionByBlockHashAndIndex", Reads.BLOCK, block_hash, index, returns="data")(
+    add("eth_getRawTransactionByBlockHashAndIndex", Reads.BLOCK, hash_, index, returns="data")(
         transaction_by_hash_and_index
     )
     add("eth_getUncleByBlockNumberAndIndex", Reads.BLOCK, block, index, returns="null")(no_uncle)
-    add("eth_getUncleByBlockHashAndIndex", Reads.BLOCK, block_hash, index, returns="null")(no_uncle_by_hash)
+    add("eth_getUncleByBlockHashAndIndex", Reads.BLOCK, hash_, index, returns="null")(no_uncle_by_hash)
     add("debug_getRawHeader", Reads.BLOCK, block, returns="data")(raw_header)
     add("debug_getRawBlock", Reads.BLOCK, block, returns="data")(raw_block)
     add("debug_getRawReceipts", Reads.BLOCK, block, returns="array of data")(raw_receipts)
-    add("debug_getRawTransaction", Reads.TRANSACTION, block_hash, returns="data")(raw_by_hash)
+    add("debug_getRawTransaction", Reads.TRANSACTION, hash_, returns="data")(raw_by_hash)

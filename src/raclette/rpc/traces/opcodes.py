@@ -50,7 +50,7 @@ class OpcodeTree:
     """An `ExecutionObserver` that writes its JSON incrementally, since calls may nest a thousand deep."""
 
     def __init__(self, budget: Budget) -> None:
-        self._budget = budget
+        self._budget = budget  # raises when the trace exceeds its time, steps or bytes
         self._parts: list[bytes] = []
         # The last opcode of each open call.
         self._running: list[_RunningOpcode | None] = []
@@ -69,9 +69,10 @@ class OpcodeTree:
         self._is_first_in_call = True
 
     def step(self, frame: "Frame", opcode: Opcode | None) -> None:
+        """Finish the previous opcode's entry and begin the next. `opcode` is None for an undefined byte."""
         self._budget.step()
         self._finish(frame)
-        if not frame.code.raw:
+        if not frame.code.raw:  # a call to an account without code lists no opcodes
             return
         self._write(b"" if self._is_first_in_call else b",")
         self._is_first_in_call = False
@@ -80,6 +81,7 @@ class OpcodeTree:
         if name == "SSTORE" and len(stack) > 1:
             store = {"key": hex(stack[-1]), "val": hex(stack[-2])}
         leaves = 0 if opcode is None else opcode.leaves
+        # `frame.pc` already points past the opcode's byte.
         self._running[-1] = _RunningOpcode(frame, frame.pc - 1, frame.gas, leaves, _memory_range(name, stack), store)
 
     def leave(self, frame: "Frame", ending: "CallResult") -> None:

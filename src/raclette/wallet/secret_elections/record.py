@@ -3,6 +3,10 @@
 It has all the election's signed transactions. Replaying them rebuilds the *board*, the election's public data. An
 optional proof shows that the chain's validators finalised exactly this election. It leads from the genesis file through
 the *borders* (changes of the validator set) to a certified header, and by Merkle proofs into that block's state.
+
+An `Audit` is an election that has passed verification, and its `steps` are the transactions with their heights and
+times. A chain's *fingerprint* is the hash of block 0, and a *pin* is the wallet's entry for a trusted chain.
+A *term* is the period of one validator set, which starts on the block `base`.
 """
 
 import json
@@ -42,19 +46,20 @@ class CheckedRecord(NamedTuple):
 
 def _proven_queries(board: Board) -> Iterator[tuple[str, list[Any]]]:
     """Yield the queries whose answers fix all transactions of the election, with their order and times."""
-    name, ballots = board.status["id"], board.status["ballots"]
+    name, ballot_count = board.status["id"], board.status["ballots"]
     yield "secret_election", [name]
     # The log "casts" has the ballots, and "trace" has all other actions.
-    for log, count in (("trace", len(board.events) - ballots), ("casts", ballots)):
+    for log, count in (("trace", len(board.events) - ballot_count), ("casts", ballot_count)):
         yield from ((f"secret_{log}", [name, start]) for start in range(0, count, PAGE_ENTRIES))
 
 
 async def proof_of(board: Board, prover: ProvenClient) -> dict[str, Any]:
     """Fetch the proof of an election that was read at the prover's block."""
     block = hex_data(prover.header.hash)
+    # `unverified` returns the node's answer as it is. `check_record` verifies these proofs.
     trie_nodes = [await prover.unverified("raclette_proveQuery", *query, block) for query in _proven_queries(board)]
     return {
-        "genesisHeader": hex_data(prover.chain.terms.all[0].base.encoded),
+        "genesisHeader": hex_data(prover.chain.terms.all[0].base.encoded),  # block 0
         "genesis": decode(await prover.genesis_file()),
         "borders": [hex_data(border.encode()) for border in prover.chain.terms.borders],
         "header": hex_data(prover.header.encoded),
@@ -85,8 +90,8 @@ def check_record(
     `pins` has the chains that the wallet trusts, and `given` is the fingerprint of one more. Raises Refused if the
     record is invalid. Raises ConfigError if it has a later format, or if an untrusted chain needs custom modules.
     """
-    with verifying("the record"):
-        check_density(data)
+    with verifying("the record"):  # turns errors from false or malformed data into Refused
+        check_density(data)  # rejects JSON that would take too much memory when parsed
         fields = json.loads(data)
         fields.pop("sha256", None)
         if _encode_with_checksum(fields) != data or fields["kind"] != KIND:
@@ -96,22 +101,23 @@ def check_record(
             f"the record has format {fields.get('format')!r:.20}; this release reads {FORMAT}: upgrade it"
         )
     with verifying("the record"):
-        custom = fields["proof"] and _untrusted_modules(fields["proof"], pins, given)
-    if custom:
+        custom_modules = fields["proof"] and _untrusted_modules(fields["proof"], pins, given)
+    if custom_modules:
         raise ConfigError(
-            f"the record asks to run the custom module {custom[0]!r:.60}, and its chain is not pinned; if you trust "
-            "the chain and this machine's module of that name, add the chain's --fingerprint"
+            f"the record asks to run the custom module {custom_modules[0]!r:.60}, and its chain is not pinned; "
+            "if you trust the chain and this machine's module of that name, add the chain's --fingerprint"
         )
     with verifying("the record"):
         replay = Replay(fields["id"], fields["chainId"], fields["organiser"])
         for done, (height, time, raw) in enumerate(fields["transactions"], 1):
             replay.apply(Step(height, time, read_hex(raw)))
             progress(done, len(fields["transactions"]))
-        replay.end(fields["height"], fields["time"])
-        audit = Audit(replay.board().with_electorate(replay.electorate()), replay.ballots, None, replay.steps)
+        replay.end(fields["height"], fields["time"])  # advances to the block at which the election was read
+        board = replay.board().with_electorate(replay.electorate())
+        audit = Audit(board, replay.ballots, lacks=None, steps=replay.steps)  # nothing is left unchecked
         check_board(audit.board)
         if "tally" in fields:
-            expect("the tally", fields["tally"], replay.ask("tally"))
+            expect("the tally", fields["tally"], replay.ask("tally"))  # raises unless they are equal
         try:
             return CheckedRecord(audit, _check_proof(fields["proof"], audit, replay, pins) if fields["proof"] else None)
         except PeerFault as fault:
@@ -126,7 +132,7 @@ def _untrusted_modules(proof: dict[str, Any], pins: Pins, given: bytes | None) -
     genesis_header = Header.decode(read_hex(proof["genesisHeader"]))
     if genesis_header.hash == given or pins.trusts(genesis_header.hash):
         return []
-    rules = verified_rules(genesis_header, proof["genesis"].encode())
+    rules = verified_rules(genesis_header, proof["genesis"].encode())  # the genesis, if block 0 commits to it
     return [name for name, built_in in ((rules.protocol, PROTOCOLS), (rules.ledger, LEDGERS)) if name not in built_in]
 
 
@@ -135,15 +141,17 @@ def _check_proof(proof: dict[str, Any], audit: Audit, replay: Replay, pins: Pins
     genesis_header, header = (Header.decode(read_hex(proof[name])) for name in ("genesisHeader", "header"))
     rules = verified_rules(genesis_header, proof["genesis"].encode())
     chain = TrustedChain(pins.find(genesis_header.hash) or Pin(genesis_header.hash), genesis_header, rules)
-    chain.follow(Border.decode(read_hex(one)) for one in proof["borders"])
+    chain.follow(Border.decode(read_hex(one)) for one in proof["borders"])  # verifies each border
     # The block on which a validator set starts is already verified, and needs no certificate.
     if all(term.base.hash != header.hash for term in chain.terms.all):
         chain.verify(header, read_hex(proof["certificate"]))
-        chain.check_within_term(header)
+        chain.check_within_term(header)  # limits what former validators can forge with their old keys
     ledger = ledger_of(rules)
+    # Each query must have the same answer on the chain's proven state as on the replayed state.
     for (path, arguments), trie_nodes in zip(_proven_queries(audit.board), proof["state"], strict=True):
         state = ProvenState(header.state_root, map(read_hex, trie_nodes))
         found = ledger.query(path, arguments, state)
-        state.check()
+        state.check()  # raises if any of the query's reads has failed
+        # `ask` adds the prefix and the first argument, the election's name, by itself.
         expect(f"the answer to {path}", found, replay.ask(path.removeprefix("secret_"), *arguments[1:]))
     return genesis_header.hash

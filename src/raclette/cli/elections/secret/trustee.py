@@ -2,7 +2,11 @@
 
 In the *ceremony*, a distributed key generation in rounds, the trustees make the key that encrypts the ballots. Each
 joins with a *link* (an invitation URL that holds an account's key), and saves a secret for decrypting the sum later.
-The secret's file also stores the link's *pin*, "UUID-CHAIN", against which the node's answers are verified.
+The secret's file also stores the link's *pin*, against which the node's answers are verified. Its form is "UUID-CHAIN":
+the election's UUID and, optionally, the first digits of the hash of block 0.
+
+`in_session` runs an async function with such a verifying connection, and `@signs` first waits until the node has caught
+up. A `status` is the node's JSON description of the election, and the *board* is all of its public data.
 """
 
 from pathlib import Path
@@ -53,8 +57,8 @@ def _print_stderr(*lines: str) -> None:
         errors.print(readable(line), markup=False, soft_wrap=True)
 
 
-async def _confirm_terms(session: Session, status: dict[str, Any]) -> None:
-    """Show what the trustee makes a key for. On a terminal, ask."""
+async def _confirm_election(session: Session, status: dict[str, Any]) -> None:
+    """Show what the trustee makes a key for. On a terminal, ask for confirmation."""
     _print_stderr(*ballot_lines(status["title"], [*map(Question.of, status["questions"])]), status["description"])
     _print_stderr(
         f"trustees: {', '.join(one['name'] for one in status['trustees'])}; {status['threshold']} of them can decrypt"
@@ -82,39 +86,42 @@ def ceremony(
     """
     if str(secret) == "-":
         raise ConfigError("--secret cannot be - here; name a file in which the command saves your secret")
-    node, invitation = read_link(context, link, TRUSTEE, rpc)
-    account, shown = checksum_address(invitation.key.address), set()
+    node_url, invitation = read_link(context, link, TRUSTEE, rpc)
+    account, printed_lines = checksum_address(invitation.key.address), set()
 
     def print_progress(status: dict[str, Any]) -> None:
         done = min(one["rounds"] for one in status["trustees"])
         awaited = ", ".join(one["name"] for one in status["trustees"] if one["rounds"] == done)
-        if (line := f"round {done + 1} of {status['rounds']}: waiting for {awaited}") not in shown:
-            shown.add(line)
+        if (line := f"round {done + 1} of {status['rounds']}: waiting for {awaited}") not in printed_lines:
+            printed_lines.add(line)
             _print_stderr(line)
 
     async def work(session: Session) -> dict[str, Any]:
         refuse_cancelled(status := await session.status())
+        # A trustee's "link" is the address of the account in their invitation.
         own_entry = next((one for one in status["trustees"] if one["link"] == account), None)
         if own_entry is None:
             raise Refused(
                 "no-trustee", f"this link belongs to no trustee in attempt {status['attempt']} of {session.name}"
             )
-        # "rounds" counts the rounds that this trustee has completed, so 0 means a first run.
-        if not own_entry["rounds"] and secret.exists() and account not in read_text(secret):
+        is_first_run = not own_entry["rounds"]  # "rounds" counts the rounds that this trustee has completed
+        # A file that names this account is from an interrupted run, and is reused.
+        if is_first_run and secret.exists() and account not in read_text(secret):
             raise ConfigError(f"{secret} exists and is not for this link; use a new file for each ceremony")
         warn_unless_proven(invitation.pin, "this link")
-        if not own_entry["rounds"]:
-            await _confirm_terms(session, status)
-        if not own_entry["rounds"] and not secret.exists():
+        if is_first_run:
+            await _confirm_election(session, status)
+        if is_first_run and not secret.exists():
             name_with_pin = f"{session.name}?pin={invitation.pin or status['uuid']}"
             create_file(secret, f"Secret of a trustee of {name_with_pin}, for the link {account}:\n{new_secret()}\n")
             _print_stderr(f"your secret is in {secret}: keep it, private, until the result is published")
         status = await trustee.hold_ceremony(session, invitation, secret_in(secret, "trustee's secret"), print_progress)
         return status | {"trustee": next(one for one in status["trustees"] if one["link"] == account)}
 
-    result = in_session(node, invitation.name, invitation.pin, work)
+    result = in_session(node_url, invitation.name, invitation.pin, work)
     if not json:
         print_trustees(result)
+    # These fingerprints identify the trustee and the election, not the chain.
     aloud = f"confirm to the others, aloud, that {result['trustee']['name']} has {result['trustee']['fingerprint']}"
     announce = f"tell the voters the election's fingerprint, which their ballots show: {result['fingerprint']}"
     report(result, [f"the key of {invitation.name} is made; {aloud}", announce], json)
@@ -141,6 +148,7 @@ def decrypt(
     own_secret = secret_in(secret, "trustee's secret")
     pin = "" if str(secret) == "-" else pin_in(read_text(secret))
     if fingerprint is not None:
+        # Keep the pin's election, and replace its chain.
         uuid, _, _ = pin.partition("-")
         pin = f"{uuid}-{parse_fingerprint(fingerprint).hex()}"
 
@@ -151,20 +159,20 @@ def decrypt(
         _print_stderr(
             describe_turnout(status), *(f"{name}: {readable(value)}" for name, value in changes_of(status).items())
         )
+        # Warn if the weights of those who voted would let the result reveal someone's choice.
         _print_stderr(exposure_of([voter["weight"] for voter in audit.board.voters if voter["ballots"]]))
         if status["result"] is None:
             _print_stderr(_AFTER_A_RESTORE)
             if prompts.is_terminal():
                 typer.confirm("Decrypt the sum of these ballots?", err=True, abort=True)
-        return await trustee.decrypt(session, own_secret, audit, wallet=Wallet().folder) | {
-            "electorate": audit.electorate
-        }
+        new_status = await trustee.decrypt(session, own_secret, audit, wallet=Wallet().folder)
+        return new_status | {"electorate": audit.electorate}
 
     status = in_session(rpc, election, pin, work)
     if not json:
         print_status(status)
     report(
         with_results(status) if json else {},
-        ["the result is published: delete your secret" * bool(status["result"])],
+        ["the result is published: delete your secret" if status["result"] else ""],  # an empty line is not printed
         json,
     )

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from raclette.primitives.spelling import same_text
 from raclette.store.workbooks import SheetRow
 
+# The kinds up to "bad-address" come from the module `entries`, where their messages explain them.
 KINDS = (
     *("hidden", "struck", "above", "header", "cells", "comment", "standing", "error", "weight", "empty"),
     *("bad-address", "sum", "no-address", "no-name", "gap", "same-voter", "same-name", "same-address"),
@@ -76,7 +77,7 @@ def _incomplete_rows(entries: Sequence[Entry]) -> Iterator[tuple[Entry, Doubt]]:
             yield entry, Doubt("no-address", "has no mail address, unlike other rows")
         elif has_names and not entry.name:
             yield entry, Doubt("no-name", "has no name, unlike other rows")
-        elif not has_mail and not all(map(entry.row.at, usually_filled)):
+        elif not has_mail and not all(map(entry.row.at, usually_filled)):  # `at` gives a column's cell
             yield entry, Doubt("gap", "lacks a cell that most rows have")
 
 
@@ -84,11 +85,10 @@ def _duplicate_rows(entries: Sequence[Entry], left_out: Container[int]) -> Itera
     """Yield the rows that repeat an earlier row's name, its address, or both (the same "voter")."""
     first_line_of: dict[tuple[str, str], int] = {}
     for entry in entries:
-        name, email = same_text(entry.name).lower(), same_text(entry.email).lower()
-        sorted_name = " ".join(sorted(name.replace(",", " ").split()))
-        keys = [
-            key for key in (("voter", f"{name} {email}".strip()), ("name", sorted_name), ("address", email)) if key[1]
-        ]
+        name, email = same_text(entry.name).lower(), same_text(entry.email).lower()  # trimmed, in Unicode NFC
+        sorted_name = " ".join(sorted(name.replace(",", " ").split()))  # "Doe, Jane" equals "Jane Doe"
+        values = {"voter": f"{name} {email}".strip(), "name": sorted_name, "address": email}
+        keys = [(label, value) for label, value in values.items() if value]
         if same := next((key for key in keys if key in first_line_of), None):
             field, _ = same
             text = f"has the same {field} as row {first_line_of[same]}"
