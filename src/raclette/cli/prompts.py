@@ -21,7 +21,7 @@ def is_terminal() -> bool:
 
 def require_terminal() -> None:
     """Raise ConfigError if standard input is not a terminal."""
-    if not is_terminal():
+    if not is_terminal():  # then `raclette send` cannot ask for its missing arguments
         raise ConfigError("send: recipient and amount are missing; use `raclette send NAME AMOUNT`")
 
 

@@ -1,7 +1,8 @@
 """Parsing of host lists: one host per line, a table with a header, /etc/hosts or an Ansible inventory.
 
 `raclette new network --hosts FILE` calls `hosts_in`. Its result, a `Reading`, holds the hosts, their line numbers and a
-summary for the user. `primitives.tables` splits the text into rows and finds the columns.
+summary for the user. `primitives.tables` splits the text into rows and finds the columns. The *peer port* is the port
+on which a host's node listens for other nodes.
 """
 
 import re
@@ -60,18 +61,21 @@ def hosts_in(text: str) -> Reading[ListedHost]:
         hosts, notes = parse_inventory(text, expand_range)
         entries = (entry for host in hosts for entry in _entries(host.line, host.address, host.user, host.ssh_port))
         return collect("host", entries, lambda: notes)
-    column = ItemColumn("host", (*_IP_COLUMNS, *_NAME_COLUMNS), ("hosts",), _is_address)
+    # The rules that find the column of hosts. A vague header counts only if no column has addresses.
+    column = ItemColumn("host", names=(*_IP_COLUMNS, *_NAME_COLUMNS), vague_names=("hosts",), is_item=_is_address)
     # Lines that begin with "; " are comments.
     table = column.parse(re.sub(r"^[ ]*;[ ].*", "#", text, flags=re.MULTILINE))
-    if table.header is None and table.delimiter in " \t":
+    if table.header is None and table.delimiter in " \t":  # this may be /etc/hosts
         _drop_system_entries(table)
+    # `collect` builds the `Reading`. It takes the noun for messages, and a function that returns the summary's notes.
     return collect("host", _from_table(table, column), table.remarks)
 
 
 def _from_table(table: Table, column: ItemColumn) -> Iterator[_Entry]:
+    """Yield the hosts of all rows. `table.names` has the headers, and `table.used` the columns read so far."""
     if "port" in table.names:
         raise table.error("column 'port' is ambiguous; accepted: 'ssh port' or 'peer port'")
-    cells = column.cells(table)
+    cells = column.cells(table)  # (row, text) in the column of hosts
     # In a column of IP addresses, a bare word such as "tbd" is a mistake, unless the header announces host names.
     needs_address = (
         table.width > 1
@@ -82,11 +86,11 @@ def _from_table(table: Table, column: ItemColumn) -> Iterator[_Entry]:
     for row, cell in cells:
         if needs_address and not _is_address(cell) and "." not in cell:
             raise TextError(f"{quoted(cell)} is no address; accepted: an IP address or a full host name", row.line)
-        user, ssh_port, port = (
+        user, ssh_port, peer_port = (
             "" if index is None else table.cell(row, index, optional=True) for index in extra_columns
         )
-        if port:
-            cell = f"[{cell}]:{port}" if isinstance(_parse_ip(cell), IPv6Address) else f"{cell}:{port}"
+        if peer_port:
+            cell = f"[{cell}]:{peer_port}" if isinstance(_parse_ip(cell), IPv6Address) else f"{cell}:{peer_port}"
         yield from _entries(row.line, cell, user, ssh_port)
 
 
@@ -97,10 +101,11 @@ def _entries(line: int, host: str, user: str, ssh_port: str) -> list[_Entry]:
     if user and "@" in host and not host.startswith(f"{user}@"):
         raise TextError(f"{quoted(host)} also has the user {quoted(user)}; name only one user per host", line)
     login = f"{user}@{host}" if user and "@" not in host else host
-    with at_line(line):
+    with at_line(line):  # adds the line number to errors
         words = list(expand_range(login))
     if re.search(r"[\s,;{}#]", words[0]):
         raise TextError(f"{quoted(login)} is not one host; accepted: an address or user@address", line)
+    # Duplicates are detected regardless of user and letter case.
     return [(line, word.rpartition("@")[2].lower(), ListedHost(word, int(ssh_port or 0))) for word in words]
 
 
@@ -111,15 +116,13 @@ def _drop_system_entries(table: Table) -> None:
         row.line for row, address in ip_rows if address.is_multicast or address.is_unspecified or address.is_reserved
     }
     # Drop the loopback lines too, unless no host would remain: then they are the hosts that the user means.
-    with_loopback = dropped | {row.line for row, address in ip_rows if address.is_loopback}
-    dropped = (
-        with_loopback
-        if len(with_loopback) < len(table.rows)
-        else dropped - {row.line for row, address in ip_rows if address.is_loopback}
-    )
+    loopback = {row.line for row, address in ip_rows if address.is_loopback}
+    has_other_hosts = len(dropped | loopback) < len(table.rows)
+    dropped = dropped | loopback if has_other_hosts else dropped - loopback  # ::1 also counts as reserved
     if dropped:
         table.rows = [row for row in table.rows if row.line not in dropped]
         table.notes.append(f"loopback and reserved addresses are not read: lines {listing(sorted(dropped))}")
+    # One name with both an IPv4 and an IPv6 line would make one machine count as two hosts.
     seen: dict[str, tuple[Row, int]] = {}  # host name -> (its first row, IP version)
     for row, address in ip_rows:
         for name in " ".join(row.cells[1:]).split() if row.line not in dropped else ():
@@ -147,8 +150,9 @@ def expand_range(word: str) -> Iterator[str]:
             f"{word!r}: a range must go from the lower to the higher number, as in 10.0.0.1-4, "
             f"and have at most {_RANGE_MAX:,} hosts"
         )
-    width = len(match["low"]) if match["low"].startswith("0") else 0
+    width = len(match["low"]) if match["low"].startswith("0") else 0  # keeps leading zeros
     for number in range(low, high + 1):
+        # The word may contain further ranges.
         yield from expand_range(f"{match['before']}{number:0{width}}{match['after']}")
 
 
@@ -163,13 +167,14 @@ def is_malformed_ip(host: str) -> bool:
 
 
 def has_inventory(text: str) -> bool:
-    """Return whether the text is a testbed inventory in TOML rather than a plain list."""
+    """Return whether the text is Raclette's own inventory of machines, in TOML, rather than a plain list."""
     return re.search(r"^\s*(?:(?:control|hosts)\s*=|\[\[hosts\]\])", text, re.MULTILINE) is not None
 
 
 def _is_address(cell: str) -> bool:
     """Return whether a cell is an IP address, even a mistyped one, or a range; with or without user and port."""
     host = cell.rpartition("@")[2]
+    # Remove the port from HOST:PORT, or the brackets and any port from [IPV6]:PORT.
     host = host.partition(":")[0] if host.count(":") == 1 else re.sub(r"^\[(.*)\](?::\d+)?$", r"\1", host)
     looks_like_address = re.fullmatch(r"\d+(?:\.\d+){3}", host) or any(form.fullmatch(cell) for form in _RANGES)
     return " " not in cell and bool(looks_like_address or _parse_ip(host))

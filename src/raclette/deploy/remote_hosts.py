@@ -100,7 +100,8 @@ def claim_remotely(folder: str) -> str:
     """
     path = remote_path(folder)
     owned = '-maxdepth 0 \\( -user "$(id -u)" -o -user 0 \\)'
-    protected = "\\( ! -perm -020 ! -perm -002 -o -perm -1000 \\)"
+    protected = "\\( ! -perm -020 ! -perm -002 -o -perm -1000 \\)"  # -020, -002: writable; -1000: sticky
+    # The first `find` tests the path itself, which may be a symbolic link; the second tests the folder behind it.
     is_safe = f'[ -n "$(find {path} {owned})" ] && [ -n "$(find {path}/. {owned} {protected})" ]'
     refusal = quote(f"{folder}: other users can change it; name another `folder` in the inventory")
     return f"(umask 077 && mkdir -p {path}) && {{ {is_safe} || {{ echo {refusal}; exit 1; }}; }}"
@@ -110,15 +111,18 @@ class RemoteNode(LocalNode):
     """A node that runs in an SSH session; signals are sent through separate sessions."""
 
     def __init__(self, name: str, folder: Path, seed: bytes, host: Host, port: int, *, keep: bool = False) -> None:
-        """Use `port` and the next two ports on the host. With `keep`, reuse the database that the host has."""
+        """Use `port` and the next two ports on the host. With `keep`, reuse the database that the host has.
+
+        `folder` is the node's folder on this machine, and `seed` is its private key.
+        """
         super().__init__(name, folder, seed, host.address)
         self._host = host
-        self.is_far = True
+        self.is_far = True  # it may not reach the tracker, so its configuration can list its peers
         self._copied = False
         self._keep = keep
         self._profile: Path | None = None
         self._remote_folder = remote_path(f"{host.folder}/{name}")
-        self.files = {"data_dir": ".", "genesis": "genesis.json"}
+        self.files = {"data_dir": ".", "genesis": "genesis.json"}  # for node.toml, relative to the remote folder
         self.listen_host, self.local_host = listen_host(host.address), LOOPBACK
         # The local ports that the base class chose become the local ends of the tunnels, which clients use. The port
         # attributes then get the host's ports, since they go into node.toml.
@@ -134,6 +138,7 @@ class RemoteNode(LocalNode):
         if not self._copied:
             await self._upload_files()
         program = remote_program(self._host.raclette)
+        # `exec` keeps the shell's process id, so the file `pid` names the node for later signals.
         start = f"cd {self._remote_folder} && echo $$ > pid && echo {_LOGGED_IN} && export {_PATH} && "
         start += f"exec {program} node --config node.toml"
         # The node stops when its standard input closes, so it cannot outlive the session or this process.
@@ -144,20 +149,21 @@ class RemoteNode(LocalNode):
             await self._begin_session(start)
 
     async def _begin_session(self, start: str) -> None:
-        """Run `start` there; return when the login is over or the session has ended."""
+        """Run the shell command `start` on the host; return after the login, the session's end or a timeout."""
         with self.log.open("ab") as log:
-            size = log.tell()
+            session_offset = log.tell()
             self._process = await asyncio.create_subprocess_exec(
                 *SSH, *self._forward, *self._host.ssh_words, start,
                 stdin=asyncio.subprocess.PIPE, stdout=log, stderr=log, start_new_session=True,
             )  # fmt: skip
         deadline = asyncio.get_running_loop().time() + COMMAND_TIMEOUT_S
         while self.running and asyncio.get_running_loop().time() < deadline:
-            if _LOGGED_IN.encode() in self.log.read_bytes()[size:]:
+            if _LOGGED_IN.encode() in self.log.read_bytes()[session_offset:]:
                 return
             await asyncio.sleep(_POLL_INTERVAL_S)
 
     async def _upload_files(self) -> None:
+        """Copy the key, the configuration, the genesis and any custom protocol or ledger modules to the host."""
         home, packed = self._remote_folder, io.BytesIO()
         with tarfile.open(fileobj=packed, mode="w") as archive:
             for path in (self.folder / "node.key", self.folder / "node.toml", self.folder.parent / "genesis.json"):
@@ -167,6 +173,7 @@ class RemoteNode(LocalNode):
                 archive.add(path, path.name)
         remove_old = "" if self._keep else f"rm -rf {home} && "
         claim = claim_remotely(self._host.folder)
+        # With the option `o`, tar gives the files to the remote user, instead of restoring their owner.
         await self._run_on_host(
             f"umask 077 && {claim} && {remove_old}mkdir -p {home} && tar xof - -C {home}", packed.getvalue()
         )
@@ -216,6 +223,7 @@ class RemoteNode(LocalNode):
         await self._send_signal("CONT")
 
     async def wipe(self) -> None:
+        """Empty the stopped node's database, and let it vote although it has lost the record of its votes."""
         program = remote_program(self._host.raclette)
         await self._run_on_host(
             f"cd {self._remote_folder} && rm -rf db && export {_PATH} && {program} db sign-again . --yes"
@@ -227,15 +235,15 @@ class RemoteNode(LocalNode):
 
 
 class Hosts:
-    """`deploy.links.Wires` on real machines, reached over SSH."""
+    """The network of a run on real machines, reached over SSH. `deploy.links.Wires` documents the interface."""
 
     name = "ssh"
-    emulates = False
+    emulates = False  # it cannot delay, drop or block packets
 
     def __init__(self, inventory: Inventory, nodes: int, *, keep: bool = False) -> None:
         """Place the nodes; `keep` is as for `RemoteNode`. Raises ConfigError if there are too few slots."""
         self._inventory = inventory
-        self._placements = place_nodes(inventory.hosts, nodes)
+        self._placements = place_nodes(inventory.hosts, nodes)  # (host, first port) for each node
         self._keep = keep
 
     async def check(self) -> None:
@@ -249,9 +257,11 @@ class Hosts:
             raise ConfigError("\n".join(map(str, errors)))
 
     def address(self, node: int) -> str:
+        """Return the node's address. Node -1 is this machine, which runs the tracker."""
         return self._inventory.control if node < 0 else self._placements[node][0].address
 
     def prefix(self, node: int) -> list[str]:
+        """Return no arguments: a node's command line needs no wrapper here."""
         return []
 
     def make_node(self, index: int, name: str, folder: Path, seed: bytes) -> LocalNode | None:

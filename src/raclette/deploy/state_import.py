@@ -8,7 +8,7 @@ The input is parsed JSON in one of these forms:
 - a state of the development chain Anvil, with "accounts" and perhaps "blocks".
 
 geth silently omits accounts and storage slots of which it knows only the hash. So if the input has a state root, the
-root is recomputed to show that nothing is missing.
+root is recomputed to show that nothing is missing. `PREIMAGES` is the advice on how to get a complete dump from geth.
 """
 
 from collections.abc import Mapping
@@ -51,13 +51,13 @@ def imported(document: Any, cap: int | None = None) -> tuple[Accounts, list[str]
     if isinstance(document, dict) and document.keys() == {"root"}:
         raise ConfigError(f"the dump has a root but no account: {PREIMAGES}")
     if isinstance(document, dict) and isinstance(document.get("alloc"), dict):
-        document = {"alloc": document["alloc"], "config": document.get("config")}
-    raw_accounts = accounts_in(document)
+        document = {"alloc": document["alloc"], "config": document.get("config")}  # a genesis: ignore its other keys
+    raw_accounts = accounts_in(document)  # in genesis format; for a bare `alloc`, the document itself
     if raw_accounts is None and isinstance(document, dict):
         raw_accounts = document  # an `alloc` that is empty or has a wrong address, which the ledger will report
     if raw_accounts is None or not all(isinstance(entry, dict) for entry in raw_accounts.values()):
         raise ConfigError(_UNKNOWN_FORMAT)
-    source, root = _kind_and_root(document) if raw_accounts is not document else ("", None)
+    file_kind, root = _kind_and_root(document) if raw_accounts is not document else ("", None)
     # A contract's default nonce is 0 in a genesis of geth or Besu, but 1 in Raclette's, which has `config.ledger`.
     is_foreign_genesis = (
         "alloc" in document and isinstance(config := document.get("config"), dict) and "ledger" not in config
@@ -65,21 +65,22 @@ def imported(document: Any, cap: int | None = None) -> tuple[Accounts, list[str]
     all_accounts = {
         address: _clean_account(address, entry, is_foreign_genesis) for address, entry in raw_accounts.items()
     }
+    # Drop the source chain's block hashes. Its state root covers them, so `all_accounts` is verified below.
     accounts = without_history(all_accounts)
     omitted = "; the history of block hashes (EIP-2935) is omitted" if len(accounts) < len(all_accounts) else ""
-    notes = [source] if source else []
+    notes = [file_kind] if file_kind else []
     contracts = sum("code" in entry for entry in accounts.values())
     slots = sum(len(entry.get("storage", ())) for entry in accounts.values())
     if contracts or slots or omitted:
         notes.append(f"contracts: {contracts:,}; storage slots: {slots:,}{omitted}")
-    if unread := [repr(key) for key in _IGNORED_KEYS if any(key in entry for entry in raw_accounts.values())]:
-        notes.append(f"keys not read: {', '.join(unread)}")
+    if ignored := [repr(key) for key in _IGNORED_KEYS if any(key in entry for entry in raw_accounts.values())]:
+        notes.append(f"keys not read: {', '.join(ignored)}")
     if root is not None:
         _verify_root(all_accounts, root, document)
         notes.append(f"the accounts match the state root 0x{root.hex()}")
     elif "accounts" in document:
         notes.append("it states no state root, so missing accounts or slots cannot be detected")
-    if "accounts" in document or is_foreign_genesis:
+    if "accounts" in document or is_foreign_genesis:  # a dump or saved state, or another program's genesis
         notes += _drop_unreachable_storage(accounts)
     return accounts, notes + _limit_balances(accounts, cap)
 
@@ -87,10 +88,12 @@ def imported(document: Any, cap: int | None = None) -> tuple[Accounts, list[str]
 def dump_of(state: Mapping[bytes, bytes]) -> dict[str, Any]:
     """Return the accounts of a `bank` or `evm` state in geth's dump format, for `raclette db alloc`.
 
-    Accounts also get the name and public key that they have registered. The dump's root does not cover these.
+    Accounts also get the name and public key that they have registered in the ledger's `directory`. The dump's root
+    does not cover these.
     """
     accounts: dict[bytes, dict[str, Any]] = {}
     reader = DictState(dict(state))
+    # The root covers only accounts and storage slots.
     covered = {key: value for key, value in sorted(state.items()) if is_slot(key) or directory.is_account_key(key)}
     for key, value in covered.items():
         if is_slot(key):
@@ -104,7 +107,7 @@ def dump_of(state: Mapping[bytes, bytes]) -> dict[str, Any]:
         if code := read_code(reader, account.code_hash):
             entry["code"] = "0x" + code.hex()
     for key, value in state.items():
-        if (owner := directory.published_by(key)) is not None:
+        if (owner := directory.published_by(key)) is not None:  # None unless the key is a directory entry's
             published = directory.decode_entry(value)
             entry = accounts.setdefault(owner, {})
             entry |= {"name": published.name, "publicKey": "0x" + published.public_key.hex()}
@@ -139,7 +142,7 @@ def _kind_and_root(document: Mapping[str, Any]) -> tuple[str, bytes | None]:
         # Only block 0 has a parent hash of all zeros.
         if not headers or any(_parse_hash(headers[0]["parentHash"], "parentHash")):
             raise ConfigError("Anvil's state lacks the first block: a fork has only the accounts that it has fetched")
-        # Anvil's first block states the root of an empty state.
+        # Anvil's first block states the root of an empty state, so only a later block's root can be verified.
         return "a state of Anvil", _parse_hash(headers[-1]["stateRoot"], "stateRoot") if len(headers) > 1 else None
     except (TypeError, KeyError):
         raise ConfigError("'blocks' is malformed; accepted: Anvil's list of blocks with headers") from None
@@ -153,15 +156,15 @@ def _parse_hash(value: Any, name: str) -> bytes:
 
 
 def _clean_account(address: str, entry: Mapping[str, Any], is_foreign_genesis: bool) -> dict[str, Any]:
-    """Return an account without unread keys and empty values. Raises ConfigError for ambiguous storage."""
+    """Return an account without `_IGNORED_KEYS` and empty values. Raises ConfigError for ambiguous storage."""
     account = {key: value for key, value in entry.items() if key not in _IGNORED_KEYS}
     for key in _STATE_KEYS:
         if account.get(key) in (None, "", "0x", {}):
             account.pop(key, None)
     if "code" in account and is_foreign_genesis:
-        account.setdefault("nonce", 0)
+        account.setdefault("nonce", 0)  # or else Raclette's default for contracts, 1, would apply
     elif "code" not in account and account.get("nonce") in (0, "0", "0x0"):
-        del account["nonce"]
+        del account["nonce"]  # 0 is the default without code
     storage = account.get("storage", {})
     if not isinstance(storage, dict):
         raise ConfigError(f"the storage of {quoted(address)} is not a JSON object; accepted: {{SLOT: VALUE}}")
@@ -174,12 +177,15 @@ def _verify_root(accounts: Accounts, root: bytes, document: Mapping[str, Any]) -
     """Raise ConfigError with the cause unless the state that the ledger builds from `accounts` has this root."""
     # Build the state without balances, and write them in afterwards: the source may hold more money than the ledger
     # accepts, and empty accounts, which the ledger omits.
-    bare = {address: {key: entry[key] for key in _STATE_KEYS if key in entry} for address, entry in accounts.items()}
+    unfunded = {
+        address: {key: entry[key] for key in _STATE_KEYS if key in entry} for address, entry in accounts.items()
+    }
     # The ledger refuses storage without code and nonce, so such accounts have a nonce until the loop below.
     unreachable = set(_with_unreachable_storage(accounts))
     state = make_ledger(CHAIN_ID_DEFAULT).genesis(
-        bare | {address: bare[address] | {"nonce": 1} for address in unreachable}
+        unfunded | {address: unfunded[address] | {"nonce": 1} for address in unreachable}
     )
+    # `address` is the text in the file. `owner` is its 20 bytes, which are the account's state key.
     for owner, (address, entry) in zip(owners_of(accounts), accounts.items(), strict=True):
         if "balance" in entry or address in unreachable:
             record = state.get(owner) or encode_account(0, 0)
@@ -191,7 +197,7 @@ def _verify_root(accounts: Accounts, root: bytes, document: Mapping[str, Any]) -
         return
     # The roots differ. Look for the most specific cause to report.
     differs = f"the accounts have the state root 0x{actual.hex()}, but the file states 0x{root.hex()}"
-    if "root" not in document:
+    if "root" not in document:  # the root came from Anvil's last block, which does not cover later edits
         raise ConfigError(f"{differs}; after anvil_setBalance or another edit, call anvil_mine and dump again")
     for address, entry in accounts.items():
         stated = document["accounts"][address]
@@ -230,7 +236,8 @@ def _limit_balances(accounts: Accounts, cap: int | None) -> list[str]:
     lowered = [address for address, balance in balances.items() if cap is not None and balance > cap]
     for address in lowered:
         accounts[address]["balance"] = str(cap)
-    if sum(balances.values()) - sum(balances[address] - (cap or 0) for address in lowered) > SUPPLY_WEI_MAX:
+    excess = sum(balances[address] - (cap or 0) for address in lowered)
+    if sum(balances.values()) - excess > SUPPLY_WEI_MAX:
         raise ConfigError(
             f"the accounts hold more than 2^{SUPPLY_WEI_MAX.bit_length() - 1} wei together, and the richest is "
             f"{max(balances, key=balances.__getitem__)}; add --alloc-cap COINS, which lowers larger balances"

@@ -4,7 +4,9 @@
 at the start of the next block. An *impersonated* ("stamped") transaction has its sender's address in place of a
 signature. A *machine* is an implementation of the EVM: either "plain" Python, or the faster native one.
 
-In a `Transaction`, `detail` has the decoded Ethereum fields, and `prepared` is the message for the machine.
+In a `Transaction`, `detail` has the decoded Ethereum fields, and `prepared` is the message for the machine. A
+`SimulatedContext` marks an execution that only answers a request, such as `eth_call`. The *console* is the address that
+contracts call for Hardhat's `console.log`; a read of its account shows that they did.
 """
 
 from collections import OrderedDict
@@ -54,7 +56,7 @@ def load_cached_machine() -> bool:
     from raclette.ledgers.evm.native.machine import is_compiled
 
     if compiled := is_compiled():
-        best_machine()
+        best_machine()  # loads the EVM and caches it
     return compiled
 
 
@@ -94,10 +96,10 @@ class LazyMachineFactory:
 class Edits(NamedTuple):
     """Direct edits after a block: state entries, and the next base fee if it was set.
 
-    `parts` counts the extra rows in which they are stored; see the module `records`.
+    `parts` counts the extra database rows that hold further edits after the same block; see the module `records`.
     """
 
-    entries: Entries
+    entries: Entries  # state key -> new value
     fee: int | None = None
     parts: int = 0
 
@@ -128,9 +130,9 @@ class DevLedger(Evm):
         self.edits: dict[bytes, Edits] = {}
         # PREVRANDAO values that were set, by parent hash.
         self.randoms: dict[bytes, bytes] = {}
-        self._gas_limit: int | None = None
-        self._default_gas_max = self.transaction_gas_max
-        # `begins` lists the chain's hard forks in the order of their activation.
+        self._gas_limit: int | None = None  # see `chosen_gas_limit`
+        self._default_gas_max = self.transaction_gas_max  # restored when the chosen gas limit is cleared
+        # The first fork's limit on a transaction's gas, or None. `begins` lists the hard forks in order of activation.
         self._gas_cap = prices_of(self.begins[0].fork).gas_per_transaction
         # A copy of this ledger for each earlier chain id, to decode the transactions that were signed for that id.
         self._former_ledgers: list[DevLedger] = []
@@ -153,7 +155,7 @@ class DevLedger(Evm):
         return transaction
 
     def _decode(self, raw: bytes) -> Transaction:
-        stamped = read_stamped(raw)
+        stamped = read_stamped(raw)  # None for a signed transaction
         if stamped is None:
             try:
                 return super().decode(raw)
@@ -163,9 +165,9 @@ class DevLedger(Evm):
                         return Evm.decode(former, raw)
                 raise
         sender, detail = stamped
-        message = self.message(sender, detail)._replace(unlocked=True)
+        message = self.message(sender, detail)._replace(unlocked=True)  # the sender may then be a contract
         fee = detail.price(self.base_fee)
-        return Transaction(raw, keccak256(raw), sender, detail.nonce, fee, detail.gas, (), detail, message)
+        return Transaction(raw, keccak256(raw), sender, detail.nonce, fee, detail.gas, detail=detail, prepared=message)
 
     def _signed_message(self, sender: bytes, detail: EthereumTransaction) -> Message:
         """Build the message of a signed transaction, with at most the gas that the fork allows (EIP-7825).
@@ -176,7 +178,7 @@ class DevLedger(Evm):
         return message if cap is None or message.gas <= cap else message._replace(gas=cap)
 
     def decode_signed(self, raw: bytes) -> Transaction:
-        """Decode a client's signed transaction. Raises Refused."""
+        """Decode a client's signed transaction, dropping any blob sidecar. Raises Refused."""
         return super().decode(without_blobs(raw))
 
     def execute(
@@ -200,7 +202,7 @@ class DevLedger(Evm):
     def call_if_brief(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
         """Execute a call in the event loop if the native EVM is in use; otherwise return None.
 
-        Even a long call may block the loop here, because no consensus protocol runs in it.
+        Blocking the loop with a long call is acceptable here, because no consensus protocol runs in that loop.
         """
         return self.call(message, context, state) if self.is_quick else None
 
@@ -222,7 +224,7 @@ class DevLedger(Evm):
         return not is_edited and same_fork and self.terms_after(head) == (head.base_fee, head.gas_limit)
 
     def runs_system_code(self, head: Header, state: StateReader) -> bool:
-        """Return whether blocks under the fork of `head` begin by executing a contract (EIP-2935) of `state`."""
+        """Return whether blocks under the fork of `head` call the block-hash contract (EIP-2935), and it has code."""
         is_called = self._forks.at(head.number, head.timestamp) >= Fork.PRAGUE
         return is_called and read_account(state, HISTORY_ADDRESS).code_hash != EMPTY_CODE_HASH
 
@@ -242,11 +244,13 @@ class DevLedger(Evm):
         if gas_limit is None:
             self.transaction_gas_max = self._default_gas_max
             return
+        # A transaction may fill a block, unless the last scheduled fork has a lower limit.
         self.transaction_gas_max = min(gas_limit, prices_of(self.begins[-1].fork).gas_per_transaction or gas_limit)
 
     def environment(self, context: BlockContext) -> Environment:
         """Return the block environment, with PREVRANDAO if it was set."""
         environment, prevrandao = super().environment(context), self.randoms.get(context.parent_hash)
+        # `chosen` is the PREVRANDAO of a request's block overrides, which takes precedence.
         request_sets_random = isinstance(context, SimulatedContext) and context.chosen is not None
         return environment if prevrandao is None or request_sets_random else environment._replace(random=prevrandao)
 
@@ -286,7 +290,7 @@ class _RecordingMachine:
 
     def transact(self, message: Message) -> Result | Refusal:
         outcome = self._machine.transact(message)
-        if isinstance(outcome, Result) and not message.free:
+        if isinstance(outcome, Result) and not message.free:  # a free message is a read-only call
             self._outcomes[message.sender, message.nonce] = outcome
         return outcome
 

@@ -85,7 +85,7 @@ class DevView(BlockReads):
         dev = self._dev
         timestamp = dev.clock.next_timestamp(dev.head.timestamp)
         context = expected_context(dev.ledger, dev.head, timestamp, dev.coinbase)
-        # A timestamp that a test has set applies exactly, even if it equals the head's.
+        # A timestamp (`fixed`) or interval (`step`) that a test has set applies exactly, even if no time then passes.
         return context if dev.clock.fixed is None and dev.clock.step is None else replace(context, timestamp=timestamp)
 
     def mempool(self) -> dict[str, Any]:
@@ -135,7 +135,7 @@ class DevView(BlockReads):
         return {"protocol": self._dev.genesis.protocol}
 
     def height_evidence(self) -> HeightEvidence:
-        """Return the head for all heights: this process makes every block."""
+        """Report the head as the chain's known, believed and claimed height: no block is made without this process."""
         head = self.head.number
         return HeightEvidence(self.first, head, head, head, head, is_indispensable=True)
 
@@ -155,6 +155,7 @@ class _EditedFrozenState(FrozenState):
     """A frozen state that applies direct edits when read, since they may be newer than the snapshot."""
 
     def __init__(self, frozen: FrozenState, block_hash: bytes, ledger: DevLedger) -> None:
+        # Delegate the methods `block_hash` and `receipts`, which edits do not affect.
         self.block_hash, self.receipts = frozen.block_hash, frozen.receipts  # type: ignore[method-assign]
         self._frozen, self._hash, self._ledger = frozen, block_hash, ledger
 

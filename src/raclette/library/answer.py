@@ -34,7 +34,7 @@ class Answer:
     hash: bytes = field(default=b"", repr=False)
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "hash", Hash(self.hash))
+        object.__setattr__(self, "hash", Hash(self.hash))  # bytes that print in hexadecimal
 
     def __bool__(self) -> bool:
         return self.status is Status.ACCEPTED

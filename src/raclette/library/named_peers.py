@@ -4,7 +4,8 @@ A node id is a public key, and a peer without a data folder has a new one after 
 address and connects to the new key, unless the old key is *pinned*: the program has passed it as `node_id`.
 
 The transport dials a peer repeatedly from `want` until `unwant`. Its `obstacles` give the last failure for each peer
-that it cannot reach. `Deliveries.named` maps each named address to its current node id.
+that it cannot reach. A link has a `hello` once the peer has declared its name and role: a node, or a *tracker* (a
+server that lists peers). `Deliveries.named` maps each named address ("host:port") to its current node id.
 """
 
 import asyncio
@@ -37,26 +38,28 @@ class NamedPeers:
         tracker_id: Callable[[], bytes | None],
     ) -> None:
         self._identity, self._transport, self._deliveries = identity, transport, deliveries
+        # `disconnected` has the ids that the program has disconnected; the caller keeps it up to date. `tracker_id`
+        # returns the id of this peer's own tracker, if it has one.
         self._disconnected, self._tracker_id = disconnected, tracker_id
         self._pinned: set[bytes] = set()
         # The task that looks for a new key, by "host:port".
         self._watches: dict[str, asyncio.Task[None]] = {}
 
     async def link(self, address: PeerAddress, deadline: float, *, is_pinned: bool) -> str:
-        """Link with a peer by `deadline` (monotonic), keep the link, and return the name. Raises as `_dial`."""
+        """Link with a peer by `deadline` (monotonic), keep the link, and return the peer's name. Raises as `_dial`."""
         endpoint = host_and_port(address.host, address.port)
         if is_pinned:
             self._pinned.add(address.node_id)
             if (watch := self._watches.pop(endpoint, None)) is not None:
                 watch.cancel()
-                await asyncio.wait([watch])  # its cleanup calls `unwant`, perhaps for the key dialled below
+                await asyncio.wait([watch])  # a cancelled `_dial` calls `unwant`, perhaps for the key dialled below
         hello = await self._dial(address, deadline)
         if hello.role is Role.NODE and not is_pinned and endpoint not in self._watches:
             self._watches[endpoint] = asyncio.create_task(self._watch_for_new_key(address.host, address.port))
         return hello.name
 
     def forget_disconnected(self) -> None:
-        """Stop following, and delivering to, the peers that the program has disconnected."""
+        """Stop watching the addresses of, and delivering to, the peers that the program has disconnected."""
         for endpoint, peer in list(self._deliveries.named.items()):
             if peer in self._disconnected:
                 del self._deliveries.named[endpoint]
@@ -85,11 +88,12 @@ class NamedPeers:
         The text of the TimeoutError is the last obstacle. After a failure the peer is no longer dialled.
         """
         transport, peer, endpoint = self._transport, address.node_id, f"{address.host}:{address.port}"
-        refusals_before = transport.counters.refusals.copy()
+        refusals_before = transport.counters.refusals.copy()  # only newer refusals count below
         transport.want(address)
         try:
-            # Check the link before the deadline: a new link's blocks may have kept this thread busy past it.
+            # Test the link first and the deadline second: a new link's blocks may keep this thread busy past it.
             while (link := transport.live_link(peer)) is None or link.hello is None:
+                # Give up if the address has answered as a tracker, unless that is this peer's own tracker.
                 if peer == transport.dialled_tracker and peer != self._tracker_id():
                     raise NotConnected(f"{endpoint} {_IS_TRACKER}")
                 if why := transport.permanent_refusal(refusals_before, peer):
@@ -107,11 +111,15 @@ class NamedPeers:
     def _record(self, address: PeerAddress, name: str) -> None:
         """Make this the named peer at its address, and stop dialling the former key there."""
         endpoint = host_and_port(address.host, address.port)
-        former = self._deliveries.named.get(endpoint, address.node_id)
-        if former != address.node_id and PeerAddress(former, address.host, address.port) in self._transport.wanted:
-            self._transport.unwant(former)
+        former_key = self._deliveries.named.get(endpoint, address.node_id)
+        # The former key may by now be dialled at another address, and then it must stay wanted.
+        if (
+            former_key != address.node_id
+            and PeerAddress(former_key, address.host, address.port) in self._transport.wanted
+        ):
+            self._transport.unwant(former_key)
         self._deliveries.named[endpoint] = address.node_id
-        self._deliveries.names[address.node_id] = name
+        self._deliveries.names[address.node_id] = name  # `names` maps node ids to the names that peers declare
 
     async def _watch_for_new_key(self, host: str, port: int) -> None:
         """Link with each new key at the address. A key that has refused the link permanently is not dialled again."""
@@ -122,8 +130,9 @@ class NamedPeers:
                 continue
             with suppress(OSError, PeerFault):  # TimeoutError is an OSError
                 async with asyncio.timeout(CONNECT_SECONDS):
-                    key = await identify(self._identity.seed, host, port)
+                    key = await identify(self._identity.seed, host, port)  # a TLS handshake reveals the key
                 is_new = key not in (self._deliveries.named[endpoint], self._identity.node_id, refusing_key)
+                # Ask `_may_change_key` again, since the known key may have linked during the handshake.
                 if is_new and key not in self._disconnected and self._may_change_key(endpoint):
                     try:
                         await self._dial(PeerAddress(key, host, port), time.monotonic() + CONNECT_SECONDS)
@@ -131,6 +140,7 @@ class NamedPeers:
                         refusing_key = key
 
     def _may_change_key(self, endpoint: str) -> bool:
+        """Return whether the known key at the address seems to be gone, and is not pinned."""
         peer = self._deliveries.named[endpoint]
         # A refusal shows that the known key still answers.
         is_refusing = self._transport.obstacles().get(peer, "").startswith("refused-")

@@ -1,7 +1,8 @@
 """Validation of submitted transactions and blocks, with results as `Answer`. Call it only on the node's thread.
 
 `Peer` and `Blockchain` share these functions. The *engine* is the node's consensus protocol, and a *certificate* is a
-quorum's proof that a block is final. `apply_effects` is a callback that performs the effects which the node returns.
+quorum's proof that a block is final. The *rule* is the function by which the user's program validates values.
+`apply_effects` is a callback that performs the effects which the node returns. An `Answer` is true if it accepts.
 Times are in nanoseconds.
 """
 
@@ -25,9 +26,9 @@ _VERIFIER = Ed25519Verifier()
 
 
 def objection_to(node: Node, raw: bytes) -> Answer | None:
-    """Return an answer if the transaction is known or invalid after the pending ones, else None.
+    """Return an answer if the transaction is pending already, or invalid once the pending ones have run; else None.
 
-    Of two conflicting transactions the second is thus refused at once. An `EntryPool` makes this check itself.
+    Of two conflicting transactions the second is thus refused at once.
     """
     try:
         transaction = node.decode(raw)
@@ -35,6 +36,8 @@ def objection_to(node: Node, raw: bytes) -> Answer | None:
         return Answer.refused(refusal)
     if transaction.hash in node.mempool:
         return Answer(Status.ACCEPTED, "already-known", transaction.hash)
+    # Leave the check to the mempool if no pending transaction is ready for a block, or if the mempool is an
+    # `EntryPool`, which itself validates each new transaction after the pending ones.
     if isinstance(node.mempool, EntryPool) or next(node.mempool.candidates(), None) is None:
         return None
     return _ledger_refusal(node, transaction, pending_state(node))
@@ -47,6 +50,7 @@ def objection_after_head(node: Node, raw: bytes) -> Answer | None:
     except Refused as refusal:
         return Answer.refused(refusal)
     state = node.chain.state(node.chain.head.hash)
+    # A `StateLayer` is a block's read-only state, and the journal is a temporary overlay on it.
     return _ledger_refusal(node, transaction, StateJournal(state)) if isinstance(state, StateLayer) else None
 
 
@@ -54,16 +58,17 @@ def _ledger_refusal(node: Node, transaction: Transaction, journal: StateJournal)
     """Return the ledger's refusal of the transaction on this state, or None."""
     node.out.begin(node.out.now)  # renews the ledger's budget for running the program's validation rule
     try:
-        standing = node.ledger.admit(transaction, journal)
+        admission = node.ledger.admit(transaction, journal)
         # `futile` is (reason code, message) for a transaction that is admissible but would fail.
-        if standing.futile is not None:
-            raise Refused(*standing.futile)
+        if admission.futile is not None:
+            raise Refused(*admission.futile)
     except Refused as refusal:
         return Answer.refused(refusal, transaction.hash)
     return None
 
 
 def _verify_certificate(node: Node, block: Block, certificate: bytes) -> None:
+    """Raise InvalidCertificate unless a quorum has signed. The engine checks the signers, but not their signatures."""
     for claim in node.engine.check_certificate(block.header, certificate):
         if not _VERIFIER.holds(claim):
             raise InvalidCertificate("bad-signature", f"of {claim.author.hex()[:16]}")
@@ -72,17 +77,18 @@ def _verify_certificate(node: Node, block: Block, certificate: bytes) -> None:
 def verify(node: Node, block: Block, certificate: bytes, now: int) -> Answer:
     """Check a block's seal or certificate, header, body, signatures, rule and roots without adding it."""
     try:
-        parent = node.chain.header(block.parent_hash)
+        parent = node.chain.header(block.parent_hash)  # None for a block that the chain lacks
         if block.hash == node.chain.genesis.hash:
             return Answer(Status.ACCEPTED, "already-known", block.hash)
         if parent is None:
             raise UnknownParent("unknown-parent", block.parent_hash.hex())
         if node.engine.needs_certificate:
             _verify_certificate(node, block, certificate)
+        # A certified block may be ahead of the local clock; it is then checked at its own timestamp.
         time = time_for(node.engine, block.header, certificate, now)
         node.engine.check_header(block.header, parent, node.chain.header, time)
-        node.chain.examine(block)
-    except PeerFault as fault:
+        node.chain.examine(block)  # validates the block without adding it
+    except PeerFault as fault:  # any rejection of a block, although no peer is involved here
         return Answer.fault(fault, block.hash)
     return Answer(Status.ACCEPTED, "", block.hash)
 
@@ -99,6 +105,7 @@ def offer(
     """Verify a block and pass it to the engine. A block from a saved chain (`is_saved`) may be ahead of the clock."""
     if node.chain.header(block.hash) is not None:
         return Answer(Status.ACCEPTED, "already-known", block.hash)
+    # With `before`, `judged_at` returns at least the block's own timestamp.
     answer = verify(node, block, certificate, judged_at(block.header, now, before=is_saved))
     if not answer:
         return answer
@@ -127,6 +134,7 @@ def offer_chain(
         if ancestors and _certifies_ancestors(node, ancestors, block, certificate):
             for ancestor in ancestors:
                 apply_effects(node.offer(clock(), ancestor, is_ancestor=True))
+        # A held-back block that the chain still lacks is unproven or invalid, which ends the import.
         ancestors = [ancestor for ancestor in ancestors if node.chain.header(ancestor.hash) is None]
         if ancestors:
             break
@@ -141,6 +149,6 @@ def _certifies_ancestors(node: Node, ancestors: list[Block], block: Block, certi
         _verify_certificate(node, block, certificate)
     except PeerFault:
         return False
-    # The number selects the term whose validators must have signed.
+    # Compare the heights too, since the certified block's height selects the validator set that must have signed.
     pairs = pairwise([*ancestors, block])
     return all((child.parent_hash, child.number) == (parent.hash, parent.number + 1) for parent, child in pairs)

@@ -61,7 +61,7 @@ async def encode_each(items: Iterable[Any], bytes_max: int = sys.maxsize) -> lis
         size += len(text)
         if size > bytes_max:
             raise RpcError(RESPONSE_TOO_LARGE, "response too large")
-        encoded.append(orjson.Fragment(text))
+        encoded.append(orjson.Fragment(text))  # orjson later copies a fragment into the response unchanged
         if size - yielded_at >= TURN_BYTES:
             yielded_at = size
             await asyncio.sleep(0)
@@ -99,4 +99,5 @@ class ResultCache(Generic[V]):
         self._entries[key] = value
         self._total_size += self._size_of(value)
         while self._total_size > self._capacity and len(self._entries) > 1:
-            self._total_size -= self._size_of(self._entries.popitem(last=False)[1])
+            _, evicted = self._entries.popitem(last=False)
+            self._total_size -= self._size_of(evicted)

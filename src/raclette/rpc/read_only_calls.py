@@ -6,8 +6,9 @@ Source: go-ethereum's internal/ethapi and eth/gasestimator (error messages and s
 `estimate` or `find_accesses`, which execute it repeatedly.
 
 Calls normally run in the ledger's fast EVM. With a `watcher` (an observer of the execution) they run in the slower
-Python EVM, within the time and step limits of a trace. `overlay_with_overrides` returns a writable overlay, so the
-real state never changes.
+Python EVM, in the thread of `lookup.trace`. The watcher `Bounded` enforces a `Budget`, the time and step limits of a
+trace. Such calls use `call_and_write` on a temporary overlay from `overlay_with_overrides`, so the real state never
+changes. There, `strict=False` waives the fee and the nonce check.
 """
 
 import asyncio
@@ -101,11 +102,11 @@ class ReadOnlyCall:
 
     def _invalid_call_error(self, refused: Refused) -> RpcError:
         """Return the error for an invalid call, with a hint if it offers a gas price on a chain where gas is free."""
-        price = self.message.max_fee if refused.reason == "insufficient-funds" else 0
-        return server_error(f"{refused}{free_gas_advice(self.ledger, price)}")
+        unaffordable_price = self.message.max_fee if refused.reason == "insufficient-funds" else 0
+        return server_error(f"{refused}{free_gas_advice(self.ledger, unaffordable_price)}")
 
     async def failure(self, result: Result, **changes: Any) -> RpcError:
-        """Return the error for this call's failure. An unknown opcode is named, if a trace's limits allow it."""
+        """Return the error for the failed `result` of `ask(**changes)`. Reruns the call to name an unknown opcode."""
         if result.error != "invalid-opcode":
             return failure_of(result)
 
@@ -149,7 +150,11 @@ async def prepare_call(
     block: Mapping[str, Any],
     snapshot: StateSnapshot | None = None,
 ) -> ReadOnlyCall:
-    """Build a call after block `header`, or at `snapshot`, with account and block overrides. Raises RpcError."""
+    """Build a call after block `header`, or at `snapshot`. Raises RpcError.
+
+    `context` is that of the RPC request, and `fields` is its parsed transaction object. `accounts` overrides the state,
+    and `block` overrides fields of the block context.
+    """
     view, ledger = context.view, require_contracts(context.view)
     if fields.get("chainId", view.chain_id) != view.chain_id:
         raise server_error(f"chainId does not match node's (have={fields['chainId']}, want={view.chain_id})")
@@ -246,15 +251,15 @@ class _LastOpcode(Bounded):
     number = 0
 
     def leave(self, frame: "Frame", ending: "CallResult") -> None:
-        self.number = frame.code.padded[frame.pc - 1]
+        self.number = frame.code.padded[frame.pc - 1]  # `pc` has already moved past the opcode
 
 
 def _unknown_opcode(number: int, fork: Fork) -> str:
     """Return geth's message for an opcode that the fork lacks, with the remedy."""
     if number == Op.INVALID:
         return "invalid opcode: INVALID"
-    in_newest_fork, fork_name = opcodes_of(NEWEST)[number], fork.name.lower()
-    name = f"opcode {number:#x} not defined" if in_newest_fork is None else in_newest_fork.name
+    definition, fork_name = opcodes_of(NEWEST)[number], fork.name.lower()
+    name = f"opcode {number:#x} not defined" if definition is None else definition.name
     remedy = "compile with this or an older evmVersion"
     return f"invalid opcode: {name}; this chain follows the fork {fork_name}, so {remedy}"
 
@@ -281,6 +286,7 @@ async def estimate(call: ReadOnlyCall, high: int) -> int:
         return GAS_TRANSACTION
     result = await call.attempt(high)
     if result is None or result.error == "out-of-gas":
+        # The hint about free gas applies only if the sender's balance has lowered the limit.
         advice = free_gas_advice(call.ledger, message.max_fee) if high < requested else ""
         raise server_error(f"gas required exceeds allowance ({high}){advice}")
     if result.error is not None:
@@ -321,7 +327,7 @@ def _affordable_gas(call: ReadOnlyCall, gas: int) -> int:
 
 @dataclass(slots=True)
 class _ReferenceRun:
-    """The `result` of the call `question` with the maximum `gas`, with which runs with less gas are compared.
+    """The `result` of the call `question` with the maximum `gas`. Runs with less gas are compared with it.
 
     Success alone is not enough: a contract may ignore that a nested call ran out of gas, and succeed with less work.
     """
@@ -340,7 +346,7 @@ class _ReferenceRun:
         if _work_of(result) == _work_of(self.result):
             return True
         if self.depends_on_gas is None:
-            nearly_all = await self.question.attempt(self.gas - self.gas // 128)
+            nearly_all = await self.question.attempt(self.gas - self.gas // 128)  # about 0.8 % less
             self.depends_on_gas = _work_of(nearly_all) != _work_of(self.result)
         return self.depends_on_gas
 
@@ -350,7 +356,7 @@ def _has_succeeded(result: Result | None) -> bool:
 
 
 def _work_of(result: Result | None) -> object:
-    """Return a summary that differs between execution paths: gas figures, event types and the number of transfers.
+    """Return what tells execution paths apart: gas after and before refunds, event types, and the transfer count.
 
     Output and log data are left out, since they may contain the remaining gas.
     """
@@ -364,7 +370,7 @@ async def find_accesses(call: ReadOnlyCall) -> tuple[AccessList, Result]:
     """Return the access list that saves the call gas, and the call's result with it."""
     access_list: AccessList = call.message.access_list
     for _ in range(ACCESS_ROUNDS_MAX):
-        witness = Witness(overlay_with_overrides(call.state, {}))
+        witness = Witness(overlay_with_overrides(call.state, {}))  # records every read in `seen`
         result = await replace(call, state=witness).ask(access_list=access_list)
         accessed = _accesses(call, witness.seen)
         if accessed == access_list:

@@ -38,7 +38,7 @@ _BLOCK: dict[str, tuple[str, Read]] = {
     "state_root": ("stateRoot", _data),
     "coinbase": ("miner", _padded(20)),
     "difficulty": ("difficulty", _number),
-    "total_difficulty": ("difficulty", _number),
+    "total_difficulty": ("difficulty", _number),  # not summed over the ancestors
     "mix_hash": ("mixHash", _data),
     "size": ("size", _number),
     "extra_data": ("extraData", _padded(32)),
@@ -79,7 +79,7 @@ _RECEIPT: dict[str, tuple[str, Read]] = {
     "effective_gas_price": ("effectiveGasPrice", _number),
     "from": ("from", _data),
     "gas_used": ("gasUsed", _number),
-    "state_root": ("status", lambda text: bytes([int(text, 16)])),
+    "state_root": ("status", lambda text: bytes([int(text, 16)])),  # the status has replaced this root (EIP-658)
     "status": ("status", _number),
     "type": ("type", _number),
 }

@@ -54,7 +54,7 @@ class UnknownAccount(ConfigError):
 
 
 class Account(NamedTuple):
-    """One keystore file. The public key is kept in clear beside the secret, so that memos can be sealed to us."""
+    """One keystore file. Its public key is stored unencrypted, so that payment memos can be encrypted to it."""
 
     name: str
     address: bytes
@@ -120,7 +120,7 @@ class Wallet:
             self._read(path)
 
     def _lookup(self, name: str) -> Account | None:
-        name = same_text(name)
+        name = same_text(name)  # strips it and normalises its Unicode form
         path = self.folder / f"{name}.json"
         if _NAME.fullmatch(name) and path.exists():
             return self._read(path)[0]
@@ -203,7 +203,8 @@ class Wallet:
     def unlock(self, account: Account, passphrase: str) -> AccountKey:
         """Decrypt the key. Raises WrongPassphrase, or ConfigError if the file is damaged."""
         try:
-            return decrypt_key(self._read(account.path)[1], passphrase)
+            _, keystore = self._read(account.path)
+            return decrypt_key(keystore, passphrase)
         except WrongPassphrase:
             hint = "" if passphrase else f": none was given, or ${PASSPHRASE_VARIABLE} is set and empty"
             raise WrongPassphrase(f"wrong passphrase for account {account.name}{hint}") from None
@@ -242,7 +243,8 @@ class Wallet:
 
     def _path(self, name: str) -> Path:
         if not _NAME.fullmatch(name):
-            raise ConfigError(f"{name!r} is not an account name; accepted: {NAME_RULE}{name_meant(name)}")
+            suggestion = name_meant(name)
+            raise ConfigError(f"{name!r} is not an account name; accepted: {NAME_RULE}{suggestion}")
         return self.folder / f"{name}.json"
 
     def _read(self, path: Path) -> tuple[Account, dict[str, object]]:
@@ -260,10 +262,8 @@ class Wallet:
             raise ConfigError(f"{path} is not a keystore: {error.said}") from None
         except (OSError, ValueError, DecodeError) as error:
             raise ConfigError(f"{path} is not a keystore: {error}") from None
-        is_geths = path.name.startswith(_GETH_PREFIX)
-        return Account(
-            address.hex()[:SHORT_NAME_DIGITS] if is_geths else path.stem, address, public_key, path
-        ), keystore
+        name = address.hex()[:SHORT_NAME_DIGITS] if path.name.startswith(_GETH_PREFIX) else path.stem
+        return Account(name, address, public_key, path), keystore
 
 
 def _name_taken_error(path: Path) -> ConfigError:

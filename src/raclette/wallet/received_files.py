@@ -52,10 +52,12 @@ class Incoming:
     def __init__(self, record: SharedFile, key: bytes | None, destination: Destination) -> None:
         self._record, self._destination = record, destination
         self._cipher = None if key is None else PieceCipher(key, decrypts=True)
+        # For an encrypted file, the path is None until `_write_plaintext` has read the name.
         self._path = None if self._cipher else destination.path_for(safe_file_name(record.name, record))
         self._digest, self._size = sha256(), 0
         self._decryption_error: DecodeError | None = None
         self._temporary = temporary_in(destination.folder)
+        # A decrypted file is accessible only to its owner.
         self._file = open(self._temporary, "xb", opener=private if key else None)  # noqa: SIM115
 
     def __enter__(self) -> "Incoming":
@@ -114,7 +116,7 @@ def safe_file_name(name: str, record: SharedFile) -> str:
     Unsafe names lead to another folder or a device, are hidden files (which programs read automatically) or
     look like options.
     """
-    # STEERING matches control characters.
+    # STEERING matches control characters, and `is_special_name` the names of devices on Windows.
     is_ordinary = name and name[0] not in ".-~" and "/" not in name and "\\" not in name and not STEERING.search(name)
     is_short = len(name.encode()) <= NAME_BYTES_MAX  # replacing invalid UTF-8 can have made the name longer
     return name if is_ordinary and is_short and not is_special_name(name) else record.sha256

@@ -4,8 +4,11 @@ A proxy may deliver a request twice, even to two nodes, and return the second an
 that a transaction will not be executed.
 
 A *rival* is another transaction with the same nonce or the same coins (UTXOs). A new transaction is signed only once
-the rival has won. `keep` is the on-disk record of the calling command, and `Sent` is a dict that describes a signed
-transaction.
+the rival has won. `Sent` is a dict with the "hash" and "nonce" of a signed transaction, whose bytes are in `raw`.
+`keep` is the calling command's record on disk: `keep.keep` saves a transaction there, and `keep.drop` gives it up.
+
+Only an RpcError that passes `is_refusal` proves that the answering node did not accept the transaction. One that
+`is_of_repetition` may answer a second copy, so the first copy may still be executed.
 """
 
 import asyncio
@@ -31,8 +34,9 @@ from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.rpc_retries import REFUSAL, SEND, is_refusal
 from raclette.wallet.sending import is_known, is_nonce_superseded, is_superseded
 
-# Signing attempts when other programs use the same account, and the refusals that may call for another.
+# Most signing attempts while other programs use the same account.
 NONCE_TRIES = 20
+# The error messages (for nonces) and reason codes (for coins) that indicate a rival.
 _NONCE_USED = ("nonce too low", "already known", "replacement transaction underpriced")
 _COIN_USED = ("conflict", "unknown-output")
 
@@ -62,9 +66,10 @@ async def send_next(
     equal: Equal | None = None,
     keep: Keep | None = None,
 ) -> Sent:
-    """Sign with the account's next nonce and submit; sign again only if that nonce is proven to be another's.
+    """Sign with the account's next nonce and submit; sign again only if a rival is proven to have that nonce.
 
-    Returns and raises as `hand_over` does. Raises AlreadyPending if a pending transaction matches `equal`.
+    Returns and raises as `hand_over` does. `equal` tests whether a pending transaction makes the same request; if such
+    a duplicate is stuck in the mempool, AlreadyPending is raised.
     """
 
     async def sign_next() -> Sent:
@@ -86,6 +91,7 @@ async def send_in_turn(
             try:
                 return await hand_over(client, sent.raw, sent["nonce"], keep, sender=address)
             except RpcError as error:
+                # Sign again only if a rival caused the refusal, and no copy of this transaction can still be executed.
                 if not tries_left or error.is_of_repetition or not has_rival(error):
                     raise
     raise AssertionError("unreachable: the last try returns or raises")
@@ -97,8 +103,8 @@ async def hand_over(
     """Record a signed transaction in `keep` and submit it. `nonce` is None for formats without nonces.
 
     Returns {"hash", "nonce"}. The result also has `already_known` if the node refused the transaction but has it, and
-    `waits` if the node may have received it but does not answer. With the `sender`'s address, the call can find out
-    whether a rival has won.
+    `waits` (an explanation) and `unanswered` if the node may have received it but does not answer. With the `sender`'s
+    address, the call can find out whether a rival has won.
 
     Raises RpcError, and Unreachable if the node did not receive it. A CancelledError gets a note with the hash.
     """
@@ -121,12 +127,12 @@ async def hand_over(
                 keep.drop()
             raise
         try:
-            has_arrived = await is_known(client, sent)
+            has_arrived = await is_known(client, sent)  # in the node's mempool or chain
         except (RpcError, Unreachable):
             sent |= {"waits": f"{client.url} may have taken it, and does not answer", "unanswered": True}
             return sent
         if not has_arrived:
-            raise
+            raise  # the request may still arrive, so the transaction stays in `keep`
     return sent
 
 
@@ -138,7 +144,7 @@ async def _refuse_earlier_copy(client: RpcClient, sent: Sent) -> None:
     except (RpcError, Unreachable):
         return
     if sent["nonce"] is None:
-        await client.call(SEND, "0x" + sent.raw.hex())  # raises the ledger's own reason
+        await client.call(SEND, "0x" + sent.raw.hex())  # submitted only to raise the ledger's own refusal
     raise RpcError(REFUSAL, f"already known: another command has sent {sent['hash']}", {"reason": "already-known"})
 
 
@@ -147,6 +153,7 @@ async def _submit(client: RpcClient, sent: Sent, sender: bytes | None) -> None:
     try:
         await client.call(SEND, "0x" + sent.raw.hex())
     except RpcError as error:
+        # Only a definite refusal needs the check. Any other error already tells the caller that the outcome is open.
         if error.is_of_repetition or not (is_refusal(error) or is_nonce_used(error)):
             raise
         has_arrived = await _has_arrived(client, sent, sender, error)
@@ -156,7 +163,7 @@ async def _submit(client: RpcClient, sent: Sent, sender: bytes | None) -> None:
                 f"look up {sent['hash']} before you send a new one"
             )
             data = error.data if isinstance(error.data, dict) else {}
-            raise RpcError(error.code, message, data | {"repeated": True}) from None
+            raise RpcError(error.code, message, data | {"repeated": True}) from None  # sets `is_of_repetition`
         if not has_arrived:
             raise
         sent["already_known"] = True
@@ -167,7 +174,7 @@ async def _has_arrived(client: RpcClient, sent: Sent, sender: bytes | None, refu
 
     If there is a rival, a lookup that finds nothing is no proof: a lagging node may have answered, and a pending rival
     may still lose. So wait for a final block with the rival. After PATIENCE_S any block suffices, since finality may be
-    slow or absent, and only a proxy can have spread the refused copy.
+    slow or absent, and the refused transaction can have reached other nodes only if a proxy has repeated it.
     """
     now = asyncio.get_running_loop().time
     finality_deadline, deadline = now() + PATIENCE_S, now() + INCLUSION_TIMEOUT_S
@@ -176,14 +183,13 @@ async def _has_arrived(client: RpcClient, sent: Sent, sender: bytes | None, refu
             if not has_rival(refusal):
                 return False
             if sender is not None and await is_superseded(client, sender, sent, needs_final=now() < finality_deadline):
-                return False
-            if now() >= finality_deadline and await mines_on_request(
-                client
-            ):  # no block will decide, so the mempool does
+                return False  # the rival has won
+            # If the node mines only on command, no block will decide, so a rival in its mempool counts as the winner.
+            if now() >= finality_deadline and await mines_on_request(client):
                 if sender is None or sent["nonce"] is None:
                     return None
                 return False if await is_nonce_superseded(client, sender, sent, "pending") else None
-            if now() >= deadline or await why_halted(client):
+            if now() >= deadline or await why_halted(client):  # a halted chain will not decide
                 return None
             await asyncio.sleep(POLL_S)
         return True

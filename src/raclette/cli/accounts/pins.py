@@ -69,13 +69,13 @@ def pin(
         raise ConfigError("--reset and --node apply to one chain; also give its HASH or --genesis FILE")
     if forget:
         if pins.chain_at(forget) is None:
-            warn(f"{pins.folder.parent} knows no chain at {node_of(forget)}")
+            warn(f"{pins.folder.parent} knows no chain at {node_of(forget)}")  # the URL as pins store it
         else:
             pins.forget_address(forget)
     rows = [
         {
             "fingerprint": f"0x{one.fingerprint.hex()}",
-            "chainId": one.rules and one.rules.chain_id,
+            "chainId": one.rules and one.rules.chain_id,  # `rules` is the genesis; None until it is verified
             "term": len(one.borders),  # a term is one validator set's period, and a border is its last block
             "nodes": list(one.nodes),
             "file": str(pins.file(one.fingerprint)),

@@ -93,7 +93,7 @@ def senders_per_s(seconds: float) -> float:
     from raclette.ledgers.bank.samples import sample_transfers
 
     ledger = make_ledger("bank", {}, CHAIN_ID_DEFAULT)
-    transfers = sample_transfers(2_000, 1, CHAIN_ID_DEFAULT)
+    transfers = sample_transfers(2_000, seed=1, chain_id=CHAIN_ID_DEFAULT)
 
     def work() -> int:
         for raw in transfers:
@@ -135,6 +135,7 @@ def trie(
     enable_compiled_functions()  # as a node does
     random = Random(1)
     trie_keys = [keccak256(index.to_bytes(8, "big")) for index in range(keys)]
+    # The keys are hashes already, so `secure=False` does not hash them again.
     current = trie_of_mapping({name: random.bytes(TRIE_VALUE_BYTES) for name in trie_keys}, secure=False)
     initial_root = current.root_hash  # encodes every node now, so that this work is not timed
 
@@ -279,6 +280,7 @@ def live(
     measure = partial(
         measure_live, nodes=nodes, seconds=seconds, outstanding=outstanding, readers=readers, ledger=ledger, join=join
     )
+    # Transfers are signed in advance. If they run out, the measurement is repeated with more.
     result = with_enough_signed(lambda signed_per_s: asyncio.run(measure(signed_per_s=signed_per_s)))
     # Every node checks every signature, which limits the throughput. Use the faster of two measurements: other work on
     # the machine can only lower the rate, which would make `share_of_limit` look too good.
@@ -286,7 +288,7 @@ def live(
     if not json:
         console.print(f"Signature checks alone allow {limit:,.0f} transfers a second")
     result |= {"verify_limit_per_s": limit, "share_of_limit": result["committed_per_s"] / limit}
-    if "plain" in result:
+    if "plain" in result:  # a run with token transfers has also measured plain ones
         result["share_of_plain"] = result["committed_per_s"] / result["plain"]["committed_per_s"]
     try:
         result |= compare_with_etcd(result) if etcd else {}

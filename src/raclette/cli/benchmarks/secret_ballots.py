@@ -49,6 +49,7 @@ NAME, CHAIN_ID = "bench", 1337
 QUESTION = ballots.Question("Who?", tuple("ABCDE"))
 # Ballots in one request; the next request follows when they are final.
 BATCH = 100
+# Ballots whose checks are timed one by one.
 SAMPLES = 31
 # The longest wait for one answer or one block. The whole run has no limit.
 TIMEOUT_S = 600.0
@@ -66,25 +67,31 @@ def measure(voters: int) -> dict[str, Any]:
 
 def _measure_ballot() -> dict[str, float]:
     """Time a node's check of a ballot, alternating with scalar multiplications as the reference; return medians."""
+    # A random curve point serves as the election's public key. `base_times` and `times` are scalar multiplications.
     point, account = base_times(random_scalar(os.urandom)), bytes(20)
-    election, samples = ballots.election_text(NAME, "", point, [QUESTION], new_secret()), []
+    election = ballots.election_text(NAME, description="", key=point, questions=[QUESTION], uuid=new_secret())
+    samples = []  # (seconds for a ballot, seconds for a multiplication)
     for _ in range(SAMPLES):
+        # A *cast* is the action that carries a ballot. `selected` has the chosen answers' indexes for each question.
         cast = voter.make_cast(NAME, election, voter.new_credential(), account, nonce=0, selected=[[0]])
         scalars, began = [random_scalar(os.urandom) for _ in range(10)], time.thread_time()
         claims.ballot_holds(election, cast, account, weight=1)
-        between = time.thread_time()
+        checked = time.thread_time()
         for scalar in scalars:
             times(scalar, point)
-        samples.append((between - began, (time.thread_time() - between) / len(scalars)))
-    ballot, reference = (1_000 * statistics.median(column) for column in zip(*samples, strict=True))
-    ratio = round(ballot / reference)
-    return {"ballot_ms": round(ballot, 2), "multiplication_ms": round(reference, 3), "ballot_multiplications": ratio}
+        samples.append((checked - began, (time.thread_time() - checked) / len(scalars)))
+    ballot_ms, reference_ms = (1_000 * statistics.median(column) for column in zip(*samples, strict=True))
+    return {
+        "ballot_ms": round(ballot_ms, 2),
+        "multiplication_ms": round(reference_ms, 3),
+        "ballot_multiplications": round(ballot_ms / reference_ms),
+    }
 
 
 async def _measure_election(folder: Path, voters: int) -> dict[str, Any]:
     """Run one validator while a worker process holds the election; return the costs of both."""
     validator = Ed25519Signer(load_or_create_key(folder / "node.key")).public_key
-    rules = written_out("poll", {"organisers": ["0x" + sample_key(0).address.hex()]})
+    rules = written_out("poll", {"organisers": ["0x" + sample_key(0).address.hex()]})  # adds the recommended defaults
     parameters = {"validators": ["0x" + validator.hex()]}
     genesis = Genesis(DEFAULT_PROTOCOL, "poll", CHAIN_ID, protocol_parameters=parameters, ledger_parameters=rules)
     write_file(folder / "genesis.json", json.dumps(genesis.to_json()))
@@ -98,15 +105,17 @@ async def _measure_election(folder: Path, voters: int) -> dict[str, Any]:
         checks[threading.get_ident() == loop_thread] += 1
         ballots.check_ballot(election, ballot)
 
-    async with open_process(config) as process:
+    async with open_process(config) as process:  # starts the node inside this process
         server = RpcServer(process.host, RpcConfig(port=0, limits=RpcLimits(request_s=TIMEOUT_S, delivery_s=TIMEOUT_S)))
         host, port = await server.start()
         try:
             with (
                 patch.object(claims, "check_ballot", counting_check),
-                Workers(partial(hold_election, f"http://{host}:{port}"), 1, embedded=True) as client,
+                # `embedded` starts the worker as a new interpreter, which is safe although this process has threads.
+                Workers(partial(hold_election, f"http://{host}:{port}"), count=1, embedded=True) as client,
             ):
                 began, loop_began = time.process_time(), time.thread_time()
+                # The only job is `hold_election(url, voters)`. `run` blocks, and yields (argument, result).
                 ((_, client_figures),) = await asyncio.to_thread(lambda: list(client.run(iter([voters]))))
                 if isinstance(client_figures, Died):
                     raise WorkerDied(f"the election's client: {client_figures}")
@@ -128,6 +137,7 @@ async def _measure_election(folder: Path, voters: int) -> dict[str, Any]:
                 len(block.encoded) for header in headers if header and (block := view.block(header.hash))
             ),
             **client_figures,
+            # Each ballot must have been checked exactly once, and not on the event loop.
             "correct": client_figures["correct"] and checks == {False: voters},
         }
 
@@ -144,15 +154,16 @@ def hold_election(url: str, voters: int) -> dict[str, Any]:
 
 async def _run_participants(session: Session, voters: int) -> dict[str, Any]:
     """Play all roles: announce, invite, generate the key, vote, close, verify, decrypt and export."""
-    key, links = sample_key(0), [Link.new(NAME) for _ in range(voters)]
+    organiser_key, links = sample_key(0), [Link.new(NAME) for _ in range(voters)]
     trustees, secrets = [(name, Link.new(NAME, TRUSTEE)) for name in "XYZ"], [new_secret() for _ in range(3)]
+    # `threshold` trustees can decrypt, provided that there are at least `minimum` ballots.
     terms: dict[str, Any] = {"closes": int(time.time()) + 86_400, "threshold": 2, "minimum": 1}
-    await organiser.announce(session, key, title=NAME, questions=[QUESTION], trustees=trustees, **terms)
-    await organiser.invite(session, key, [(link, 1) for link in links])  # each voter has weight 1
+    await organiser.announce(session, organiser_key, title=NAME, questions=[QUESTION], trustees=trustees, **terms)
+    await organiser.invite(session, organiser_key, [(link, 1) for link in links])  # each voter has weight 1
     ceremonies = (
         trustee.hold_ceremony(session, link, secret) for (_, link), secret in zip(trustees, secrets, strict=True)
     )
-    election = (await asyncio.gather(*ceremonies))[0]["election"]
+    election = (await asyncio.gather(*ceremonies))[0]["election"]  # the election's parameters, with its public key
     answer_count, chain_id = len(QUESTION.answers), int(await session.client.call("eth_chainId"), 16)
     with progress_bar() as bar:
         for start in bar.track(range(0, voters, BATCH), description=f"casting ballots, {BATCH} at a time"):
@@ -163,13 +174,14 @@ async def _run_participants(session: Session, voters: int) -> dict[str, Any]:
                 )
                 raw = sign_action(link.key, chain_id=chain_id, nonce=0, action=cast)
                 calls.append(("eth_sendRawTransaction", ["0x" + raw.hex()]))
-            for answer in (answers := await session.client.batch(calls)):
-                if isinstance(answer, RpcError):
-                    raise answer
-            await session.confirm(answers[-1])
+            for reply in (replies := await session.client.batch(calls)):
+                if isinstance(reply, RpcError):
+                    raise reply
+            await session.confirm(replies[-1])
         await session.wait_for(lambda status: status["voted"] == voters, "a ballot")
-        await organiser.close(session, key)
+        await organiser.close(session, organiser_key)
         task, began = bar.add_task("verifying", total=voters), time.process_time()
+        # A trustee verifies the whole election before decrypting; `audit` is the verified data.
         audit = await trustee.review(session, lambda done, _: bar.update(task, completed=done))
         verification = time.process_time() - began
     await trustee.decrypt(session, secrets[0], audit)

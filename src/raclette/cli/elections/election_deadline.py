@@ -1,8 +1,9 @@
 """Computes the deadlines of a new election, and the time left in a running one, for the commands in `polls`.
 
-An election has a voting phase and, if its votes are sealed, a revealing phase. In a *timed* election the phases end at
-clock times; otherwise they end at block heights. Timed elections need version 3 of the poll ledger's `rules`. The
-*pace* is the number of seconds between blocks, by which times and block counts are converted.
+An election has a voting phase and, if its votes are sealed (hidden until each voter reveals them), a revealing phase.
+In a *timed* election the phases end at clock times; otherwise they end at block heights. Timed elections need version 3
+of the poll ledger's `rules`. The *pace* is the number of seconds between blocks, by which times and block counts are
+converted. A chain without mining has a pace only if it makes *idle* blocks, which have no transactions.
 """
 
 import math
@@ -35,8 +36,8 @@ _ENDS = {
 class Deadline(NamedTuple):
     """End of a phase after `blocks` more blocks, or about `seconds` (None if blocks come only for transactions).
 
-    `at_most`: `seconds` is an upper bound, since the chain is faster when busy. A timed election has `at`, in seconds
-    since 1970, and `blocks` is an estimate.
+    `what` announces the end, as in "voting closes". With `at_most`, `seconds` is an upper bound, since the chain is
+    faster when busy. A timed election has `at`, in seconds since 1970, and `blocks` is an estimate.
     """
 
     what: str
@@ -76,7 +77,8 @@ class Duration(NamedTuple):
 class Schedule(NamedTuple):
     """The fields of a new `Election` that delimit its phases, and warnings for the organiser.
 
-    The numbers are Unix times if `is_timed`, and otherwise block heights. `reveals` is the end of revealing.
+    The numbers are Unix times if `is_timed`, and otherwise block heights. `opens` 0 starts voting at once, `closes` is
+    the end of voting, and `reveals` is the end of revealing.
     """
 
     opens: int
@@ -116,7 +118,8 @@ async def schedule_of(client: RpcClient, voting: Duration, revealing: Duration, 
     # Without mining, each ballot can cause a block of its own, so a phase gets one more block for each voter.
     ballot_blocks = 0 if mining_pace else voters
     blocks = (
-        math.ceil(one.number / pace) + ballot_blocks if one.is_time else one.number for one in (voting, revealing)
+        math.ceil(phase.number / pace) + ballot_blocks if phase.is_time else phase.number
+        for phase in (voting, revealing)
     )
     note = f"this chain closes elections at a height (rules below 3), so times are estimates: a block per {pace:.3g} s"
     if ballot_blocks:
@@ -148,12 +151,13 @@ def _timed_schedule(voting: int, revealing: int, pace: float) -> Schedule:
 async def ending_of(client: RpcClient, election: dict[str, Any], phase: str | None = None) -> Deadline | None:
     """Return the end of a phase of the election, by default the current one; None if it never ends."""
     end_field, what = _ENDS.get(phase or election["phase"], ("", ""))
-    height = election.get(end_field)
-    if height is None:
+    end_height = election.get(end_field)
+    if end_height is None:
         return None
-    # The phase's last block is the one before `height`. The field "height" is the chain's current height.
-    blocks = height - 1 - election["height"]
+    # The phase's last block is the one before `end_height`. The field "height" is the chain's current height.
+    blocks = end_height - 1 - election["height"]
     if (at := election.get(f"{end_field}_at")) is not None:
+        # The election is timed. Count from the chain's time or the local clock, whichever is later.
         return Deadline(what, blocks, max(0, at - max(election["time"], int(time.time()))), at_most=False, at=at)
     mining_pace = await _mining_pace(client)
     pace = mining_pace or election.get("idle_seconds")
@@ -189,9 +193,10 @@ async def _mining_pace(client: RpcClient) -> float | None:
     is left out, since it can be much older than block 1.
     """
     last = await client.call("eth_getBlockByNumber", "latest", False)
-    if int(last["difficulty"], 16) <= 1:
+    if int(last["difficulty"], 16) <= 1:  # no proof of work
         return None
     number = int(last["number"], 16)
+    # Sample every `step`-th block, back from the head. A chain too short for full spans is sampled block by block.
     step = PACE_BLOCKS if number > PACE_SPANS * PACE_BLOCKS else 1
     heights = range(number - step, 0, -step)[:PACE_SPANS]
     blocks = [last, *[await client.call("eth_getBlockByNumber", hex(height), False) for height in heights]]
@@ -200,7 +205,7 @@ async def _mining_pace(client: RpcClient) -> float | None:
     target = await _target_interval(client)
     if target is None or recent is None:
         return target or recent
-    return min(target, recent) if step == PACE_BLOCKS else target
+    return min(target, recent) if step == PACE_BLOCKS else target  # a short chain has too few samples
 
 
 async def _target_interval(client: RpcClient) -> float | None:

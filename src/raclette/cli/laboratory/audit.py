@@ -62,16 +62,18 @@ def audit(
     run = AuditRun(Plan(protocol, ledger, nodes, spenders, blocks, seed, network, read_values(put or [])))
     folder = report_for(out)
     if folder is not None:
-        need(*DRAWING)
+        need(*DRAWING)  # raises before the run if the plotting packages are missing
     with progress_bar() as bar:
         task = bar.add_task("blocks", total=blocks)
         audited = run.audit(lambda height: bar.update(task, completed=min(height, blocks)))
     write_error = ""
     if folder is not None:
+        # The page shows the command line, which `typed` reconstructs.
         write_error = write_report(folder, lambda: write_page(audited, folder, typed(context)))
     if json:
         print_json(audited.to_json())
     else:
+        # `HEAD` has the column titles. All but the first (the node) and the last (the verdict) hold numbers.
         print_table(f"{protocol}, {ledger}; amounts in coins", HEAD, rows_of(audited), numbers=HEAD[1:-1])
         for reason in reasons_of(audited):
             remark("not legal", reason, "red")

@@ -104,6 +104,7 @@ def _write(name: str, template: Template, json: bool) -> None:
     """Write both files, or neither. Raises ConfigError."""
     _check_name(name)
     texts = {Path(f"{name}.py"): _read_source(template.module), Path(f"test_{name}.py"): _read_source(template.test)}
+    # A folder of that name counts too, since a package would shadow the new module.
     existing = [str(path) for path in (*texts, Path(name)) if path.exists()]
     if existing:
         raise ConfigError(f"{existing[0]} exists, and nothing is overwritten; choose another name or folder")
@@ -147,4 +148,4 @@ def _renamed(text: str, old: str, new: str) -> str:
     old_class, new_class = ("".join(part.capitalize() for part in name.split("_")) for name in (old, new))
     # All protocols share one test, which calls them "example".
     text = re.sub(f'"({old}|example)"', f'"{new}"', text)
-    return re.sub(rf"(?<!\"){old_class}", new_class, text)
+    return re.sub(rf"(?<!\"){old_class}", new_class, text)  # a name after a quote, as in a paper's title, stays

@@ -4,7 +4,8 @@ A *scenario* is a file that defines a network, its workload and its faults. The 
 processes: Linux network namespaces with emulated delays, plain loopback, or remote hosts. A report's "agreed" means
 that no property was violated, and "skipped" lists what real processes could not reproduce.
 
-A single run is followed by its simulation. With --over or --repeat, `_run_series` runs a grid without simulations.
+A single run is followed by its simulation. With --over or --repeat, `_run_series` runs a *grid* without simulations.
+Its *axes* are the keys of --over, and each *cell* is one combination of their values with one seed.
 """
 
 import asyncio
@@ -117,13 +118,16 @@ def run_testbed(
     from raclette.lab.scenario.notes import mining_notes
     from raclette.sim.measured_code import measured_code
 
+    # `put` has the overrides of --set, and `beyond` allows more Byzantine nodes than the protocol tolerates. `seeds=0`
+    # keeps the file's seeds unless --seed is given.
     request = ScenarioRequest(file, put=[*fan_out_keys(fan_out), *(put or [])], beyond=beyond, seed=seed, seeds=0)
-    request.print_table_summaries()
+    request.print_table_summaries()  # of the scenario's files of latencies and links
     _check_fidelity(request.scenario)
     if hosts is not None and wires == "namespaces":
         raise ConfigError("--wires namespaces: cannot be used with --hosts")
-    keep, profile = folder_for(keep, "--keep"), folder_for(profile, "--profile")
+    keep, profile = folder_for(keep, "--keep"), folder_for(profile, "--profile")  # checks that they are writable
     if over or repeat is not None:
+        # --sim is the default, so it is an error only if the user has typed it.
         refuse(
             given(context) & {"simulate"} if simulate else (),
             "has no effect with --over and --repeat; `raclette sweep` simulates them",
@@ -142,7 +146,7 @@ def run_testbed(
         folder = keep or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="raclette-testbed-")))
         placement = _Placement(wires, hosts, neighbours)
         real = _run_with_status(lambda progress: placement.run(config, folder, profile, progress), status_console)
-    simulated, all_finished = _simulated(config, status_console) if simulate else (None, True)
+    simulated, has_finished = _simulated(config, status_console) if simulate else (None, True)
     result, write_error = _combine_reports(real.report, simulated), ""
     result["notes"] = seed_notes(request.scenario, [real.report]) + mining_notes(request.scenario)
     if simulated is not None and result["skipped"]:
@@ -165,7 +169,7 @@ def run_testbed(
         _show(result, simulated)
     if write_error:
         fail(write_error, USAGE)
-    if not all_finished:
+    if not has_finished:
         interrupted("the run on processes had ended, the simulator's had not")
     if not real.report["agreed"]:
         raise typer.Exit(VERDICT_FAILED)
@@ -174,7 +178,7 @@ def run_testbed(
 def _run_with_status(
     run: Callable[[Progress], Coroutine[Any, Any, "RunResult"]], status_console: Console
 ) -> "RunResult":
-    """Run with a status line and return the result. An interruption reports the last status."""
+    """Run with a status line and return the result. Ctrl-C prints the last status and exits."""
     last_status, result = "", None
     with status_console.status("") as status:
 
@@ -235,11 +239,12 @@ def _run_series(
     from raclette.deploy.inventory import place_nodes, read_inventory
     from raclette.lab.testbed.namespaces import why_not
 
-    need("pyarrow", *DRAWING)
+    need("pyarrow", *DRAWING)  # raises unless these optional packages are installed
     inventory = read_inventory(placement.hosts) if placement.hosts is not None else None
+    # The placement affects the results, so it is part of what identifies the series when it is resumed.
     where = {"testbed": [placement.wires, str(inventory), placement.neighbours]}
     grid = read_grid(request.source, over, request.put, seeds, beyond=request.wants_beyond, where=where)
-    for values in {cell.values: None for cell in grid.plan.cells}:
+    for values in {cell.values: None for cell in grid.plan.cells}:  # each combination once, whatever its seeds
         scenario = grid.scenario(dict(values))
         _check_fidelity(scenario)
         if inventory is not None:
@@ -251,7 +256,7 @@ def _run_series(
     refuse_skipped_axes(grid, placement.neighbours, emulates=emulates)
     # If --over varies something that only namespaces emulate, the runs must not fall back to loopback.
     effective_placement = replace(placement, wires="namespaces") if skipped_axis(grid, emulates=False) else placement
-    grid.plan.code.send_to("real nodes")
+    grid.plan.code.send_to("real nodes")  # sends nothing; it only warns, as in `run_testbed`
     series = Series(grid, effective_placement.run, keep=keep, profiles=profile)
     options = ["--repeat", str(len(seeds)), "--seed", str(seeds[0]), *placement.options()]
     command = grid.command("lab testbed", request.put, options)
@@ -262,7 +267,7 @@ def _run_series(
 
 
 def _check_fidelity(scenario: "Scenario") -> None:
-    """Raise ConfigError for a scenario without full nodes, or with validator changes."""
+    """Raise ConfigError if validators change, or if `fidelity` (the simulation's level of detail) is not "full"."""
     if scenario.changes:
         instead = "run it with `raclette sim`, or change a running network with `raclette validators`"
         raise ConfigError(f"changes: a testbed cannot change validators; {instead}")
@@ -280,11 +285,11 @@ async def _open(config: "SimConfig", wanted: str, hosts: Path | None, progress: 
 
     if hosts is not None:
         return await open_hosts(hosts, config.nodes)
-    missing = why_not()
-    if wanted == "loopback" or (wanted == "auto" and missing):
+    why_no_namespaces = why_not()
+    if wanted == "loopback" or (wanted == "auto" and why_no_namespaces):
         return Loopback()
-    if missing:
-        raise ConfigError(f"--wires namespaces: {missing}")
+    if why_no_namespaces:
+        raise ConfigError(f"--wires namespaces: {why_no_namespaces}")
     network = config.network if isinstance(config.network, NetworkSpec) else NetworkSpec(config.network)
     try:
         return await open_namespaces(config.nodes, network, config.seed)

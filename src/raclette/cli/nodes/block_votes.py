@@ -35,13 +35,14 @@ async def fetch_elections(client: RpcClient, height: int | None, count: int) -> 
 async def account_labels(client: RpcClient, wallet: Wallet, elections: Sequence[Json]) -> dict[str, str]:
     """Return the names of the miners' and voters' accounts by address, for those that have one."""
     candidates = [candidate for election in elections for candidate in election["candidates"]]
-    # Accounts are missing in the answers about committees, and in those of releases up to 0.23.
+    # If a candidate's mining node is unknown, the account that it pays (its beneficiary) is shown instead. Accounts are
+    # missing in the answers about committees, and in those of releases up to 0.23.
     accounts = {candidate.get("beneficiary") for candidate in candidates if candidate["miner"] is None}
     accounts |= {voter.get("account") for candidate in candidates for voter in candidate["voters"]}
     names, labels = names_at(client, wallet, is_bulk=True), {}
     for account in filter(None, accounts):
         if name := await names.name_of(parse_address(account)):
-            labels[account] = await names.label(name, parse_address(account))
+            labels[account] = await names.label(name, parse_address(account))  # adds the address if it is ambiguous
     return labels
 
 
@@ -103,6 +104,7 @@ def _rows(election: Json, labels: Mapping[str, str], *, show_all: bool) -> Itera
 
 
 def _result(candidate: Json) -> str:
+    """Describe a candidate's fate. A winner is replaced if another winner's branch gets more weight."""
     if candidate.get("replaced"):  # release 0.22 lacks the key
         return "elected, then replaced"
     return "elected" if candidate["elected"] else "lost"

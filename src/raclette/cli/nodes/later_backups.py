@@ -32,7 +32,8 @@ _LISTING_TIMEOUT_S = 60
 def fetch_later_backups(folder: Path, store: Store, date: float) -> list[Snapshot] | None:
     """Return the snapshots that have, or may have, blocks which `store` lacks.
 
-    `folder` is the node's folder. A snapshot whose blocks cannot be compared is judged against `date`, a Unix time.
+    `folder` contains the node's data folder, `DATA`. A snapshot whose blocks cannot be compared counts if it has a
+    greater height than `store`, or is newer than `date`, a Unix time.
     Returns None if the node has no repository, or if the repository cannot be read.
     """
     try:
@@ -47,7 +48,8 @@ def fetch_later_backups(folder: Path, store: Store, date: float) -> list[Snapsho
     warn_of_unreadable(unreadable)
     # The marks record which backups the operator has given up before.
     candidates = not_given_up(snapshots, read_marks(folder / DATA))
-    return later_snapshots(compare(candidates, store, key_in(folder / DATA / KEY)), date)
+    node_id = key_in(folder / DATA / KEY)  # `compare` ignores the snapshots of other nodes
+    return later_snapshots(compare(candidates, store, node_id), date)
 
 
 def warn_of_unreadable(ids: Sequence[str]) -> None:
@@ -61,11 +63,12 @@ def show_later_copy(data_dir: Path, store: Store) -> Extent | None:
 
     Returns the range of blocks in that copy if a warning was printed, else None.
     """
-    file = data_dir.absolute().parent / FOLDER / CHAIN_FILE
+    file = data_dir.absolute().parent / FOLDER / CHAIN_FILE  # in `backup`, beside the data folder
     try:
-        copy = extent_of(file, KIND)
-    except StoreRefused:  # the next backup refuses to overwrite such a file, so nothing is given up
+        copy = extent_of(file, KIND)  # None if the file is absent or empty, or its manifest is damaged
+    except StoreRefused:  # the file is not a backup; the next backup will not overwrite it, so nothing is given up
         return None
+    # `canonical` returns the hash of the database's block at a height.
     if copy is None or not (problem := why_not_continued(copy, Extent.of_database(store), Archive(store).canonical)):
         return None
     command = command_line(["raclette", "db", "restore", str(file), str(data_dir)])

@@ -47,7 +47,7 @@ def overview(
     """
 
     async def work(client: RpcClient) -> tuple[Treasury, list[dict[str, Any]], list[str]]:
-        treasury = await read_treasury(client)
+        treasury = await read_treasury(client)  # totals at `treasury.block`; `answer` is the node's raw JSON
 
         def has_enough(entries: list[dict[str, Any]]) -> bool:
             """Return whether paging can stop, because the entries hold more changes than the screen shows."""
@@ -57,15 +57,16 @@ def overview(
             )
             return not (csv or json) and sum(1 for _ in moves) > CHANGES_SHOWN
 
-        entries = await read_entries(client, RESERVE, has_enough)
+        entries = await read_entries(client, RESERVE, has_enough)  # newest first; a "note" in one is for the user
         changes = changes_in(entries, treasury)
         wanted = changes if csv or json else changes[-CHANGES_SHOWN:]
+        # A recovered account gets the name of the account that it has moved to.
         names = await present_names(client, {change["account"] for change in wanted})
         for change in wanted:
             change["name"] = names[change["account"]]
         return treasury, changes, [entry["note"] for entry in entries if "note" in entry]
 
-    treasury, changes, notes = at_node(rpc, work)
+    treasury, changes, notes = at_node(rpc, work)  # connects and runs `work`
     print_notes(notes)
     if csv is not None:
         rows = [_change_cells(change, treasury.currency) for change in changes]

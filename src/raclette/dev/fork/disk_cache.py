@@ -15,7 +15,7 @@ from raclette.primitives.units import MEBIBYTE
 from raclette.store.files import visible
 from raclette.system.files import default_cache
 
-# Size limits of one file and of the folder; the least recently used files are deleted first.
+# A file stops growing at its limit. Above the folder's limit, the least recently used files are deleted.
 FILE_BYTES_MAX = 256 * MEBIBYTE
 FOLDER_BYTES_MAX = 1_024 * MEBIBYTE
 # Seconds for another process to finish writing.
@@ -92,7 +92,7 @@ def shared_file(chain_id: int, number: int, block_hash: bytes) -> Path | None:
 
 
 def _trim_folder(folder: Path) -> None:
-    """Keep the most recently used files that fit into `FOLDER_BYTES_MAX`, and delete the others."""
+    """Keep the most recently used files that fit into `FOLDER_BYTES_MAX`; delete the others, except hidden ones."""
     with suppress(OSError):
         files = sorted(((file.stat(), file) for file in visible(folder, "*.db")), key=lambda each: -each[0].st_mtime)
         total_bytes = 0

@@ -80,8 +80,8 @@ class Scenes:
     messages, and `missed` counts the deliveries that were too many to record. `news` are the event log's entries on
     faults.
 
-    `terms` are the periods of the validator sets, each beginning after the height `above`. It is empty unless the
-    validators changed.
+    `terms` are the periods of the validator sets; each begins after the height in its field `above`. The list is empty
+    unless the validators changed.
     """
 
     actors: list[Actor]
@@ -114,7 +114,7 @@ class Scenes:
 
     def known_to(self, actor: int) -> dict[int, int]:
         """Return the time at which each block first was on the actor's branch."""
-        adopted_at = {0: 0}
+        adopted_at = {0: 0}  # every actor has genesis from time 0
         for head in self.heads:
             if head.actor == actor:
                 for block in self.branch(head.block):

@@ -77,22 +77,26 @@ class TraceDetails(NamedTuple):
 async def show_many(reader: Reader) -> PageContent:
     """List the chain's transactions, newest first, from the query parameter `before` on."""
     cursor = read_cursor(reader, "before")
+    # A `Place` is a position in the chain. `older` is the cursor of the next page, if there is one.
     rows, older = await latest_rows(reader, ROWS_A_PAGE, BLOCKS_SEEN_MAX, Place.decode(cursor) if cursor else END)
     values = {"rows": rows, "older": older and f"0x{older.encode().hex()}", "blocks_seen": BLOCKS_SEEN_MAX}
     return PageContent("transactions.html", "Transactions", values)
 
 
 async def show_one(reader: Reader, name: str) -> PageContent:
-    """Show an included, pending or removed transaction."""
+    """Show an included, pending or removed transaction. `name` is its hash, as written in the URL."""
     digest = as_bytes(name, size=32)
     found = None if digest is None else find_transaction(reader, digest)
     if found is None:
+        # The note says if the node has pruned old blocks; `view.first` is the oldest that it has.
         raise NotFound(f"This node knows no transaction {name[:80]}{pruning_note(reader.view.first)}.")
-    transaction, location = found.transaction, found.where
+    transaction, location = found.transaction, found.where  # the location is None unless it is in a block
+    # `detail` is the ledger's decoded form. Call data and the gas price are shown only for Ethereum's format.
     detail = transaction.detail if isinstance(transaction.detail, EthereumTransaction) else None
     receipt_values = None if location is None else await _read_receipt(reader, location, transaction)
     call = None if detail is None else await decode_call(reader, detail)
     outcome = None if receipt_values is None else receipt_values["ran"]
+    # Only re-executing the block shows which authorizations (EIP-7702) were applied.
     may_replay = receipt_values is not None and (receipt_values["is_early"] or "inside" in reader.visit.query)
     values = {
         "transaction": transaction,
@@ -102,9 +106,10 @@ async def show_one(reader: Reader, name: str) -> PageContent:
         "data_shown": DATA_BYTES_SHOWN,
         "row": await make_row(reader, transaction, location.header if location else None, outcome),
         "asked": None if call is None else CalledFunction(call.entry.name, values_of(call)),
+        # Of an encrypted memo, only the length can be shown.
         "letter": memo_length(transaction) if has_encrypted_memo(transaction) else None,
         "where": location,
-        "known": found,
+        "known": found,  # what the node knows of the transaction's status
         "unrecorded": UNRECORDED,  # the text for a failure whose reason is unknown
         "is_final": location is not None and location.header.number <= reader.view.finalized.number,
         "outcome": receipt_values,
@@ -115,19 +120,20 @@ async def show_one(reader: Reader, name: str) -> PageContent:
 
 
 def _inputs_and_outputs(transaction: Transaction) -> dict[str, list[tuple[bytes, int]]]:
-    """Return (owner, amount) of the inputs and outputs of a `coins` transaction; empty for other ledgers."""
+    """Return (owner, amount) of the inputs and non-zero outputs on the UTXO ledger `coins`; empty on others."""
     spend = transaction.detail
     if not isinstance(spend, Spend):
         return {}
-    spent, made = [coin.output for coin in spend.coins], [output for output in spend.outputs if output.amount]
+    spent, created = [coin.output for coin in spend.coins], [output for output in spend.outputs if output.amount]
+    # An output's `lock` is the script that says who may spend it.
     return {
         "Inputs": [(owner_of(output.lock), output.amount) for output in spent],
-        "Outputs": [(owner_of(output.lock), output.amount) for output in made],
+        "Outputs": [(owner_of(output.lock), output.amount) for output in created],
     }
 
 
 async def _read_receipt(reader: Reader, location: Located, transaction: Transaction) -> dict[str, Any]:
-    """Return the status, gas, gas price and events from the receipt."""
+    """Return the template's values from the receipt: the `Outcome` (as "ran"), gas, gas price, transfers and events."""
     receipts = await reader.context.lookup.receipts(reader.view, reader.block(location.header))
     receipt, gas = receipts[location.index], gas_used(receipts, location.index)
     detail = transaction.detail
@@ -148,14 +154,14 @@ async def _read_receipt(reader: Reader, location: Located, transaction: Transact
 async def _trace(
     reader: Reader, transaction: Transaction, receipt_values: dict[str, Any] | None
 ) -> TraceDetails | None:
-    """Trace the transaction by re-executing its block up to it."""
+    """Trace the transaction by re-executing its block up to it. None if it is in no block, or there is no EVM."""
     if receipt_values is None or not has_contracts(reader.view.ledger):
         return None
     is_quick = receipt_values["gas"] <= QUICK_GAS and receipt_values["is_early"]
     if not is_quick and "inside" not in reader.visit.query:
         return TraceDetails(is_long=True)
     try:
-        reader.context.require("debug_traceTransaction")
+        reader.context.require("debug_traceTransaction")  # raises if the operator has disabled this method
         traces = [
             (await trace_transaction(reader.context, transaction.hash, read_tracer(options))).text
             for options in ({"tracer": "callTracer"}, {"tracer": "prestateTracer", "tracerConfig": {"diffMode": True}})
@@ -166,6 +172,6 @@ async def _trace(
     except (RpcError, ValueError) as error:
         return TraceDetails(missing=str(error))
     calls, more = await read_calls(reader, tree)
-    kind, _, revert_reason = calls[0].error.partition(": ")
+    kind, _, revert_reason = calls[0].error.partition(": ")  # of the outermost call
     why = _ERROR_TEXTS.get(kind, f"the EVM stopped it ({kind})") if kind else ""
     return TraceDetails(why=why, words=revert_reason, calls=calls, more=more, changes=read_changes(changes))

@@ -29,7 +29,7 @@ BODY_BYTES_MAX = 64 * KIBIBYTE
 
 
 class Caller(NamedTuple):
-    """Data derived from request headers: the client's context, response headers, and the abort callback."""
+    """A client's context and response headers. `cut` aborts its connection if another client needs the resources."""
 
     context: Context
     headers: list[tuple[bytes, bytes]]
@@ -57,7 +57,7 @@ class FastPath:
         # Input that is not processed yet, and the status line and headers that go out with the response's first part.
         self._buffered = self._response_head = b""
         self._body_timer: asyncio.TimerHandle | None = None
-        # `is_busy`: a request is being answered. `is_last`: close the connection after that response.
+        # `is_busy`: a request is being answered. The protocol sets `is_last` to close the connection afterwards.
         self.is_busy = self.is_last = False
 
     def learn(self, data: bytes, scope: dict[str, Any]) -> None:
@@ -117,7 +117,7 @@ class FastPath:
             if self.is_last:
                 protocol.transport.close()
             elif self._buffered and not protocol.transport.is_closing():
-                protocol.data_received(b"")
+                protocol.data_received(b"")  # makes `take` process the buffered data
 
     async def _send(self, message: dict[str, Any]) -> None:
         """Implement ASGI's `send` by writing directly to the transport."""
@@ -140,6 +140,7 @@ def _split(data: bytes) -> tuple[bytes, int, int]:
     Return (b"", 0, 0) if the headers are incomplete or have no Content-Length.
     """
     body_start = data.find(_HEADERS_END) + len(_HEADERS_END)
+    # If the headers are incomplete, `find` has returned -1, which makes `body_start` too small.
     length = _LENGTH.search(data, 0, body_start) if body_start >= len(_HEADERS_END) else None
     if length is None:
         return b"", 0, 0

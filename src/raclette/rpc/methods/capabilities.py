@@ -37,14 +37,14 @@ _BLOB_FRACTION = 5_007_716
 
 def capabilities(context: Context) -> dict[str, Any]:
     """Return the head, the oldest block with states and proofs, and the oldest with transactions, receipts and logs."""
-    view, oldest = context.view, context.view.oldest_state
+    view, oldest_state = context.view, context.view.oldest_state
 
     def kept_from(number: int) -> dict[str, Any]:
         """Describe data that is kept from block `number` on; 0 means that none has been pruned."""
         window = {"deleteStrategy": {"type": "window", "retentionBlocks": hex(view.head.number - number)}}
         return {"disabled": False, "oldestBlock": hex(number), **(window if number else {})}
 
-    states = kept_from(oldest)
+    states = kept_from(oldest_state)
     return {
         "head": {"number": hex(view.head.number), "hash": hex_data(view.head.hash)},
         "state": states,
@@ -61,6 +61,7 @@ def config(context: Context) -> dict[str, Any]:
     from raclette.ledgers.evm.block_hashes import HISTORY_ADDRESS
     from raclette.ledgers.evm.precompiles import precompiles_of
 
+    # `begins` lists the hard forks in order, each with the block number and timestamp from which it applies.
     activations, blobs = ledger.begins, ledger.blobs_per_block
     head = view.head
     reached = [
@@ -97,9 +98,9 @@ def config(context: Context) -> dict[str, Any]:
 def _fork_id(genesis_hash: bytes, activations: tuple[Activation, ...]) -> str:
     """Return the checksum of genesis and fork activations (EIP-2124, EIP-6122)."""
     checksum = crc32(genesis_hash)
-    for number_or_time in sorted({activation.number for activation in activations} - {0}) + sorted(
-        {activation.timestamp for activation in activations} - {0}
-    ):
+    numbers = sorted({activation.number for activation in activations} - {0})
+    timestamps = sorted({activation.timestamp for activation in activations} - {0})
+    for number_or_time in numbers + timestamps:
         checksum = crc32(number_or_time.to_bytes(8), checksum)
     return hex_data(checksum.to_bytes(4))
 
@@ -116,6 +117,7 @@ def access_list(context: Context, ref: BlockRef) -> None:
 
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
+    # `Reads` tells a forked development chain whether to forward a request to the remote node.
     table.add("eth_capabilities", Reads.NODE, returns="object")(capabilities)
     table.add("eth_config", Reads.NODE, returns="object")(config)
     table.add("eth_getBlockAccessList", Reads.BLOCK, Parameter("block", BLOCK), returns="null")(access_list)

@@ -66,7 +66,7 @@ async def balance(context: Context, address: bytes, ref: BlockRef) -> str:
 
 async def transaction_count(context: Context, address: bytes, ref: BlockRef) -> str:
     """Return the account's next nonce; `pending` includes its transactions in the mempool."""
-    require_accounts(context.view)
+    require_accounts(context.view)  # raises if the ledger has no Ethereum accounts
     if ref.tag == "pending":
         return hex(context.view.next_nonce(address))
     _, state = await context.lookup.require_state(context.view, ref)
@@ -113,11 +113,11 @@ async def proof(context: Context, address: bytes, slots: list[Slot], ref: BlockR
     header, state = await context.lookup.require_state(context.view, ref)
     # Read the values before the next await, during which the chain may advance.
     words = [_slot_value(context, address, slot, state) for slot in slots]
-    nodes = await context.lookup.prove(context.view, header, address)
-    if nodes is None:
+    trie_nodes = await context.lookup.prove(context.view, header, address)
+    if trie_nodes is None:
         raise state_not_kept(context.view, header)
     # Verifying the proof yields the stored record, or None if the account does not exist.
-    record = verify_proof(header.state_root, keccak256(address), nodes)
+    record = verify_proof(header.state_root, keccak256(address), trie_nodes)
     if record is not None and not is_account(record):
         raise server_error(
             f"{hex_data(address)} is the state key of another record, such as an election; it is not an account"
@@ -132,7 +132,7 @@ async def proof(context: Context, address: bytes, slots: list[Slot], ref: BlockR
         raise state_not_kept(context.view, header)
     return {
         "address": hex_data(address),
-        "accountProof": [hex_data(node) for node in nodes],
+        "accountProof": [hex_data(node) for node in trie_nodes],
         "balance": hex(int.from_bytes(amount, "big")),
         "nonce": hex(int.from_bytes(nonce, "big")),
         "storageHash": hex_data(storage_hash),
@@ -169,6 +169,7 @@ def _read_slots_by_address(value: Any) -> dict[bytes, list[Slot]]:
         raise ValueError("not an object")
     if len(value) > STORAGE_KEYS_MAX:
         raise RpcError(TOO_MANY, f"too many accounts (max {STORAGE_KEYS_MAX})")
+    # The lists have no limit here, since `storage_values` limits their total.
     return {read_address(address): read_list(_read_slot, sys.maxsize)(slots) for address, slots in value.items()}
 
 

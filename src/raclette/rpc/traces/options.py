@@ -22,7 +22,7 @@ OPCODE_TRACER: Tracer = step_tracer(StepOptions())
 
 def _read_flags(options: Any, names: Sequence[str]) -> list[bool]:
     """Read the named booleans, false by default. Other fields are ignored, as in geth."""
-    options = read_object(options, names)
+    options = read_object(options, names)  # keeps only these keys, which match in any letter case
     flags = []
     for name in names:
         try:
@@ -69,7 +69,7 @@ def read_tracer(value: Any) -> Tracer:
 
 
 class CallOptions(NamedTuple):
-    """Options of `debug_traceCall`: tracer, overrides, and the index (`place`) of the transaction to run before."""
+    """Options of `debug_traceCall`: tracer and overrides. The call runs before the transaction at index `place`."""
 
     tracer: Tracer = OPCODE_TRACER
     accounts: Mapping[bytes, AccountOverride] = {}

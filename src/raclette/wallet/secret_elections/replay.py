@@ -1,7 +1,8 @@
 """Rebuilds a secret election by executing its signed transactions on an empty state.
 
-Verification compares the outcome with what a node or a record file claims. The election logs each action as an event:
-ballots in the log "casts", all others in "trace". An event's `place` is its index among all actions.
+In a secret election, ballots are encrypted and only their sum is decrypted. Trustees generate the key in a *ceremony*.
+A verifier compares the rebuilt election with what a node or a record file claims. The election logs each action as an
+event: ballots in the log "casts", all others in "trace". An event's `place` is its index among all actions.
 """
 
 from typing import Any, NamedTuple
@@ -43,7 +44,7 @@ class Replay:
 
     def apply(self, step: Step) -> None:
         """Verify the next transaction's signature, rules and proofs, and execute it."""
-        _, sender, detail = decode_authored(step.raw, self._chain_id)
+        _, sender, detail = decode_authored(step.raw, self._chain_id)  # `detail` has the Ethereum fields
         action = decode_action(detail.data, sender) if detail.to == POLL_ADDRESS else None
         if not isinstance(action, SecretAction) or action.name != self._name:
             raise mismatch(f"a transaction of block {step.height} is not an action of this election")
@@ -51,6 +52,7 @@ class Replay:
         perform_secret(action, sender, self._state, step.height, self._chain_id)
         self.steps.append(step)
         if isinstance(action, Cast):
+            # No account nonces are kept here, so check those of ballots: an old ballot must not replace a newer one.
             if action.nonce != detail.nonce:
                 raise mismatch(f"a ballot in block {step.height} is bound to another nonce")
             if action.nonce <= self._last_ballot_nonces.get(sender, -1):
@@ -59,16 +61,17 @@ class Replay:
             self.ballots.append(action.ballot)
 
     def end(self, height: int, time: int) -> None:
-        """Advance to the block in which the election is read."""
+        """Advance to the height and time of the block whose state the queries are to describe."""
         advance_time(self._state, time)
         write_height(self._state, height)
 
     def ask(self, path: str, *arguments: Any) -> Any:
         """Run the query `secret_PATH`."""
-        run_query = SECRET_QUERIES[f"secret_{path}"][0]
+        run_query, _argument_count = SECRET_QUERIES[f"secret_{path}"]
         return run_query([self._name, *arguments], self._state)
 
     def _all_entries(self, path: str) -> list[Any]:
+        """Return the entries of all pages of a query, whose argument is the offset of a page."""
         entries: list[Any] = []
         while page := self.ask(path, len(entries))["entries"]:
             entries += page
@@ -77,9 +80,10 @@ class Replay:
     def electorate(self) -> dict[str, Any] | None:
         """Return the voters at the opening, and the corrections since."""
         status, trace = self.ask("election"), self._all_entries("trace")
-        needed = events_to_weigh(status, trace)
-        transactions = (self.steps[event["place"]].raw for event in needed)
-        return electorate_of(status, trace, weigh(needed, transactions, self._chain_id))
+        # `weigh` reads from the transactions how much voting weight each invitation added and each removal took away.
+        voter_events = events_to_weigh(status, trace)
+        transactions = (self.steps[event["place"]].raw for event in voter_events)
+        return electorate_of(status, trace, weigh(voter_events, transactions, self._chain_id))
 
     def board(self) -> Board:
         """Return the election's public data."""

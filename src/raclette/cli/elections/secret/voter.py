@@ -2,7 +2,10 @@
 
 The *link* is the voter's invitation URL; its *pin* names the election and chain that the node must serve. The
 *credential* is a secret that signs the ballot. It is created for the first vote, and saved in the wallet's folder
-because voting again needs it. A voter selects between `Question.least` and `Question.most` answers.
+because voting again needs it. The *trustees* share the key that decrypts the total. `status` is the node's JSON
+description of the election.
+
+A voter selects between `Question.least` and `Question.most` answers, or none if `Question.blank` allows that.
 """
 
 import re
@@ -42,15 +45,16 @@ def privacy_notice(status: dict[str, Any]) -> str:
 
 async def _weight_note(session: Session, status: dict[str, Any], link: Link) -> str:
     """Return what a voter must know about weights; empty if each voter has one vote."""
-    if status["weight"] == status["voters"]:
+    if status["weight"] == status["voters"]:  # the total weight, and the number of voters
         return ""
     weight = (await session.ask("voter", f"0x{link.key.address.hex()}"))["weight"]
+    # A total can reveal the choice of a voter with a distinctive weight. `exposure` warns of that, or is empty.
     exposure = exposure_of(await read_weights(session, status, VOTERS_READ_MAX), weight)
     return f"Your vote has the weight {weight}. {exposure or 'If few vote with it, the result can reveal your choice.'}"
 
 
 def _blank_words(question: Question) -> list[str]:
-    """Return the words for a blank vote, except those that are answers."""
+    """Return the words that a voter can type for a blank vote, except those that are also answers."""
     return [word for word in ("blank", "(blank)") if word not in map(str.casefold, question.answers)]
 
 
@@ -73,35 +77,31 @@ def _allows_positions(question: Question) -> bool:
 
 def _answer_indexes(typed: str, question: Question) -> list[int]:
     """Return the answers that a text names: as written, ignoring case, by number from 1, or several with commas."""
+    # Try the exact spelling first, since two answers may differ only in case.
     for normalise in (str, lambda text: same_text(text).casefold()):
-        if (
-            len(
-                matches := [
-                    index for index, one in enumerate(question.answers) if normalise(one) == normalise(typed.strip())
-                ]
-            )
-            == 1
-        ):
+        matches = [index for index, one in enumerate(question.answers) if normalise(one) == normalise(typed.strip())]
+        if len(matches) == 1:
             return matches
     if _allows_positions(question) and typed.strip() in map(str, range(1, len(question.answers) + 1)):
         return [int(typed) - 1]
     if "," in typed:
-        return [number for part in typed.split(",") for number in _answer_indexes(part, question)]
+        return [index for part in typed.split(",") for index in _answer_indexes(part, question)]
     accepted = f"{did_you_mean(typed, question.answers)}accepted: {', '.join(question.answers)}"
     raise Refused("unknown-choice", f"{question.text!r} has no choice {typed.strip()!r}; {accepted}")
 
 
 def selection_of(typed: Sequence[str], question: Question) -> list[int]:
-    """Return the numbers, from 0, of the answers to one question. Raises Refused."""
+    """Return the sorted indexes of the answers that the `typed` texts choose for one question. Raises Refused."""
     if len(typed) == 1 and typed[0].strip().casefold() in _blank_words(question):
-        numbers = []
+        indexes = []
     else:
-        numbers = [number for one in typed for number in _answer_indexes(one, question)]
-    if len(set(numbers)) < len(numbers):
+        indexes = [index for one in typed for index in _answer_indexes(one, question)]
+    if len(set(indexes)) < len(indexes):
         raise Refused("bad-choice", f"{question.text!r}: a choice is named twice; name each choice only once")
-    if not question.least <= len(numbers) <= question.most and (numbers or not question.blank):
-        raise Refused("bad-choice", f"{question.text!r}: {len(numbers)} chosen; {choice_instruction(question)}")
-    return sorted(numbers)
+    is_allowed_blank = not indexes and question.blank
+    if not question.least <= len(indexes) <= question.most and not is_allowed_blank:
+        raise Refused("bad-choice", f"{question.text!r}: {len(indexes)} chosen; {choice_instruction(question)}")
+    return sorted(indexes)
 
 
 def _choose(questions: Sequence[Question], choices: Sequence[str]) -> list[list[int]]:
@@ -119,6 +119,7 @@ def _choose(questions: Sequence[Question], choices: Sequence[str]) -> list[list[
     for question in questions:
         has_numbers = _allows_positions(question)
         answers = (f"  {f'{at}.' if has_numbers else '-'} {one}" for at, one in enumerate(question.answers, 1))
+        # `errors` is the console on standard error.
         errors.print("\n".join(map(readable, (question.text, *answers))), markup=False, soft_wrap=True)
         selected.append(selection_of([ask(choice_instruction(question).capitalize())], question))
     return selected
@@ -127,7 +128,7 @@ def _choose(questions: Sequence[Question], choices: Sequence[str]) -> list[list[
 def vote_secret(
     node: str, link: Link, choices: Sequence[str], credential_file: Path | None, wallet: Path | None, json: bool
 ) -> None:
-    """Check the link, ask for the choices unless they are given, and cast the ballot."""
+    """Check the link at the RPC URL `node`, ask for the choices unless they are given, and cast the ballot."""
     path = credential_file or Wallet(wallet).folder / "ballots" / f"credential-{link.key.address.hex()}"
     credential = voter.read_credential(secret_in(path, "credential")) if credential_file or path.exists() else None
 
@@ -135,26 +136,26 @@ def vote_secret(
         checked_status = await voter.check_link(session, link, credential)
         return checked_status, await _weight_note(session, checked_status, link)
 
-    status, weight_note = in_session(node, link.name, link.pin, check, wallet)
-    warn_unless_proven(link.pin, "this link")
-    for line in filter(
-        None, (f"{status['title']} (fingerprint {status['fingerprint']})", privacy_notice(status), weight_note)
-    ):
+    status, weight_note = in_session(node, link.name, link.pin, check, wallet)  # checks the node against the pin
+    warn_unless_proven(link.pin, "this link")  # a pin without a chain cannot prove the node's answers
+    heading = f"{status['title']} (fingerprint {status['fingerprint']})"
+    for line in filter(None, (heading, privacy_notice(status), weight_note)):
         errors.print(readable(line), markup=False, soft_wrap=not errors.is_terminal)
-    warn_if_sample(status)
+    warn_if_sample(status)  # the organiser may be a test account, whose key is public
     selected = _choose([*map(Question.of, status["questions"])], choices)
     if credential is None:
         make_folder(path.parent)
         create_file(path, (credential := voter.new_credential()) + "\n")
     signing_credential = credential  # keeps the narrowed type inside the lambda
-    require_current_node()  # the voter may have taken long to choose
+    require_current_node()  # choosing may have taken long, so the next session waits until the node is not behind
     ballot = in_session(
         node, link.name, link.pin, lambda session: voter.vote(session, link, signing_credential, selected), wallet
     )
-    saved_path = None if str(path) == "-" else str(path)
+    saved_path = None if str(path) == "-" else str(path)  # "-" means that the credential came from standard input
     lines = [f"your vote is recorded, in block {ballot.block}", f"receipt: {ballot.receipt}"]
     lines.append(f"{describe_next_step(status)}; until then you can vote again, and the last ballot counts")
     lines.append(f"ballots are counted after the end, if there are at least {status['minimum']}")
-    lines.append(f"voting again needs the secret credential in {saved_path}" * bool(saved_path))
+    if saved_path:
+        lines.append(f"voting again needs the secret credential in {saved_path}")
     about = {"election": link.name, "fingerprint": status["fingerprint"], "credential_file": saved_path}
     report(about | ballot._asdict(), lines, json)

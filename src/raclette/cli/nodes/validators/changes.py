@@ -39,7 +39,7 @@ def parse_seats(texts: Iterable[str]) -> dict[bytes, int | None]:
 
 
 def parse_settings(texts: Iterable[str]) -> dict[str, Any]:
-    """Parse KEY=VALUE. Raises ConfigError."""
+    """Parse KEY=VALUE; a value such as 3 or true is read as JSON. Raises ConfigError."""
     settings = {}
     for text in texts:
         key, has_value, value = text.partition("=")
@@ -64,7 +64,7 @@ class Change:
 
     add: Mapping[bytes, int | None] = field(default_factory=dict)
     remove: Sequence[bytes] = ()
-    replace: Sequence[tuple[bytes, bytes]] = ()
+    replace: Sequence[tuple[bytes, bytes]] = ()  # (old id, new id)
     parameters: Mapping[str, Any] = field(default_factory=dict)
     rules: int | None = None
 
@@ -97,6 +97,7 @@ class Change:
             if node_id not in self.remove
         }
         seats |= {node_id: weight or seats.get(node_id, 1) for node_id, weight in self.add.items()}
+        # Order the set: newcomers fill the vacated positions, any others go to the end, and unfilled positions vanish.
         joining = iter(sorted(seats.keys() - term.record.validators))
         positions = [node_id if node_id in seats else next(joining, None) for node_id in term.record.validators]
         seats = {node_id: seats[node_id] for node_id in (*positions, *joining) if node_id is not None}

@@ -2,7 +2,7 @@
 
 The `Layout` says which columns hold the name, the mail address and the weight (the number of votes). A *doubt* is a
 warning about a row, which the organiser must then accept or skip. `means(kind, cell)` tests whether a cell is a known
-word of that kind; the kind "standing" covers titles about the right to vote, such as "eligible".
+word of that kind; the kind "standing" covers column titles about the right to vote, such as "eligible".
 """
 
 import re
@@ -26,34 +26,37 @@ from raclette.wallet.secret_elections.lists.layout import (
     titles_of,
 )
 
+# A cell's error value, such as #REF! or #DIV/0!.
 _SPREADSHEET_ERROR = re.compile(r"#[A-Z/0]+[!?]|#N/A")
-# The apostrophe that a mail-merge file has before a formula.
+# The apostrophe that a mail-merge file puts before -, =, + or @ (or their full-width forms) to disable a formula.
 _FORMULA_ESCAPE = re.compile(r"""(^|;)'(?=[\s"]*[-=+@\uff1d\uff0b\uff0d\uff20])""")
 
 
 def read_entries(rows: Sequence[SheetRow], layout: Layout, left_out: Container[int] = ()) -> list[Entry]:
     """Return an entry for each row that may be a voter. A row above the header counts only if it has an address.
 
-    `left_out` has the skipped lines. They are returned too, but make no later row a duplicate.
+    `left_out` has the numbers of the lines that the organiser skips. They get entries too, but make no later row a
+    duplicate. `layout.header` is the number of the header's line, or 0 if there is no header.
     """
     titles = titles_of(rows, layout.header)
     header = next((row for row in rows if row.line == layout.header), SheetRow(0, ()))
-    # First names come first, then last names, then other name columns.
+    # First names come first, then last names, then other name columns: a match gives False, which sorts first.
     name_columns = sorted(
-        layout.columns(NAME), key=lambda one: [not means(kind, titles[one]) for kind in ("first", "last")]
+        layout.columns(NAME), key=lambda column: [not means(kind, titles[column]) for kind in ("first", "last")]
     )
     body = [row for row in rows if row.line > header.line]
+    # Any column without a role in the layout may still say who may not vote.
     ineligible = {column: _ineligible_values(body, column, titles[column]) for column in layout.columns(UNUSED)}
     entries = []
     for row in rows:
-        is_above = row.line < header.line and len(row.cells) > 1 and any(map(is_address, row.cells))
-        if is_above or (row.line > header.line and not is_comment(row)):
-            display_name, email = mailbox(_joined_cells(row, layout.columns(ADDRESS)))
+        is_voter_above_header = row.line < header.line and len(row.cells) > 1 and any(map(is_address, row.cells))
+        if is_voter_above_header or (row.line > header.line and not is_comment(row)):
+            display_name, email = mailbox(_joined_cells(row, layout.columns(ADDRESS)))  # splits "Name <address>"
             weight = _joined_cells(row, layout.columns(WEIGHT)) if WEIGHT in layout.roles else "1"
-            entry = Entry(row, _joined_cells(row, name_columns) or display_name, email, _weight_of(weight), [])
+            entry = Entry(row, _joined_cells(row, name_columns) or display_name, email, _weight_of(weight), doubts=[])
             entry.doubts.extend((*_doubts_about_row(row, header, ineligible), *_doubts_about_values(entry, weight)))
             entries.append(entry)
-    compare_rows(entries, left_out)
+    compare_rows(entries, left_out)  # appends doubts about sums, incomplete rows and duplicates
     return entries
 
 
@@ -62,35 +65,38 @@ def _ineligible_values(body: Sequence[SheetRow], column: int, title: str) -> set
 
     The set is empty unless the title is about eligibility or status, and the column has other values too.
     """
-    is_standing = means("standing", title)
-    values = {row.at(column) for row in body} if is_standing or means("status", title) else set()
+    is_eligibility = means("standing", title)
+    values = {row.at(column) for row in body} if is_eligibility or means("status", title) else set()
     negative = {value for value in values if means("no", value)}
     blanks = values & {"", "-"}
-    if is_standing and negative | blanks != values:  # a blank means no only if another row says yes
+    if is_eligibility and negative | blanks != values:  # a blank means no only if another row says yes
         negative |= blanks
     return set() if negative == values else negative
 
 
 def _joined_cells(row: SheetRow, columns: Sequence[int]) -> str:
+    """Join the row's non-empty cells in `columns`, without surrounding white space and formula escapes."""
     return " ".join(filter(None, (_FORMULA_ESCAPE.sub(r"\1", bare(row.at(column))) for column in columns)))
 
 
 def _weight_of(cell: str) -> int:
     """Parse a whole number such as "12", "1'200" or "12.00". Return 0 if the cell is not a valid weight."""
-    found = re.fullmatch(r"([0-9]{1,10})(?:[.,]00?)?", re.sub(r"(?<=[0-9])[\s'\u2019](?=[0-9]{3})", "", cell))
+    ungrouped = re.sub(r"(?<=[0-9])[\s'\u2019](?=[0-9]{3})", "", cell)  # without thousands separators
+    found = re.fullmatch(r"([0-9]{1,10})(?:[.,]00?)?", ungrouped)
     return int(found[1]) if found and int(found[1]) <= WEIGHT_MAX else 0
 
 
 def _doubts_about_row(row: SheetRow, header: SheetRow, ineligible: Mapping[int, set[str]]) -> Iterator[Doubt]:
-    if row.look:
+    """Yield signs that the row is not a voter. `ineligible` maps columns to their `_ineligible_values`."""
+    if row.look:  # the row's formatting in a workbook; empty for an ordinary row
         yield Doubt(row.look, "is hidden or filtered out" if row.look == HIDDEN else "is struck out")
     if row.line < header.line:
         yield Doubt("above", "stands above the header")
     if row.cells == header.cells or ("@" not in "".join(row.cells) and sum(map(is_title, row.cells)) > 1):
         yield Doubt("header", "looks like the names of columns")
-    if 1 < header.width < len(row.cells):
+    if 1 < header.width < len(row.cells):  # `width` counts a text file's cells, and is 0 in a workbook
         yield Doubt("cells", f"has {len(row.cells)} cells below a header of {header.width}")
-    if re.match(r"#\D", row.cells[0]) and not _SPREADSHEET_ERROR.match(row.cells[0]):
+    if re.match(r"#\D", row.cells[0]) and not _SPREADSHEET_ERROR.match(row.cells[0]):  # "#12" is no comment
         yield Doubt("comment", "begins with #, and may be a comment")
     for column, values in ineligible.items():
         if row.at(column) in values:
@@ -98,6 +104,7 @@ def _doubts_about_row(row: SheetRow, header: SheetRow, ineligible: Mapping[int, 
 
 
 def _doubts_about_values(entry: Entry, weight: str) -> Iterator[Doubt]:
+    """Check name, address and the text of the `weight` cell. With `is_fault`, the organiser cannot accept the row."""
     if error := _SPREADSHEET_ERROR.search(f"{entry.name} {weight}"):
         cause = "a formula without a stored result" if error[0] == NO_RESULT else f"the error {error[0]}"
         yield Doubt("error", f"has {cause}", is_fault=True)
