@@ -57,7 +57,7 @@ def test_sync_is_not_stalled_by_peer_that_repeats_old_headers() -> None:
 
 @pytest.mark.slow
 def test_hunt_finds_sync_that_does_not_retry_with_another_peer(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(BlockQueue, "put_back", lambda *_: None)
+    monkeypatch.setattr(BlockQueue, "put_back", lambda *_, **__: None)
     assert told(FaultyResponse("bodies", "silent")) == ("catching-up",)
 
 
