@@ -1,17 +1,20 @@
 """The search for the most profitable block-withholding attack on a mining rule (`raclette lab attack`).
 
-It enumerates a Markov decision process (`process.py`) as deep as the limits on states allow, solves it (`solver.py`),
-and confirms the policy in a simulation. The *threshold* is the smallest share with which an attack is profitable.
+A selfish miner keeps blocks secret, and after each new block decides whether to wait, publish or give up. That is a
+Markov decision process. `Search.attack` enumerates its states (`process.py`) and finds the best *policy*, a move for
+each state (`solver.py`). `Search.confirm` runs the policy *among engines*: in a simulation of the real consensus code.
 
-A *rule* is a variant of Bitcoin's fork choice and rewards. A *race* is a fork between the attacker and the honest
-miners, and the *depth* limits its branches' length. `share` is the attacker's fraction of the hash power, and `gamma`
-the fraction of honest miners that receive its competing block first. A rule's optional `summary` says which races may
-count as one state. *Among engines* means in a simulation of the real consensus code.
+- A *rule* is a variant of Bitcoin's fork choice and rewards.
+- A *race* is a fork between the attacker's branch (`ours`) and the honest one (`theirs`). Races that behave alike count
+  as one state; a rule's optional `summary` method says which do.
+- The *depth* limits the length of a branch. At that limit a race is *cut* off: the attacker must end it.
+- `share` is the attacker's fraction of the hash power. An attack *pays* if it earns a greater fraction of the rewards,
+  and the *threshold* is the least share with which one does.
+- `gamma` is the fraction of honest miners that receive the attacker's competing block first.
 
-The *model* (`Races`) applies the rule to simplified blocks. Its `detail` says which optional properties it records,
-such as timestamps; reading an omitted one raises `NeedsDetail`. `HashRaces` is the model for rules whose ties depend on
-hashes, and a state's *luck* is then the attacker's prospects in a tie. At the depth limit a race is *cut* off: the
-attacker must end it.
+To keep states few, the *model* (`Races`) starts with blocks that lack properties such as timestamps. If the rule reads
+one, the model raises `NeedsDetail`, and the search starts again with that property in the model's `detail`. Reading
+hashes switches to the model `HashRaces`, whose states also have a `luck`: the attacker's prospects in a tie.
 """
 
 from collections.abc import Callable, Mapping
@@ -39,13 +42,13 @@ from raclette.sim.measured_code import measured_code
 T = TypeVar("T")
 # Depths that are enumerated in turn, to predict the next one's size. Sapirshtein et al. use the last.
 DEPTHS = (2, 3, 4, 5, 6, 8, 12, 20, 40, 95)
-DEPTH_MAX = 200
+DEPTH_MAX = 200  # the greatest depth that a user may request
 STATES_USUAL = 30_000  # limit on states if the search chooses the depth
 STATES_ADDED = 16_000  # further states for the longer races that it then adds
 STATES_MAX = 250_000  # limit on states if the user gives a depth
 # Longer races are added in at most `_ROUNDS_MAX` rounds, and only after states more frequent than `_FREQUENCY_MIN`.
 _ROUNDS_MAX, _FREQUENCY_MIN = 24, 1e-7
-# At a share of 1/3, a race of 40 blocks changes the threshold by less than the bisection's width.
+# At a share of 1/3, a race of 40 blocks changes the threshold by less than the precision of `least_share`.
 THRESHOLD_DEPTH = 40
 # The most blocks below a fork that a state may record.
 _HISTORY_MAX = 3
@@ -78,9 +81,9 @@ class Attack:
     depth: int
     states: int
     cut_off: float
-    notes: tuple[str, ...]
+    notes: tuple[str, ...]  # caveats of the model, as sentences for the user
     policy: tuple[State, ...]
-    simulated: float | None = None
+    simulated: float | None = None  # None before `Search.confirm`, like `tolerance`
     tolerance: float | None = None
 
     def strategy(self) -> SavedPolicy:
@@ -104,15 +107,20 @@ class Search:
         progress: Callable[[str], None] = lambda what: None,
         model: type[Races] = Races,
     ) -> None:
-        """Load the rule by its name and test its summary."""
+        """Load the rule by its name, and test that the model's states suit it.
+
+        `progress` receives status lines. Experiments pass a `model` with the assumptions of a particular paper.
+        """
         if not 0 <= gamma <= 1:
             raise ConfigError(f"gamma: {gamma}; accepted are 0 to 1")
-        measured_code([rule])  # loads and hashes the code of a custom rule
+        measured_code([rule])  # raises if a custom rule's loaded code differs from its files
         self.name = rule
         self._parameters = parameters or {}
-        self._races = model(find_rule(rule, parameters), gamma)
+        self._races = model(find_rule(rule, parameters), gamma)  # replaced whenever the rule needs more detail
         self._progress = progress
-        self._solvers: dict[int, Solver] = {}  # by depth, like `_enumerations`
+        # Caches by depth. An enumeration can grow; a solver works on a fixed snapshot of it, its `process`.
+        # An entry of `_enumerations` is valid only while `_solvers` has that depth, and is overwritten otherwise.
+        self._solvers: dict[int, Solver] = {}
         self._enumerations: dict[int, Enumeration] = {}
         self._checked_races: Races | None = None  # the model that has passed `_check_keys`
         self._retry_with_more_detail(lambda: None)  # runs only `_check_keys`
@@ -163,8 +171,10 @@ class Search:
     def _attack(self, share: float, requested_depth: int | None, needs_threshold: bool) -> Attack:
         """Solve at `requested_depth`. Without one, go as deep as fits, and then add the likeliest longer races."""
         self._check_honest_mining(share)
-        races, solver = self._races, self._solver_for_depth(requested_depth)
-        depth, threshold = solver.process.depth, None
+        races = self._races
+        solver = self._solver_for_depth(requested_depth)
+        depth = solver.process.depth
+        threshold = None
         # If the limit on states has cut the depth short, the enumeration is taken out of the cache and extended below.
         is_partial = requested_depth is None and depth < DEPTHS[-1]
         enumeration = self._enumerations.pop(depth) if is_partial else None
@@ -177,7 +187,7 @@ class Search:
                 threshold = least_share(solver.is_profitable)
         if enumeration is not None:
             solver = self._extend_likely_races(enumeration, solver, share, len(enumeration) + STATES_ADDED)
-            del self._solvers[depth]  # its states have grown  # it no longer matches the extended enumeration
+            del self._solvers[depth]  # its enumeration has left the cache, so the next call must rebuild both
         process = solver.process
         self._progress(f"solving {len(process.states):,} states")
         policy, earned, bound = solver.best(share)
@@ -213,16 +223,24 @@ class Search:
         return RuleError(" ".join((f"the search cannot model {self.name}: {difference}.", *self._notes(), advice)))
 
     def _solver_for_depth(self, requested_depth: int | None) -> Solver:
-        """Return the solver for all races of this depth, or of the greatest of `DEPTHS` that fits."""
-        processes: list[Process] = []
+        """Return the solver for all races of this depth; for None, of the greatest of `DEPTHS` that fits.
+
+        Raises TooLarge if the requested depth, or even the smallest, has too many states.
+        """
+        processes: list[Process] = []  # of the depths that have fitted so far
         # Go through the smaller depths first: their sizes predict whether a greater one fits.
         depths = (*(each for each in DEPTHS if each < requested_depth), requested_depth) if requested_depth else DEPTHS
         for depth in depths:
-            default_limit = STATES_USUAL if depth >= THRESHOLD_DEPTH else STATES_USUAL * 2 // 5
-            states_max = STATES_MAX if requested_depth else default_limit
+            if requested_depth:
+                states_max = STATES_MAX
+            elif depth >= THRESHOLD_DEPTH:
+                states_max = STATES_USUAL
+            else:
+                # A tuning choice: a rule with many short races stops early, and `_attack` adds likely races instead.
+                states_max = STATES_USUAL * 2 // 5
             try:
                 if (predicted := _predict_state_count(processes, requested_depth or depth)) > states_max:
-                    raise TooLarge(f"about {float(f'{predicted:.1g}'):,.0f} states or more")
+                    raise TooLarge(f"about {float(f'{predicted:.1g}'):,.0f} states or more")  # one significant digit
                 if depth not in self._solvers:
                     self._enumerations[depth] = self._enumerate(depth, states_max)
                     self._solvers[depth] = Solver(self._enumerations[depth].process())
@@ -245,8 +263,8 @@ class Search:
         for _ in range(_ROUNDS_MAX):
             earned, process = solver.rough_earnings(share, revenue), solver.process
             revenue = max(revenue, earned.revenue)
-            # Columns 0 and 1 are the lengths of both branches.
-            is_extendable = process.is_cut & (process.states[:, :2].max(axis=1) < DEPTHS[-1])
+            branch_lengths = process.states[:, :2]  # for each state: the attacker's branch, and the honest one
+            is_extendable = process.is_cut & (branch_lengths.max(axis=1) < DEPTHS[-1])
             # The lookahead adds states that the attacker would reach by waiting a little longer while ahead. Choose the
             # extendable states that occur more than a hundredth as often as the most frequent of them.
             frequencies = solver.lookahead_frequencies(share, earned.frequencies) * is_extendable
@@ -254,7 +272,7 @@ class Search:
             if not chosen or len(enumeration) >= states_max:
                 break
             enumeration.lengthen(sorted(chosen, key=lambda state: -frequencies[state]), states_max)
-            solver = Solver(enumeration.process(), solver)
+            solver = Solver(enumeration.process(), smaller=solver)  # starts from the previous solution
         return solver
 
     def _enumerate(self, depth: int, states_max: int) -> Enumeration:
@@ -302,7 +320,7 @@ class Search:
             races.detail = replace(races.detail, history=races.detail.history + 1)
 
     def _notes(self, depth: int = 0, is_partial: bool = False) -> tuple[str, ...]:
-        """Return the caveats of the model that apply to this rule."""
+        """Return the caveats of the model that apply to this rule. `depth` matters only with `is_partial`."""
         races = self._races
         # A rule whose blocks refer to stale ones (uncles) looks `reference_depth` blocks further back.
         modelled_ancestors = _HISTORY_MAX + (races.rule.reference_depth if races.rule.references_max else 0)
@@ -345,7 +363,10 @@ def check_share(share: float) -> None:
 
 
 def _predict_state_count(shallower: list[Process], depth: int) -> float:
-    """Extrapolate the number of states by a power law, which underestimates exponential growth."""
+    """Extrapolate the number of states by a power law, which underestimates exponential growth.
+
+    Return 0, which passes any limit, until three smaller depths are known.
+    """
     if len(shallower) < 3:
         return 0.0
     small, large = shallower[-2:]
@@ -361,17 +382,27 @@ def _policy_states(solver: Solver, policy: Array, earned: Earnings) -> tuple[Sta
     for state in reached:
         ours, theirs, is_last_honest, is_split, _ = process.states[state].tolist()  # ours: the attacker's blocks
         _, show, adopt, stand = process.moves[policy[state]].tolist()  # show: how many blocks to make public
-        # A stand is the position after the move. `weights[2]` is the share of honest miners on the attacker's branch.
+        # A stand is the position after the move. Each outcome of the next block has a chance (`weights`) and a next
+        # state (`following`). Outcome 2 is an honest block on the attacker's branch.
         weights, following = process.weights[:, stand].tolist(), process.following[:, stand].tolist()
-        has_won = process.move_paid[policy[state], 2] > 0  # the move adds blocks to the common chain
-        action = "adopt" if adopt else "override" if has_won else "match" if weights[2] else "publish"
+        settled_blocks = process.move_paid[policy[state], 2]  # what the move adds to the common chain
+        if adopt:
+            action = "adopt"  # give up, and mine on the honest branch
+        elif not show:
+            action = "wait"
+        elif settled_blocks > 0:
+            action = "override"  # the published blocks win
+        elif weights[2]:
+            action = "match"  # they split the honest miners between both branches
+        else:
+            action = "publish"  # they attract no honest miner
         states.append(
             State(
                 attacker=ours,
                 honest=theirs,
                 last="honest" if is_last_honest else "attacker",
                 split=bool(is_split),
-                action=action if show or adopt else "wait",  # type: ignore[arg-type]
+                action=action,  # type: ignore[arg-type]
                 publish=show,
                 next=tuple(index_of[other] for other, weight in zip(following, weights, strict=True) if weight),
                 frequency=round(float(earned.frequencies[state]), 12),

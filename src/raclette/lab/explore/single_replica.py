@@ -1,8 +1,15 @@
 """Harness that runs one replica at a time: delivers a round's inbox and captures the messages sent.
 
-A replica (`sim.harness.replica`) is a consensus engine on a light chain with a disk. Its *world* is the host that
-carries out its effects. Its `place` is its index in the network, and its `number` the index of its node id. *Checkers*
-watch invariants, and a message's *claims* are its signatures. `transitions.Machine` routes the messages.
+The state-space explorer tries many ways to deliver messages, so it needs a replica as a function: from a state and an
+inbox to a new state and an outbox. Its `transitions.Machine` routes the messages, and uses `ReplicaHost` for the rest:
+
+1. `boot` creates a replica: a consensus engine with a chain, a disk, and *checkers* that watch its invariants.
+2. `deliver_inbox` changes a replica in place, and leaves what it sent in `outbox`.
+3. `restart_from` gives the replica that results from a crash during such a delivery.
+4. `fingerprint_of` hashes a replica's state, so that the explorer recognises states that it has seen.
+
+An inbox has consensus messages, stand-ins for a node's block sync (`Ask`, `Answer`, `Offer`), and local inputs (`Wait`,
+`Until`, `Find`, `Submit`). Whatever enters the outbox is a `Message`, with a `kind` and `claims` (its signatures).
 
 Each replica has its own clock, and block timestamps are frozen, so that a block's hash does not depend on when it is
 made. They advance only in *clocked* protocols (those with `slots`), whose rounds depend on them.
@@ -35,7 +42,7 @@ from raclette.sim.harness.world import Checker, EngineWorld, Violation, describe
 MINING_TIMER, OFFER_TIMER = "(found)", "(offer)"
 # Mining time of the miner whose turn it is, and the extra time of each following miner.
 MINING_NS, TURN_NS = SECOND, SECOND // 4
-OFFER_NS = 2 * SECOND
+OFFER_NS = 2 * SECOND  # interval between a miner's announcements of its head
 # Timestamps advance by this much on a restart, so that a rebuilt block differs.
 RESTART_NS = SECOND
 # Most timers fired in one wait; more are a livelock.
@@ -82,7 +89,7 @@ class Blame:
 class Offer:
     """A head announcement, passed only to engines that do not know the block."""
 
-    message: Any
+    message: Any  # the protocol's own message, which has the head as its `header`
     kind: ClassVar[str] = "sync"
 
     def claims(self) -> tuple[Claim, ...]:
@@ -121,13 +128,18 @@ class SentMessage(NamedTuple):
 
 
 class Chain(LightChain):
-    """A light chain whose timestamps advance only on restarts; the replica's clock is `ahead` of them by so many ns."""
+    """A chain that can freeze timestamps: an engine dates its blocks by its clock minus `ahead` ns."""
 
     ahead = 0
 
 
 class ExploredReplica(Replica):
-    """One replica with its own clock (`age`: ns since it began), and its own checkers."""
+    """One replica with its own clock (`age`: ns since it began), and its own checkers.
+
+    The base class passes events to `engine` (`handle`), and executes the effects (`carry_out`) on `chain`, `disk` and
+    `world`. `place` is the replica's index in the network, and `number` that of its key; they differ only if two
+    replicas share a key. `boots` counts its starts, and `timers` maps each timer's name to the `age` when it is due.
+    """
 
     world: "ReplicaHost"
 
@@ -135,9 +147,9 @@ class ExploredReplica(Replica):
         super().__init__(world, place, number, world.ids[number])
         self.age = 0
         self.checkers = checkers
-        # Its votes so far by position, to detect equivocation.
+        # What it has voted for at each position in the protocol (such as a round's phase), to detect equivocation.
         self.votes: dict[Hashable, bytes] = {}
-        self.mining_header: Header | None = None
+        self.mining_header: Header | None = None  # the latest header that the engine asked to have mined
 
     @property
     def clock(self) -> int:
@@ -164,6 +176,7 @@ class ExploredReplica(Replica):
     def _seal(self, effect: Seal) -> None:
         """Start mining, or swap the header without resetting the timer. Miners find blocks in turn."""
         self.mining_header = effect.header
+        # Miner h mod n is the fastest at height h; `turn` counts how far this miner comes after it.
         turn = (self.number - effect.header.number) % len(self.world.ids)
         self.timers.setdefault(MINING_TIMER, self.age + MINING_NS + turn * TURN_NS)
 
@@ -211,16 +224,21 @@ class ExploredReplica(Replica):
 
 
 class CrashPoint(NamedTuple):
-    """A crash point: the surviving disk, and the number of messages already sent."""
+    """What survives a crash at one moment of a delivery: the disk, and the history that checks need."""
 
     disk: Disk
     checkers: list[Checker]
     words: dict[Hashable, bytes]  # the replica's votes so far
-    out: int  # the number of messages already sent
+    out: int  # how many messages of the outbox were sent before the crash
 
 
 class ReplicaHost(EngineWorld):
-    """Host of the running replica. `outbox` collects its messages, and `crash_points`, if a list, its crash points."""
+    """The `world` of all replicas, of which one runs at a time.
+
+    It replaces the event queue and the links of `EngineWorld`. From that class it keeps `ids` (node ids by number),
+    `instances` (replicas by place, read here only for their identities), `seal` (proofs of work at no cost),
+    `give_block` (import of a block) and `note` (logging).
+    """
 
     def __init__(self, adapter: Adapter, nodes: int, overrides: Mapping[str, Any]) -> None:
         """Set up `nodes` replicas of the protocol that `adapter` describes; `overrides` overrides its parameters."""
@@ -234,7 +252,7 @@ class ReplicaHost(EngineWorld):
         self.parameters = WithDefaults(parameters, adapter.protocol, parameters)
         self.wire = False  # messages pass as objects, without encoding
         self.adapter = adapter
-        self.slots = slots_of(adapter.protocol)
+        self.slots = slots_of(adapter.protocol)  # None unless the protocol is clocked
         self.signatures = Signatures(b"world")
         # Objects of these types are no part of a replica's state: copies share them, and fingerprints (hashes by which
         # equal states are recognised) ignore them.
@@ -243,8 +261,9 @@ class ReplicaHost(EngineWorld):
         self.fingerprints = Fingerprints(self.signatures, shared_types)
         self.fingerprints.register_hasher(Chain, self._hash_chain)
         self.outbox: list[SentMessage] = []
-        # All messages sent so far, maintained by `transitions.Machine`.
+        # All messages of the exploration. `transitions.Machine` maintains them, and `find_header` reads them.
         self.items: Sequence[Any] = ()
+        # The caller sets this to a list to collect the crash points of a delivery; with None, none are recorded.
         self.crash_points: list[CrashPoint] | None = None
         self._queued_actions: list[Callable[[], object]] = []  # actions to run after the current one
         self._checked_messages: set[int] = set()  # fingerprints of the messages that `gate` has checked
@@ -271,7 +290,8 @@ class ReplicaHost(EngineWorld):
         """Restart a replica from its disk at a crash point; clients resubmit their transactions."""
         transactions = (*crashed.chain.included, *crashed.chain.pool)
         replica = copy(crashed)  # memory is lost, so nothing else need be copied
-        replica.timers, replica.finalized = {}, list(crashed.finalized)
+        replica.timers = {}
+        replica.finalized = list(crashed.finalized)
         replica.disk, replica.checkers, replica.votes = self.copier.copy((point.disk, point.checkers, point.words))
         self._switch_to(replica)
         replica.start()
@@ -284,7 +304,7 @@ class ReplicaHost(EngineWorld):
         return replica
 
     def deliver_inbox(self, replica: ExploredReplica, items: Sequence[tuple[int, Any]]) -> None:
-        """Deliver (sender's place, message or other input) to a replica, in order."""
+        """Deliver (sender's place, message or other input) to a replica, in order. Local inputs ignore the sender."""
         self._switch_to(replica)
         if self.crash_points is not None:
             self._record_crash_point(replica)
@@ -365,7 +385,7 @@ class ReplicaHost(EngineWorld):
         self._queued_actions.append(action)
 
     def count(self, replica: Replica, event: Event) -> None:
-        """Do nothing: events are not counted here."""
+        """Do nothing: the base class limits the events of one run, but this host serves many runs."""
 
     def timer(self, replica: Replica, name: str, delay: int) -> None:
         if isinstance(replica, ExploredReplica):
@@ -429,7 +449,8 @@ class ReplicaHost(EngineWorld):
         """Return a fingerprint that is equal for equivalent replicas."""
         hash_of = self.fingerprints.hash_part
         disk = replica.disk
-        self.fingerprints.of(0, replica.clock)  # begins a new value, with times relative to this clock
+        # Hash a dummy value to reset the hasher: it forgets visited objects, and takes times relative to this clock.
+        self.fingerprints.of(0, replica.clock)
         fingerprint = hash(
             (
                 replica.place,
@@ -443,9 +464,11 @@ class ReplicaHost(EngineWorld):
                 hash(frozenset(hash((hash_of(name), at - replica.age)) for name, at in replica.timers.items())),
             )
         )
+        # The absolute time matters only to a clocked protocol.
         return fingerprint if self.slots is None else hash((fingerprint, replica.age))
 
     def _hash_chain(self, chain: Any) -> int:
+        """Hash a `Chain` by its head, final block, known blocks, which are certified, and waiting transactions."""
         hash_of = self.fingerprints.hash_string
         return hash(
             (

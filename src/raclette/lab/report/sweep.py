@@ -1,11 +1,18 @@
 """The report of a sweep: each metric against one axis, with a curve for each combination of the other axes.
 
-A *sweep* runs a scenario with several seeds for each *cell*, a combination of the values of its axes. A *row* has the
-settings and results of one run; `results_of` gives the results their own names where a swept key has the same name. The
-result "agreed" means that no checker found a violation.
+A *sweep* runs a scenario with several seeds for each *cell*, a combination of settings. With the axes nodes = 4, 7 and
+protocol = pbft, simplex it has four cells. A cell's `Coordinates` begin with x, as in (4, "pbft"); the rest, ("pbft",),
+is the *curve key*. Each cell is one point of a curve, or a *gap* if its runs give no estimate.
 
-A cell's `Coordinates` have one value for each axis, x first. Without x they identify a curve, and are its *curve key*.
-A *gap* is a cell without an estimate.
+`_analyse` groups the runs into one `_MetricResults` for each metric, from which `_describe_curves`, `_figures` and
+`_table` make the parts of the page. A `SweepAxis` is a varied setting, whereas an `Axis` belongs to a figure.
+
+A *row* is a dict with one run's settings and metrics. A metric with the name of a setting is stored under a prefix, so
+metrics are read through `results_of`. These keys give the run's outcome:
+
+- "error": the text of a failure to run. Such a row enters no estimate.
+- "agreed": no checker found a violation. Otherwise "violated" begins with the checker's name and a colon.
+- "as_expected": the outcome is the one that the scenario expects, which may be a violation.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -34,10 +41,10 @@ from raclette.lab.sweep.results import Row, results_of
 
 # Curves in one figure: more cannot be told apart.
 CURVES_MAX = 8
-ERRORS_SHOWN = 20
+ERRORS_SHOWN = 20  # rows in the table of failed runs
 # The summary describes at most `ANSWERS_MAX` curves, and a figure lists at most `GAPS_SHOWN` gaps.
 ANSWERS_MAX, GAPS_SHOWN = 3, 5
-SHOW_SECONDS_FROM_MS = 3_000
+SHOW_SECONDS_FROM_MS = 3_000  # a figure in ms switches to seconds if a value reaches this
 # Default metrics, where the rows have them.
 METRICS = (
     "liars-blocks",
@@ -52,7 +59,7 @@ METRICS = (
 # The same for races, which simulate mining without a network (fidelity "instant").
 RACE_METRICS = ("success-rate", "revenue", "gain", "stale-rate", "deepest-reorg", "agreed")
 
-# The trials of these metrics are added up over all seeds, so a run without any trial does not cause a gap.
+# Ratios of successes to trials. Both counts are added up over all seeds, so a run without any trial causes no gap.
 POOLED_METRICS = ("success-rate",)
 
 
@@ -95,6 +102,7 @@ def write_sweep_report(
                 document.linked(figure, "Heat map:")
             mean = f"mean ({result.unit})" if result.unit else "mean"
             document.table((*(d.name for d in result.axes), "runs", mean, "95 % from", "to"), _table(result))
+    # A metric that is not shown has the same value in all cells, so its first estimate stands for all.
     unchanged = {
         capital(result.name): result.say(next(iter(result.estimates.values())).value)
         for result in results
@@ -135,11 +143,10 @@ def _analyse(
     results = [_MetricResults(completed, axes, metric, labels) for metric in metrics or usual_metrics(completed)]
     shown = [each for each in results if metrics or each.varies]
     main_metric = next((each for each in shown if each.metric != "agreed" and axes), None)
-    summary = (
-        []
-        if main_metric is None
-        else list(_describe_curves(main_metric, _MetricResults(completed, axes, "gain", labels)))
-    )
+    summary: list[str] = []
+    if main_metric is not None:
+        gains = _MetricResults(completed, axes, "gain", labels)  # has no estimates if the rows lack this metric
+        summary = list(_describe_curves(main_metric, gains))
     return results, shown, [*summary, _describe_outcomes(rows, [row for row in rows if row.get("error")])]
 
 
@@ -147,7 +154,7 @@ def estimates(rows: Iterable[Row], axes: Sequence[SweepAxis], metric: str) -> di
     """Estimate the metric at each combination of values, keyed in the order of `axes`.
 
     A combination is left out if one of its runs has no value: the mean of the other runs would be biased, for
-    example towards the runs that did not stall. Trials are added up, so that a run without any does no harm.
+    example towards the runs that did not stall. `POOLED_METRICS` are exempt.
     """
     by_cell = {cell: _estimate(runs, metric) for cell, runs in _rows_by_cell(rows, axes).items()}
     return {cell: estimate for cell, estimate in by_cell.items() if estimate is not None}
@@ -174,7 +181,9 @@ def _estimate(runs: Sequence[Row], metric: str) -> Estimate | None:
 class _MetricResults:
     """One metric over a sweep.
 
-    `axes` begins with x. Each has its `values`, a label for each value (`tick`) and an axis for figures (`drawn`).
+    `metric` is its key in the rows; `name` and `unit` are for display, where the unit "0 to 1" marks a plain fraction.
+    `axes` are `Dimension`s, x first, and empty if the sweep has none. Each wraps a `SweepAxis` (`axis`), and has its
+    `values`, a label for each value (`tick`) and an `Axis` for figures (`drawn`).
     `runs` maps each cell to its rows, and `estimates` to its mean with a 95 % interval.
     `curve_keys` lists the curves that have at least one estimate.
     """
@@ -207,7 +216,10 @@ class _MetricResults:
         return say(value, self.unit)
 
     def formatter(self, curve: Curve) -> Callable[[float], str]:
-        """Return `say`, or a format with more digits if `say` would write different ends or extremes alike."""
+        """Return a number format that tells the curve's first value from its last, and its least from its greatest.
+
+        That is `say`, or six digits if `say` would round a real change to something like "from 1.2 s to 1.2 s".
+        """
         values = [estimate.value for estimate in curve.values()]
         pairs = ((values[0], values[-1]), (min(values), max(values)))
         if all(a == b or self.say(a) != self.say(b) for a, b in pairs):
@@ -262,20 +274,21 @@ def _describe_curves(results: _MetricResults, gains: _MetricResults) -> Iterator
     has_intervals = any(each.has_interval for each in gains.estimates.values())
     if is_income and not has_intervals:
         # Without intervals the payoff of every curve is undecided, so one sentence covers them all.
+        # The loop below then adds each curve's trend.
         yield f"{capital(describe_payoff(gains.curve(gains.curve_keys[0]), x))}."
     for curve_key in results.curve_keys[:ANSWERS_MAX]:
         where, curve = format_coordinates(others, curve_key), results.curve(curve_key)
         # The x from which the attack pays in theory; None if that is unknown.
         formula = formula_threshold(gains.rows(curve_key), x) if is_income else None
         if is_income and has_intervals and len(gains.curve(curve_key)) > 1:
-            text = describe_payoff(gains.curve(curve_key), x) + (
-                "" if formula is None else f"; the formula says {formula:.3g}"
-            )
+            text = describe_payoff(gains.curve(curve_key), x)
+            if formula is not None:
+                text += f"; the formula says {formula:.3g}"
             yield f"With {where}, {text}." if where else f"{capital(text)}."
         elif len(curve) > 1:
             subject = f"{results.name}, with {where}" if where else results.name
-            runs = min(len(results.runs[value, *curve_key]) for value in curve)
-            text = f"{capital(subject)}: {describe_trend(curve, x, results.formatter(curve), runs)}."
+            fewest_runs = min(len(results.runs[value, *curve_key]) for value in curve)
+            text = f"{capital(subject)}: {describe_trend(curve, x, results.formatter(curve), fewest_runs)}."
             yield text if formula is None else f"{text} By the formula the attack pays from {formula:.3g} on."
     if len(results.curve_keys) > ANSWERS_MAX:
         yield f"These are {ANSWERS_MAX} of {len(results.curve_keys)} combinations; the tables below have all."
@@ -298,15 +311,19 @@ def _figures(results: _MetricResults) -> list[Figure]:
         "Estimates over all seeds, with 95 % confidence intervals." if has_intervals else "One seed: no intervals."
     )
     if x.numeric:
-        caption += " Curves are shifted slightly to separate the bars." if has_intervals and len(curve_keys) > 1 else ""
+        if has_intervals and len(curve_keys) > 1:  # the shift happens when the figure is drawn
+            caption += " Curves are shifted slightly to separate the bars."
         # Add reference lines: what a published formula predicts, and what honest mining would earn.
-        # `THEORY` maps a metric to (the formula's name, its citation).
         theory = list(_theory_lines(results, curve_keys))
-        caption += f" {THEORY[results.metric][1]}" if theory and results.metric in THEORY else ""
-        honest = honest_line(
-            [row for curve_key in curve_keys for row in results.rows(curve_key)], results.metric, x.axis
-        )
-        layers += [*theory, *([honest] if honest is not None else [])]
+        if theory and results.metric in THEORY:
+            _, citation = THEORY[results.metric]
+            caption += f" {citation}"
+        drawn_rows = [row for curve_key in curve_keys for row in results.rows(curve_key)]
+        honest = honest_line(drawn_rows, results.metric, x.axis)
+        layers += theory
+        if honest is not None:
+            layers.append(honest)
+    # What the figure omits is said briefly in its title (`remarks`), and the gaps in full below it (`notes`).
     remarks = [f"{counted(len(results.gaps), 'point')} without a value"] if results.gaps else []
     notes = [results.say_gaps()] if results.gaps else []
     if len(curve_keys) < len(results.curve_keys):
@@ -324,18 +341,20 @@ def _layer(results: _MetricResults, curve_key: Coordinates, series: int, divisor
     """Return one curve with its values divided by `divisor`: a line if x is numeric, and otherwise bars."""
     x, *others = results.axes
     curve = results.curve(curve_key)
-    # An estimate is the tuple (value, low, high).
-    y, low, high = ([estimate[i] / divisor for estimate in curve.values()] for i in range(3))
+    y = [estimate.value / divisor for estimate in curve.values()]
+    low = [estimate.low / divisor for estimate in curve.values()]
+    high = [estimate.high / divisor for estimate in curve.values()]
     if not any(estimate.has_interval for estimate in curve.values()):
-        low, high = [], []
+        low, high = [], []  # no error bars
     name = format_coordinates(others, curve_key) or "mean"
     if not x.numeric:
         return Bars(name, [x.tick(value) for value in curve], y, low, high)
-    numbers = [value for value in curve if not isinstance(value, str)]
+    numbers = [value for value in curve if not isinstance(value, str)]  # only narrows the type: x is numeric
     return Line(name, numbers, y, low, high, series=series, marked=True)
 
 
 def _theory_lines(results: _MetricResults, curve_keys: Sequence[Coordinates]) -> Iterator[Line]:
+    """Yield a published formula's prediction for each curve that has one, in that curve's colour."""
     x, *others = results.axes
     for number, curve_key in enumerate(curve_keys):
         # The rows already belong to one curve, so the filter (`others`, `rest`) is empty. `series` picks the colour.

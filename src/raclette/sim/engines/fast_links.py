@@ -1,9 +1,14 @@
 """Compiled form of `links.LinkModel`: handles a whole broadcast in one loop, with identical results.
 
-This module packs the network model and the fault plan into `compiled.LinkArrays`, which documents each array, and
-drives `compiled.launch`. A *frame* is one message to one receiver; its *fate* is its arrival time (ns) or its loss. A
-node's *calendar* holds the spans of time in which its download bandwidth is booked, as *edges*: each span's begin and
-end. A *law* says how delays are drawn.
+The simulator must decide when each *frame* (one message to one receiver) arrives, or whether it is lost: its *fate*.
+`compiled.launch` does so in machine code, which works only on integers and given arrays. This module packs the network
+model and the planned faults into those arrays. It also steps in when the loop stops for one of two reasons:
+
+- It needs a delay that only the Python model can compute (see `_delay_arrays`).
+- A receiver's *calendar* is full. That is its row of `edges`: the begin and end of each span of time in which its
+  download bandwidth is booked.
+
+Times are in ns, and rates in bits per second. A link has one direction, and the index sender * nodes + receiver.
 """
 
 from typing import Any
@@ -28,20 +33,25 @@ _POSITION, _STOP_REASON = range(2)
 class FastLinkModel:
     """A `LinkModel` whose `launch` overwrites the array `fates` instead of returning tuples.
 
-    `fates` has a column for each receiver, and three rows: the arrival, a duplicate's arrival, and the frame's number.
+    Column i of `fates` belongs to `receivers[i]` of the latest call. Its three rows are:
+
+    0. The arrival time, or the cause of a loss: -1 for random loss (*noise*), -2 for a blocked link, -3 for a crash.
+    1. The arrival time of a duplicate, positive only if there is one.
+    2. The frame's sequence number on its link.
     """
 
     def __init__(self, model: NetworkModel, nodes: int, seed: int, plan: FaultPlan) -> None:
         self.model = model
         self.nodes = nodes
         self.fates = np.zeros((3, nodes), dtype=np.int64)
-        state = np.zeros((nodes * nodes, 4), dtype=np.int64)  # a row for each link; `compiled` names the columns
+        # For each link: the next frame's number, the last arrival, the rate, and the length of its current burst.
+        state = np.zeros((nodes * nodes, 4), dtype=np.int64)
         state[:, compiled.RATE] = _link_rates(model, nodes)
         keys = np.zeros(nodes * nodes, dtype=np.uint64)
-        compiled.link_keys(np.uint64(network_key(seed)), nodes, keys)  # fills in each link's random key
+        compiled.link_keys(np.uint64(network_key(seed)), nodes, keys)  # fills in the seed of each link's draws
         delay_parameters, quantiles, node_regions = _delay_arrays(model, nodes)
         # `plan.shut` lists the periods in which links are blocked. Each gets a matrix of senders and receivers.
-        matrix_size = nodes if plan.shut else 1
+        matrix_size = nodes if plan.shut else 1  # without periods the array is empty, whatever this size
         is_blocked = np.zeros((len(plan.shut), matrix_size, matrix_size), dtype=np.bool_)
         for index, blocked in enumerate(plan.shut):
             for sender, receiver in blocked.pairs:
@@ -50,6 +60,7 @@ class FastLinkModel:
             state=state,
             keys=keys,
             free=np.zeros(nodes, dtype=np.int64),  # when each node's uplink is next idle
+            # The delay period is how long a link keeps one draw of its delay; 0 gives each frame its own.
             figures=np.append(delay_parameters, delay_period(model)),
             quantiles=quantiles,
             places=node_regions,
@@ -59,7 +70,7 @@ class FastLinkModel:
             pairs=is_blocked,
             down=np.array([(d.node, d.begin, d.end) for d in plan.down], dtype=np.int64).reshape(-1, 3),
             fates=self.fates,
-            # Rows of (upload rate, download rate, calendar edges in use).
+            # Rows of (upload rate, download rate, calendar edges in use). A rate of 0 sets no limit.
             ports=np.array([(*port_rates(model, node), 0) for node in range(nodes)], dtype=np.int64),
             edges=np.zeros((nodes, INITIAL_EDGES), dtype=np.int64),
         )
@@ -67,12 +78,15 @@ class FastLinkModel:
     def launch(self, now: int, sender: int, receivers: IntArray, size: int) -> tuple[int, ...]:
         """Send `size` bytes to each receiver (int64 numbers) in order, and fill `fates`.
 
-        Returns (receivers, arrivals, lost to noise, to blocked links, to crashes, last arrival time, duplicates).
+        Returns the numbers of receivers, of arrivals (with duplicates), and of frames lost to noise, to blocked links
+        and to crashes; then the last arrival time, and the number of duplicates.
         """
-        position = delay_ns = 0  # a delay of 0 tells the loop that none is supplied
+        position = 0  # the index in `receivers` at which the loop starts or resumes
+        delay_ns = 0  # the model's delay for that receiver; 0 if none is supplied
+        scaled_size = size * BITS_TO_NS  # divided by a rate, this gives the transmission time
         # The compiled loop stops when it needs a larger calendar or a delay from the model, and is then resumed.
         while True:
-            summary = compiled.launch(self._arrays, now, sender, position, delay_ns, size * BITS_TO_NS, receivers)
+            summary = compiled.launch(self._arrays, now, sender, position, delay_ns, scaled_size, receivers)
             position = summary[_POSITION]
             if position == len(receivers):
                 return summary
@@ -84,18 +98,24 @@ class FastLinkModel:
             # The loop needs this receiver's delay. The model computes it from the link's random draw.
             receiver = int(receivers[position])
             link = sender * self.nodes + receiver
-            uniform = int(compiled.delay_draw(self._arrays, link, int(self._arrays.free[sender])))
-            delay_ns = max(1, self.model.delay(sender, receiver, uniform))
+            departure = int(self._arrays.free[sender])
+            uniform = int(compiled.delay_draw(self._arrays, link, departure))  # 64 random bits
+            delay_ns = max(1, self.model.delay(sender, receiver, uniform))  # never 0, which would mean "none"
 
     def clear_uplink(self, node: int) -> None:
-        """Drop the unsent frames of a restarting node."""
+        """Make a restarting node's uplink idle, so that new frames do not queue behind those from before its crash."""
         self._arrays.free[node] = 0
 
 
 def _delay_arrays(model: NetworkModel, nodes: int) -> tuple[IntArray, IntArray, IntArray]:
-    """Return the law's parameters, the delays' quantiles for each pair of regions, and each node's region.
+    """Return the delays' parameters, their quantiles for each pair of regions, and each node's region.
 
-    Only `Lan`, and `Regions` with random delays, are compiled. Any other model is called in Python for each delay.
+    The parameters name one of three *laws*, or ways to draw a delay:
+
+    - CONSTANT, for `Lan`: a latency plus uniform jitter.
+    - QUANTILES, for `Regions` unless its table has `fixed` delays: a lookup in a tabulated Pareto distribution. Only
+      this law uses the other two arrays; otherwise they are placeholders.
+    - FROM_MODEL: a call of `model.delay` in Python. Subclasses get this law too, since they may override that method.
     """
     node_regions = np.zeros(nodes, dtype=np.int64)
     quantiles = np.zeros((1, 1, 1), dtype=np.int64)
@@ -117,9 +137,11 @@ def _pack_delay_parameters(law: int, base: int = 0, *, jitter: int = 0, has_tail
     """Pack constants as arguments, so that cached compiled code never holds a stale value.
 
     Their order is that of `compiled.LAW` to `compiled.QUANTILE_SHIFT`. `FastLinkModel` appends the delay period.
-    `base` is a delay's constant part. With `has_tail`, the model computes the delays of the tail's quantile exactly.
+    `base` is a delay's constant part. With `has_tail`, a draw in the quantile of the longest delays goes to the model
+    instead of the table. `LATE_NS` is the longest extra delay of a reordered or duplicated frame.
     """
-    return np.array([law, base, jitter, has_tail, LATE_NS, 64 - QUANTILE_BITS], dtype=np.int64)
+    quantile_shift = 64 - QUANTILE_BITS  # the top bits of a 64-bit draw select its quantile
+    return np.array([law, base, jitter, has_tail, LATE_NS, quantile_shift], dtype=np.int64)
 
 
 def _link_rates(model: NetworkModel, nodes: int) -> IntArray:

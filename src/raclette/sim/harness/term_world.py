@@ -1,11 +1,17 @@
 """A simulated network of engines (`EngineWorld`) whose validators change.
 
 A *term* is the period of one validator set, and its last block is its *border*. Each replica runs the *outer* engine,
-`TermsEngine`, which creates one *instance* of the protocol's own (*bare*) engine per term. *Approvals* are validators'
-signatures for the next set. TERM-n are rules of spec/terms.md.
+`TermsEngine`, which creates one engine of the underlying protocol, a *bare* engine, per term. *Approvals* are
+validators' signatures for the next set. TERM-n are rules of spec/terms.md.
 
-This world emulates what a node adds to the outer engine. The receiver decodes and verifies each message (a node's
-*gate*), since its term selects the codec. Replicas poll each other in turn, to pass on approvals and final blocks.
+With changing validators, an engine needs two services of a real node, which this world adds:
+
+- Decoding at the receiver, whose term selects the codec. The base class decodes and verifies a message once, at the
+  sender (`gate`). Here `arrival` does so for each receiver.
+- Catching up. Broadcasts reach only validators, so each replica polls its peers for approvals and final blocks:
+  `_poll` picks a peer, `transfer` picks the blocks, and `offer` checks and delivers each of them.
+
+A message's or certificate's *claims* are its signatures, each with its author.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -40,12 +46,16 @@ class Running:
     setup: EngineSetup
     engine: Engine
     handled: list[tuple[Event, tuple[Effect, ...]]] = field(default_factory=list)
-    # Names of the timers that it has set.
+    # Names of the timers that it has set. The checker in `protocols.terms.lab.invariants` fills and reads this.
     timers: set[str] = field(default_factory=set)
 
 
 class TermReplica(Replica):
-    """A replica with an outer engine; `running` is its latest instance."""
+    """A replica whose `engine` is the outer engine, and which calls the world's hooks around events and effects.
+
+    `running` is its latest bare engine, set by `_RecordingProtocol.make`. It inherits `place` (its index in the world),
+    `up` (not crashed), `boots` (starts so far) and `height` (that of its last final block).
+    """
 
     world: "TermWorld"
     running: Running
@@ -65,13 +75,13 @@ class TermReplica(Replica):
 
     def carry_out(self, effect: Effect) -> None:
         super().carry_out(effect)
-        if isinstance(effect, Certify):
+        if isinstance(effect, Certify):  # the base class stores these only in a world that keeps all blocks
             self.disk.certificates[effect.block_hash] = effect.certificate
         self.world.after_effect(self, effect)
 
 
 class _RecordingProtocol:
-    """Proxy of a replica's protocol, whose instances record their events and effects."""
+    """Proxy of a replica's protocol, whose bare engines record their events and effects for checkers."""
 
     def __init__(self, protocol: Protocol, replica: TermReplica) -> None:
         self._protocol, self._replica = protocol, replica
@@ -80,26 +90,32 @@ class _RecordingProtocol:
         return getattr(self._protocol, name)
 
     def make(self, setup: EngineSetup) -> Engine:
-        """Create a term's bare engine; an active one becomes the replica's `running` instance."""
+        """Create a term's bare engine; an active one becomes the replica's `running`."""
         replica, world = self._replica, self._replica.world
         if not setup.active:  # an engine that only decodes and verifies, and gets no events
             return world.factory(setup)
         engine = world.factory(setup if replica.honest else world.corrupt(replica, setup))
-        running, handle = Running(setup, engine), engine.handle
+        running = Running(setup, engine)
+        original_handle = engine.handle
 
         def record(event: Event) -> tuple[Effect, ...]:
-            effects = handle(event)
+            effects = original_handle(event)
             running.handled.append((event, effects))
             return effects
 
-        replica.running, engine.handle = running, record  # type: ignore[method-assign]
+        replica.running = running
+        engine.handle = record  # type: ignore[method-assign]
         return engine
 
 
 class TermWorld(EngineWorld):
     """World in which `ids` are all nodes, and `parameters` name the first validators.
 
-    Set `protocol` and the hooks below before the start.
+    Set `protocol` (the underlying one) and the four hooks below before the start; they have no defaults.
+
+    It inherits `instances` (all replicas, also as `self[place]`), `factory` (creates a bare engine), `at` (schedules an
+    action after a delay in ns) and `drops` (whether a fault loses a message). A message passes through the inherited
+    `deliver`, which applies link faults and schedules the action from `arrival`; `receive` hands it to the engine.
     """
 
     replica_type = TermReplica
@@ -108,18 +124,20 @@ class TermWorld(EngineWorld):
     after_effect: Callable[[TermReplica, Effect], None]
     # Called when a replica has accepted a block's certificate, with its signers.
     on_verified: Callable[[Replica, Header, Collection[bytes]], None]
-    # Changes the setup of a Byzantine replica's instance.
+    # Changes the setup of a Byzantine replica's bare engine.
     corrupt: Callable[[TermReplica, EngineSetup], EngineSetup]
     # A cache for broadcasts: the last message sent, its encoding, and its decoded forms by the receiver's term.
+    # A decoded form of None means that receivers in that term refuse it.
     _frame: tuple[Message, bytes, dict[bytes, Message | None]] | None = None
 
     def start(self) -> None:
         super().start()
         for replica in self.instances:
-            self._poll(replica, turn=replica.place)  # `instances` are the replicas, and `place` is the index
+            self._poll(replica, turn=replica.place)  # so that replicas poll different peers at any one time
 
     def new_engine(self, node_id: bytes, chain: LightChain, records: Mapping[bytes, bytes], place: int = -1) -> Engine:
-        beneficiary = node_id[:20]
+        """Create the outer engine of the replica at `place`, from the key-value `records` on its disk."""
+        beneficiary = node_id[:20]  # the node's account, which gets its block rewards
         setup = EngineSetup(self.parameters, chain, self.signatures.signer(node_id), beneficiary, dict(records))
         return TermsEngine(cast(Protocol, _RecordingProtocol(self.protocol, cast(TermReplica, self[place]))), setup)
 
@@ -134,7 +152,7 @@ class TermWorld(EngineWorld):
         return message
 
     def tell(self, sender: Replica, receiver: Replica, message: Message) -> None:
-        """Deliver a Byzantine message like any other."""
+        """Deliver a forged message without the base class's check, since `arrival` checks every message."""
         self.deliver(sender, receiver, message)
 
     def arrival(
@@ -143,7 +161,7 @@ class TermWorld(EngineWorld):
         """Return the action that delivers the message, as the receiver decodes it.
 
         About half of the messages are decoded when they are sent, so that a border can fall between decoding and
-        handling.
+        handling. `peer` is the node id from which the message seems to come; by default the sender's.
         """
         if message is SYNC:  # a placeholder without content, by which link faults apply to block transfers
             return lambda: None
@@ -155,16 +173,16 @@ class TermWorld(EngineWorld):
         def decode_for_receiver() -> Message | None:
             term_id = receiver.engine.terms.current.id
             if term_id not in decoded_by_term:
-                decoded_by_term[term_id] = self.decode(
-                    sender, receiver, payload, message.block if carries_block(message) else None
-                )
+                block = message.block if carries_block(message) else None
+                decoded_by_term[term_id] = self.decode(sender, receiver, payload, block)
             return decoded_by_term[term_id]
 
-        # The parity serves as a deterministic coin.
-        predecoded = decode_for_receiver() if receiver.up and (self.events + receiver.place) % 2 else None
+        # The parity of the world's event count serves as a coin that needs no random draw.
+        decodes_early = (self.events + receiver.place) % 2 == 1
+        predecoded = decode_for_receiver() if receiver.up and decodes_early else None
 
         def arrive() -> None:
-            # A receiver that has restarted since must decode the message again.
+            # Decode now if that was not done early, if it failed then, or if the receiver has restarted since.
             received = predecoded
             if received is None or receiver.boots != boots_at_send:
                 received = decode_for_receiver() if receiver.up else None
@@ -174,7 +192,10 @@ class TermWorld(EngineWorld):
         return arrive
 
     def decode(self, sender: Replica | None, receiver: Replica, payload: bytes, block: Block | None) -> Message | None:
-        """Decode and verify a frame of `sender` (None: a Byzantine non-validator); return None if it is refused."""
+        """Decode and verify a frame of `sender` (None: a Byzantine non-validator); return None if it is refused.
+
+        The encoding omits a block's body, so `block` is attached to the decoded message.
+        """
         try:
             message: Message = receiver.engine.decode(payload)
             self._verify(message.claims())
@@ -198,31 +219,37 @@ class TermWorld(EngineWorld):
 
     def _poll(self, replica: Replica, turn: int) -> None:
         """Fetch missing final blocks and approvals from the peer whose turn it is; schedule the next poll."""
+        # Adding `place` ns keeps the replicas' polls at distinct times.
         self.at(POLL_MS * MILLISECOND + replica.place, lambda: self._poll(replica, turn + 1))
         peer = self[turn % len(self.instances)]
         if peer is replica or not (peer.up and replica.up) or self.drops(peer, replica, SYNC):
             return
         if peer.height > replica.height:
             self.transfer(peer, replica, peer.chain.finalized.hash)
-        for approvals in peer.engine.offers(peer.clock) if peer.honest else ():
-            self.deliver(peer, replica, approvals)
+        if peer.honest:
+            for approvals in peer.engine.offers(peer.clock):  # messages with the approvals that the peer holds
+                self.deliver(peer, replica, approvals)
 
     def transfer(self, source: Replica, replica: Replica, block_hash: bytes) -> None:
-        """Deliver the source's final blocks that the replica lacks (TERM-35), and then the rest of the branch."""
+        """Deliver the source's final blocks that the replica lacks (TERM-35), then the rest up to `block_hash`."""
         blocks = blocks_between(source.chain, replica.height, source.height + 1) if replica.up else []
+        # A border is flagged in its header's `nonce` field. The height is 0 if there is none among these blocks.
         last_border = max((block.number for block in blocks if block.header.nonce == BORDER), default=0)
         for block in blocks:
             certificate = source.chain.certificate(block.hash)
             # A block without its own certificate is sent here only as an ancestor of a border.
             if not certificate and block.number > last_border:
                 break
-            if not self.offer(source, replica, block, certificate, BlockReceived if certificate else AncestorReceived):
+            event_type = BlockReceived if certificate else AncestorReceived
+            if not self.offer(source, replica, block, certificate, event_type):
                 return
         if replica.up:
             super().transfer(source, replica, block_hash)
 
     def give_block(self, replica: Replica, peer: bytes, block: Block, certificate: bytes) -> bool:
-        return self.offer(next(other for other in self.instances if other.node_id == peer), replica, block, certificate)
+        """Pass each block of the base class's `transfer` through `offer`."""
+        source = next(other for other in self.instances if other.node_id == peer)
+        return self.offer(source, replica, block, certificate)
 
     def offer(
         self,
@@ -232,14 +259,18 @@ class TermWorld(EngineWorld):
         certificate: bytes,
         event: type[BlockReceived] = BlockReceived,
     ) -> bool:
-        """Check a block as sync does and pass it to the engine; return whether the replica holds it then."""
+        """Check a block as sync does and pass it to the engine; return whether the replica holds it then.
+
+        A `source` of None is a Byzantine non-validator, and an empty `certificate` means that the block has none.
+        """
         chain = replica.chain
         parent = chain.header(block.parent_hash)
         if not replica.up or parent is None:
             return False
         try:
             if certificate:
-                self._verify(claims := replica.engine.check_certificate(block.header, certificate))
+                claims = replica.engine.check_certificate(block.header, certificate)
+                self._verify(claims)
                 self.on_verified(replica, block.header, [claim.author for claim in claims])
             replica.engine.check_header(block.header, parent, chain.header, replica.clock)
         except NotYet:  # the block is dated ahead of the replica's clock

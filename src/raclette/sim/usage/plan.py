@@ -1,7 +1,13 @@
 """Description of what clients do beside the workload, as a part of `SimConfig`.
 
-The *workload* is a simulation's regular stream of transactions. These further clients test mempools, permissions and
-secret elections; `clients.py` runs them.
+The *workload* is a simulation's regular stream of transactions. A `Usage` adds up to three other kinds of traffic,
+from accounts that the workload does not use. This file has only the data; `clients.py` sends the transactions.
+
+- *Payers* send `Payment`s with chosen nonces, fees and sizes, to test mempools.
+- *Members* make `Attempt`s to use, grant or revoke permissions, to test a permissioned chain.
+- An organiser, a trustee and voters hold an election with encrypted ballots, by a script from `election.py`.
+
+Nodes, payers and members are each numbered from 0. Times are virtual nanoseconds.
 """
 
 from collections.abc import Iterator
@@ -12,21 +18,30 @@ from raclette.ledgers.traits import ELECTIONS
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
 
-# The numbers of *payers*, which make payments, and of *members*, whose permissions change. The workload uses neither.
+# How many accounts of each kind there are.
 PAYERS, MEMBERS = 3, 5
-# Actions of an `Attempt`: a plain transaction; three ways to deploy code (directly, through a contract, by EIP-7702);
-# two changes of permissions; and two invalid grants, one that carries money and one with an upper-case subject.
-KINDS = ("send", "create", "create-by-call", "delegate", "grant", "revoke", "paid", "garbled")
-CONTRACT_KINDS = KINDS[1:4]
-# The number of prepared secret elections that their organiser closes.
+# The values of `Attempt.action`.
+KINDS = (
+    "send",  # a plain transaction
+    "create",  # deploy a contract directly
+    "create-by-call",  # deploy one through another contract
+    "delegate",  # give an account code by EIP-7702
+    "grant",
+    "revoke",
+    "paid",  # a grant that is invalid because it carries money
+    "garbled",  # a grant that is invalid because its subject is in upper case
+)
+CONTRACT_KINDS = KINDS[1:4]  # the three that deploy code
+# Values of `Usage.election`. The organiser closes the elections 1 to `ELECTION_VARIANTS`. `TIMED_ELECTION`, which must
+# be the highest value, closes by itself `DEADLINE_S` seconds after the start of the run.
 ELECTION_VARIANTS = 2
-# The number of one more variant, which closes at a deadline, and that deadline in seconds from the start of the run.
-TIMED_ELECTION, DEADLINE_S = 3, 10
+TIMED_ELECTION = 3
+DEADLINE_S = 10
 
 
 @dataclass(frozen=True, slots=True)
 class Payment:
-    """A transfer with `padding` bytes of data, first offered to `node` at `at` ns.
+    """A payer's transfer to itself with `padding` bytes of data, first offered to `node` at `at` ns.
 
     Its client retries until a node acknowledges it. Of a payer's payments with the same nonce, one must be executed.
     """
@@ -43,8 +58,9 @@ class Payment:
 class Attempt:
     """A member's transaction that the chain may refuse. It is offered once, to `node` at `at` ns.
 
-    `action` is one of `KINDS`. The nonce is the member's next one at that node, plus `ahead`. A grant or revocation
-    concerns the permissions `names`, such as "send,deploy", of the members `subjects`.
+    `action` is one of `KINDS`. The nonce is the member's next one as an honest node sees it, plus `ahead`; so a
+    positive `ahead` leaves a gap. A grant or revocation gives or takes the comma-separated permissions `names`, such
+    as "send,deploy"; `subjects` are the members who get or lose them.
     """
 
     at: int
@@ -60,17 +76,15 @@ class Attempt:
 class Usage:
     """All clients beside the workload, and what they need in genesis.
 
-    `gas_limit` is that of a block (0: the default). `restricted` names the permissions that genesis restricts, by a
-    list or, with `by_alloc`, by the word "alloc". `election` is the variant of the secret election, from 1 (0: none).
-    Without `deadline_blocks`, the chain makes empty blocks until a timed election ends, as older chains do.
+    Without `deadline_blocks` (the genesis option `deadlineBlocks`), a chain makes empty blocks until the deadline.
     """
 
     payments: tuple[Payment, ...] = ()
-    gas_limit: int = 0
-    restricted: tuple[str, ...] = ()
-    by_alloc: bool = False  # "alloc" permits all accounts that genesis funds
+    gas_limit: int = 0  # of a block; 0 for the default
+    restricted: tuple[str, ...] = ()  # permissions, such as "send", that only the accounts on a list in genesis have
+    by_alloc: bool = False  # where it can, genesis replaces that list by "alloc": all accounts that it funds
     attempts: tuple[Attempt, ...] = ()
-    election: int = 0
+    election: int = 0  # which scripted election runs; 0 for none
     deadline_blocks: bool = True
 
     @property
@@ -80,7 +94,7 @@ class Usage:
         return max(times, default=0)
 
     def check(self, ledger: str) -> None:
-        """Raise ConfigError for a part that the ledger cannot run, or a number out of range."""
+        """Raise ConfigError for a part that the ledger cannot run, or an unknown election or action."""
         traits = traits_of(ledger)
         if self.payments and traits.model != "accounts":
             raise ConfigError(f"usage.payments: the ledger {ledger} has no transfers between accounts")
@@ -93,7 +107,7 @@ class Usage:
                 raise ConfigError(f"usage.attempts.{index}.action: {attempt.action!r}; accepted are {', '.join(KINDS)}")
 
     def simpler(self) -> Iterator["Usage"]:
-        """Yield smaller copies, to shrink a failing run. Payments lose the highest nonces, so that no gap remains."""
+        """Yield copies that each lack one part, with which the caller tries to reproduce a failing run."""
         if self.election:
             yield replace(self, election=0)
         if self.restricted:
@@ -102,10 +116,11 @@ class Usage:
             yield replace(self, gas_limit=0)
         if self.payments:
             yield replace(self, payments=())
-        # The dict keeps the last of each payer's sorted pairs.
-        highest_nonces = dict(sorted((one.payer, one.nonce) for one in self.payments))
-        for last in sorted(highest_nonces.items()):
-            yield replace(self, payments=tuple(one for one in self.payments if (one.payer, one.nonce) != last))
+        # Remove only a payer's highest nonce, since payments behind a gap could never be executed.
+        highest_nonces = dict(sorted((one.payer, one.nonce) for one in self.payments))  # a payer's last pair wins
+        for payer, nonce in sorted(highest_nonces.items()):
+            remaining = tuple(one for one in self.payments if (one.payer, one.nonce) != (payer, nonce))
+            yield replace(self, payments=remaining)
         for index in range(len(self.attempts)):
             yield replace(self, attempts=self.attempts[:index] + self.attempts[index + 1 :])
 

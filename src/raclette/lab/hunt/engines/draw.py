@@ -1,4 +1,8 @@
-"""Random schedules for the tactics `engines` (swarm testing) and `twins`.
+"""Random fault schedules for consensus engines, in two styles: swarm (`draw_swarm`) and twins (`draw_twins`).
+
+A schedule lists the *steps* (faults and transactions) of one simulated run; times are virtual milliseconds. It follows
+from a seed, so adding or reordering a draw changes the schedules of existing seeds. The odds and ranges below are
+tuning choices; `chance(a, b)` is true with probability a/b.
 
 *Swarm* (Groce et al., "Swarm Testing", ISSTA 2012) first draws the features that a schedule may use, half on average,
 then the schedule. A feature that is always present would hide bugs that show only without it.
@@ -6,10 +10,12 @@ then the schedule. A feature that is always present would hide bugs that show on
 *Twins* (Bano et al., OPODIS 2021) runs replicas twice with one key, and partitions the messages of each of the first
 rounds separately. Leaders follow the protocol's own rotation.
 
-A schedule lists the *steps* (faults and transactions) of a run of consensus engines; times are virtual milliseconds. A
-swarm schedule is a sequence of periods, here called *phases*, each with its own steps. A *place* is the index of an
-engine instance. A *liar* is a Byzantine replica: its *lies* replace outgoing messages, its *retorts* answer received
-ones, and a *plan* delays or withholds messages. The *adapter* describes the protocol.
+- A *phase* is one of the consecutive periods of a swarm schedule, each with its own steps; not a phase of the protocol.
+- A *place* is the index of a running engine. With four replicas, a twin of replica 1 and an observer (a node without a
+  vote), places 0 to 3 are the replicas, 4 is the second instance of replica 1, and 5 is the observer.
+- A *liar* is a Byzantine replica. Its *lies* replace outgoing messages, and its *retorts* answer received ones; the
+  step `Lie` switches on either by name. A *plan* is a strategy for the whole run, such as withholding messages.
+- The `Adapter` lists a protocol's message kinds, lies and retorts, and says how many liars it tolerates.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -27,25 +33,27 @@ from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.replica import FINAL, WORD
 
 # Independent random streams of one seed, so that the draws for one purpose do not shift those for another.
-_STREAM_SWARM, _STREAM_TWINS, _STREAM_FEW = 101, 102, 127
-_STREAM_AIM = 108
+_STREAM_SWARM, _STREAM_TWINS = 101, 102
+_STREAM_FEW = 127  # committees of at most `FEW_MAX` replicas
+_STREAM_AIM = 108  # `_with_targeted_crashes`
 _STREAM_PLANS = 152
-_STREAM_SMALL = 7_501
+_STREAM_SMALL = 7_501  # `_mostly_small`
 # One in `PLANS_ONE_IN` schedules with liars has plans. There, a liar without a plan sends `UNSOLICITED_COUNT` messages.
 PLANS_ONE_IN, UNSOLICITED_COUNT = 4, 8
 # A value of `Crash.kept` with which all unsynced writes survive.
 ALL_WRITES = 1_000
-COMMITTEE_SIZES = (4, 4, 4, 4, 4, 5, 6, 7, 7, 10)
+COMMITTEE_SIZES = (4, 4, 4, 4, 4, 5, 6, 7, 7, 10)  # here and below, repeating a choice makes it likelier
 # One schedule in `FEW_ONE_IN` has a committee too small to tolerate a Byzantine replica.
 FEW_ONE_IN, FEW_MAX = 12, 3
 PHASES_MAX = 5
 # Different lies in one schedule.
 LIES_MAX = 7
-SUBMITS_MAX = 4
+SUBMITS_MAX = 4  # transactions in one phase
 # Rounds for which a twins schedule draws partitions: the papers' bugs need at most five.
 ROUNDS_MAX = 6
 # Clock errors stay below what protocols allow a block to be ahead (15 s): beyond it a clock is simply broken.
 SKEW_MS_MAX = 10_000
+# A feature either adds steps through `_DRAW_BY_FEATURE`, or is tested by name where it modifies another draw.
 FEATURES = (
     "cut",  # partitions
     "hush",  # loss of all messages of some kinds
@@ -53,7 +61,7 @@ FEATURES = (
     "crash",
     "crash-within",  # crashes between the effects of one event
     "crash-all",
-    "skew",
+    "skew",  # wrong clocks
     "twins",
     "lies",
     "retorts",
@@ -71,7 +79,7 @@ def _mostly_small(adapter: Adapter, seed: int, size: int) -> int:
 
 
 class SwarmBuilder:
-    """Builder of one schedule."""
+    """Builder of one swarm schedule: the constructor draws features and participants, and `draw` then the steps."""
 
     def __init__(self, adapter: Adapter, seed: int) -> None:
         self.adapter = adapter
@@ -89,19 +97,19 @@ class SwarmBuilder:
             name in self.features for name in ("twins", "lies", "retorts", "amnesia")
         )
         liars_max = adapter.liars_max(self.nodes)
-        self.liars = (
-            sorted(random.sample(range(self.nodes), random.between(1, liars_max))) if has_liars and liars_max else []
-        )
+        self.liars: list[int] = []  # their places, without the twins' second instances
+        if has_liars and liars_max:
+            self.liars = sorted(random.sample(range(self.nodes), random.between(1, liars_max)))
         if self.liars and random.chance(1, 2):
-            # Prefer the leader of the second round, the most useful replica for an attacker.
+            # Swap the first liar for replica 1, which leads the second round where leaders rotate in order.
             self.liars = sorted({1, *self.liars[1:]})
         self.twins = [liar for liar in self.liars if "twins" in self.features and random.chance(3, 4)]
-        # A schedule also uses only a subset of the lies. Repeating a few finds more bugs than using each lie once.
+        # A schedule uses only some lies and retorts. Repeating a few finds more bugs than using each once.
         lie_names = [*adapter.lies, *adapter.retorts]
         self.lies = random.sample(lie_names, random.between(1, LIES_MAX)) if lie_names else []
         self.observers = 1 if "observers" in self.features and random.chance(1, 2) else 0
         self.steps: list[Step] = []
-        self.submitted = 0
+        self.submitted = 0  # transactions so far, and thus the number of the next one
         # Start of the phase that is being drawn (ms).
         self.now = 0
 
@@ -133,6 +141,7 @@ class SwarmBuilder:
         return [*self.liars, *range(self.nodes, self.nodes + len(self.twins))]
 
     def draw(self, seed: int) -> EngineSchedule:
+        """Draw all phases. Call it once; `seed` is only stored in the schedule, for the run's own randomness."""
         random = self.random
         for _ in range(random.between(2, PHASES_MAX)):
             length = max(1, self.unit * random.choice((20, 50, 100, 100, 150, 300)) // 100)  # 20 to 300 % of a unit
@@ -164,13 +173,15 @@ class SwarmBuilder:
         """Draw the transactions of the phase that begins `now`."""
         random = self.random
         for _ in range(random.between(1, SUBMITS_MAX)):
-            narrow = "narrow-clients" in self.features and random.chance(1, 2)
-            to = (self.draw_subset() or (random.below(self.places),)) if narrow else tuple(range(self.places))
-            self.steps.append(Submit(self.now + random.below(length), self.submitted, to))
+            if "narrow-clients" in self.features and random.chance(1, 2):
+                receivers = self.draw_subset() or (random.below(self.places),)
+            else:
+                receivers = tuple(range(self.places))
+            self.steps.append(Submit(self.now + random.below(length), self.submitted, receivers))
             self.submitted += 1
 
     def draw_window(self, length: int) -> tuple[int, int]:
-        """Draw a fault's (start, duration): the whole phase, a random span, or until the end (duration 0)."""
+        """Draw a fault's (start, duration): the whole phase, a random span, or the schedule's rest (duration 0)."""
         random = self.random
         match random.below(6):
             case 0:
@@ -189,14 +200,10 @@ def _draw_kind_losses(builder: SwarmBuilder, length: int) -> list[Step]:
     random, kinds = builder.random, builder.adapter.kinds
     steps: list[Step] = []
     for _ in range(random.between(1, 2)):
-        chosen = tuple(sorted(random.sample(kinds, random.between(1, min(4, len(kinds))))))
-        steps.append(
-            KindLoss(
-                *builder.draw_window(length),
-                chosen,
-                builder.draw_all_but_few() if random.chance(2, 3) else builder.draw_subset(),
-            )
-        )
+        lost_kinds = tuple(sorted(random.sample(kinds, random.between(1, min(4, len(kinds))))))
+        at, lasting = builder.draw_window(length)
+        deaf_places = builder.draw_all_but_few() if random.chance(2, 3) else builder.draw_subset()
+        steps.append(KindLoss(at, lasting, lost_kinds, deaf_places))
     return steps
 
 
@@ -245,6 +252,7 @@ def _draw_lies(builder: SwarmBuilder, length: int) -> list[Step]:
 
 
 def _draw_retort(builder: SwarmBuilder, length: int) -> list[Step]:
+    """Switch on any one of the protocol's retorts, even one outside `builder.lies`."""
     if not builder.liars or not builder.adapter.retorts:
         return []
     random = builder.random
@@ -256,7 +264,9 @@ def _draw_retort(builder: SwarmBuilder, length: int) -> list[Step]:
 
 def _draw_lie_receivers(builder: SwarmBuilder) -> tuple[int, ...]:
     """Draw the receivers of a lie: all places, or a non-empty subset."""
-    return tuple(range(builder.places)) if builder.random.chance(1, 2) else builder.draw_subset() or (0,)
+    if builder.random.chance(1, 2):
+        return tuple(range(builder.places))
+    return builder.draw_subset() or (0,)
 
 
 def _draw_disk_wipe(builder: SwarmBuilder, length: int) -> list[Step]:
@@ -318,7 +328,10 @@ def with_plans(adapter: Adapter, schedule: EngineSchedule) -> EngineSchedule:
 
 
 def _with_targeted_crashes(steps: Sequence[Step], random: Random) -> Iterator[Step]:
-    """Move crashes to just after a send or a finalisation with writes pending; some restarts crash again."""
+    """Make each crash, except a disk wipe, wait for a moment that tests what the engine stores.
+
+    That is just after a send (`WORD`) or a finalisation (`FINAL`), while writes of the same event are still to come.
+    """
     for step in steps:
         if not isinstance(step, Crash) or step.wipe:
             yield step
@@ -327,7 +340,9 @@ def _with_targeted_crashes(steps: Sequence[Step], random: Random) -> Iterator[St
         # `WORD` crashes after a send and loses the unsynced writes. `FINAL` keeps all writes up to the finalisation.
         yield replace(step, within=0, kept=ALL_WRITES if when == FINAL else 0, when=when)
         if random.chance(1, 3):
-            yield Crash(step.at + step.lasting + 1, 1 + random.below(step.lasting + 1), step.place, when=WORD)
+            # Crash again soon after the earliest possible restart; this has no effect if the replica is still down.
+            restart_at = step.at + step.lasting
+            yield Crash(at=restart_at + 1, lasting=1 + random.below(step.lasting + 1), place=step.place, when=WORD)
 
 
 def draw_twins(adapter: Adapter, seed: int) -> EngineSchedule:
@@ -342,6 +357,7 @@ def draw_twins(adapter: Adapter, seed: int) -> EngineSchedule:
     rounds = random.between(2, ROUNDS_MAX)
     steps: list[Step] = []
     for round_number in range(rounds):
+        # Each place's side of the partition; the third side is less likely.
         groups = tuple(random.below(random.choice((2, 2, 3))) for _ in range(places))
         if random.chance(5, 6):
             steps.append(RoundCut(round_number, groups))

@@ -1,9 +1,14 @@
 """The trial `pool`: a random comparison of the real mempool with its reference model, on a toy ledger.
 
-`trials.py` calls `step` repeatedly; `PoolComparison` applies each operation to both and asserts through `require`. Toy
-transactions need no signature and have few different sizes, fees and costs, so each limit is often met exactly. They
-either have nonces, or spend coins as in a UTXO ledger. A `Sent` is one transaction: its `order` (here an `_Order`), its
-`raw` bytes and its `reading` (decoded fields).
+Toy transactions need no signature and have few different sizes, fees and costs, so they often meet a limit of the
+mempool exactly. In one trial they either all have nonces, or spend coins as in a UTXO ledger.
+
+`trials.py` calls `PoolTrial.step` repeatedly. Each step draws an operation, which `PoolComparison` applies to both
+pools; it reports any difference through the callback `require`. The pools share one ledger state, `_ToyRules`:
+
+- The model reads it directly. It takes a transaction as a `Sent`, which has the `raw` bytes that identify it, a
+  `reading` (sender, nonce, fee, gas and spent coins), and an `order` (the ledger's own description, here an `_Order`).
+- The real mempool reads it through `_ToyLedger`. It takes a `Transaction`, whose `detail` is that `Sent`.
 """
 
 from collections import Counter
@@ -21,7 +26,10 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random
 
 _SENDERS = (b"a", b"b", b"c", b"d")
-_SIZES, _FEES, _COSTS = (4, 4, 5, 6, 9), (0, 1, 2, 2, 2, 3, 4, 6), (0, 1, 1, 2, 3, 4)
+# Choices for a transaction; a repeated value is likelier.
+_SIZES = (4, 4, 5, 6, 9)  # bytes
+_FEES = (0, 1, 2, 2, 2, 3, 4, 6)  # the fee ranks it in the pool, and is never charged
+_COSTS = (0, 1, 1, 2, 3, 4)  # the cost is charged to the sender's funds
 # Coins that transactions without nonces compete for.
 _COINS = 10
 # A sender's funds are: initial funds - (amount spent % this number). So they vary but never run out.
@@ -31,13 +39,13 @@ _HEAD, _STATE = Header(bytes(32), 0, 0), DictState({})
 
 
 class _Order(NamedTuple):
-    """A toy transaction. A `futile` one would fail; one with a `parent` is valid only after that transaction."""
+    """What was drawn for a toy transaction."""
 
     reading: Reading
     size: int
     cost: int
-    futile: bool
-    parent: bytes | None
+    futile: bool  # a block may include it, but its execution would fail
+    parent: bytes | None  # the raw bytes of a transaction that must be confirmed first
 
 
 class _ToyRules:
@@ -49,9 +57,10 @@ class _ToyRules:
     def __init__(self, funds: int, base_fees: int) -> None:
         self._funds, self._base_fees = funds, base_fees
         self.base_fee = 0
-        self.confirmed: set[bytes] = set()
+        self.confirmed: set[bytes] = set()  # the raw bytes of the transactions in blocks
         self.spent: set[bytes] = set()  # coins; a transaction lists those that it spends as its `conflicts`
-        self._nonces, self._paid = Counter[bytes](), Counter[bytes]()
+        self._nonces = Counter[bytes]()  # by sender: the number of its confirmed transactions
+        self._paid = Counter[bytes]()  # by sender: their total cost
 
     def toggle_confirmed(self, sent: Sent) -> None:
         """Confirm a transaction, or undo a confirmed one."""
@@ -69,7 +78,10 @@ class _ToyRules:
         return sent.reading.fee
 
     def admit(self, sent: Sent) -> Standing | None:
-        """Return the sender's next nonce and funds with the transaction's cost; None if the transaction is invalid."""
+        """Return the sender's next nonce and funds with the transaction's cost; None if the transaction is invalid.
+
+        The caller must check the nonce and the parent, since a pool may keep a transaction that is merely early.
+        """
         reading, order = sent.reading, sent.order
         funds = self._funds - self._paid[reading.sender] % _FUNDS_SPREAD
         if sent.raw in self.confirmed or order.cost > funds or not self.spent.isdisjoint(reading.conflicts):
@@ -83,6 +95,7 @@ class _ToyRules:
         return None if parent in self.confirmed else parent
 
     def is_executable(self, sent: Sent) -> bool:
+        """Return whether a block may include it now. Without nonces, both sides of their comparison are None."""
         standing = self.admit(sent)
         return standing is not None and standing.next_nonce == sent.reading.nonce and self.awaited(sent) is None
 
@@ -94,7 +107,10 @@ class _ToyLedger:
         self._rules = rules
 
     def admit(self, transaction: Transaction, state: StateReader) -> ledger.Standing:
-        standing, parent = self._rules.admit(transaction.detail), self._rules.awaited(transaction.detail)
+        """Return what `_ToyRules.admit` does. Raises Refused, or Early with the hash of the awaited parent."""
+        sent = transaction.detail
+        standing = self._rules.admit(sent)
+        parent = self._rules.awaited(sent)
         if standing is None:
             raise Refused("invalid", "it is confirmed, or its funds or a coin are spent")
         if parent is not None:
@@ -118,23 +134,23 @@ class _ToyLedger:
 
 def _decoded(sent: Sent) -> Transaction:
     """Convert for the real mempool; the result's `detail` is `sent`."""
-    return Transaction(sent.raw, keccak256(sent.raw), *sent.reading, sent)
+    return Transaction(sent.raw, keccak256(sent.raw), *sent.reading, sent)  # `Reading` has the middle fields, in order
 
 
 def _draw_limits(random: Random, *, expires: bool) -> dict[str, int]:
-    """Draw small mempool limits. About a third keep their defaults, so that no limit always masks another."""
+    """Draw small `MempoolLimits`. About a third keep their defaults, so that no limit always masks another."""
     limits = {
         "count_max": random.between(3, 7),
         "bytes_max": random.between(14, 32),
         "sender_count_max": random.between(2, 4),
         "sender_bytes_max": random.between(9, 18),
         "transaction_bytes_max": random.choice((6, 8, 9)),
-        "gap_max": random.below(4),
-        "held_max": random.between(1, 3),
+        "gap_max": random.below(4),  # how far a nonce may lie beyond the sender's first missing one
+        "held_max": random.between(1, 3),  # transactions that wait for a parent
         "held_sender_max": random.between(1, 2),
         "fee_min": random.below(3),
-        "price_bump": random.choice((0, 50, 100)),
-        **({"age_max": random.between(10, 30)} if expires else {}),
+        "price_bump": random.choice((0, 50, 100)),  # percent by which a replacement must pay more
+        **({"age_max": random.between(10, 30)} if expires else {}),  # in ns, and thus in steps
     }
     return {name: value for name, value in limits.items() if random.chance(2, 3)}
 
@@ -143,20 +159,22 @@ class PoolTrial:
     """Random arrivals, blocks, undone blocks and removals. Each step takes a nanosecond."""
 
     def __init__(self, random: Random, require: Require) -> None:
-        self._random, self._now = random, 0
+        self._random = random
+        self._now = 0
         self._has_nonces = random.chance(3, 5)
         self._has_parents = not self._has_nonces and random.chance(2, 3)
         self._senders = _SENDERS[: random.between(2, len(_SENDERS))]
+        # Funds are scarce or ample. With `base_fees=1` the base fee stays 0.
         self._rules = _ToyRules(funds=random.choice((_FUNDS_SPREAD, 100)), base_fees=random.choice((1, 1, 4)))
         # A transaction that waited for its parent keeps its age but joins the end of the pool's order, so it may expire
         # late. Runs with parents therefore do not test expiry.
         limits = _draw_limits(random, expires=not self._has_parents)
         self._comparison = PoolComparison(cast(Ledger, _ToyLedger(self._rules)), self._rules, limits, _HEAD, require)
-        self._transactions: list[Sent] = []
-        self._blocks: list[list[Sent]] = []
+        self._transactions: list[Sent] = []  # all that were drawn, even refused ones, oldest first
+        self._blocks: list[list[Sent]] = []  # the current chain
 
     def step(self) -> None:
-        """Make one random step."""
+        """Apply one random operation, mostly a new arrival. Removals and repeats pick among the latest transactions."""
         self._now += 1
         random, comparison = self._random, self._comparison
         match random.below(16):
@@ -197,6 +215,7 @@ class PoolTrial:
         return self._transactions[-1]
 
     def _offer(self, sent: Sent) -> None:
+        """Submit the transaction to both pools, as from a client or as `relayed` by a peer."""
         self._comparison.arrive([(sent, _decoded(sent))], _STATE, self._now, relayed=self._random.chance(1, 2))
 
     def _add_block(self) -> None:
@@ -204,9 +223,10 @@ class PoolTrial:
         random, model = self._random, self._comparison.pool_model
         by_raw = {sent.raw: sent for sent in self._transactions}
         recent = [sent for sent in self._transactions[-8:] if random.chance(1, 4)]
-        model.record_nonces()  # `follow` needs the nonces from before the block
+        model.record_nonces()  # `follow`, which tells both pools of the block, needs the nonces from before it
+        best = [by_raw[raw] for raw in model.inclusion_order()[: random.below(4)]]
         block = []
-        for sent in (*recent, *(by_raw[raw] for raw in model.inclusion_order()[: random.below(4)])):
+        for sent in (*recent, *best):
             if self._rules.is_executable(sent):
                 self._rules.toggle_confirmed(sent)
                 block.append(sent)
@@ -214,6 +234,7 @@ class PoolTrial:
         self._comparison.follow(_HEAD, list(map(_decoded, block)), _STATE)
 
     def _undo_block(self) -> None:
+        """Remove the last block as a reorganisation does, and return its transactions to both pools."""
         block = self._blocks.pop()
         for sent in block:
             self._rules.toggle_confirmed(sent)

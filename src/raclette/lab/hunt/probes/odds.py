@@ -3,14 +3,24 @@
 They decide how soon the search finds a bug, but not what counts as one. Another value, or another order within a table,
 changes the run of a seed. Stored replays do not depend on them.
 
-- A *walk* is a random run with delayed messages. It *stalls* when only delayed messages are left.
-- A *probe* gives a copy of one replica, the *victim*, an *opening* event and perhaps further actions.
-- A *case* is a class of similar states; it gets fewer probes with each visit.
-- A *liar* is a Byzantine replica, a *lie* its forged message, and a *flaw* one wrong value in a lie.
-- A *word* is a signed message, and a *phase* all words of one class (*kind*) and round. A *report* is a follower's word
-  that is no vote, such as a view change. *Seats* are voting weight.
-- A *target*, or forbidden block, is one for which the victim's vote would break a lemma.
-- A *scalar* field is a number, hash or header; the other fields are *proofs*.
+The search tries to make one honest replica take a wrong step, such as voting against its lock:
+
+1. A *walk* runs a committee, delivers its messages in batches, and holds some back to reach unusual states. It *stalls*
+   when only those delayed messages are left.
+2. Along the way, a *probe* copies one replica, the *victim*, and gives it an *opening* event and perhaps further
+   actions. States are grouped into *cases*, and a case gets fewer probes with each visit.
+3. The opening is mostly a *lie*: a message forged by a Byzantine replica (*liar*). The forger builds a plausible
+   message field by field, and may then add *flaws*, each of which makes one value wrong.
+4. Some lies propose a *target*, or forbidden block: one for which the victim's vote would break a lemma. The target's
+   *subject* is the block that the proposal's justification should name.
+
+Terms for messages:
+
+- A *word* is a signed message: a leader's proposal, a vote, or a *report* (any other, such as a view change).
+- A *kind* is a message class, and a *phase* all words of one kind and round. *First votes* are the protocol's first
+  kind of vote, such as PBFT's prepare; *later votes* are the other kinds.
+- A *scalar* field is a number, hash or header. The other fields are *proofs*, such as a quorum (votes for one value) or
+  a *certificate* (a tuple of words of one phase, whose content may differ). *Seats* are voting weight.
 - The words with the *lowest numbers* have the least sum of integer fields. Among view changes, these mostly report an
   old lock or none, which restricts the next proposal least.
 """
@@ -21,15 +31,17 @@ from typing import Literal, NamedTuple, TypeAlias
 # The links on which the messages of a phase are delayed: those to all replicas, to all but one, to a random subset,
 # from one sender, or links that are drawn one by one.
 Cut: TypeAlias = Literal["to_all", "to_most", "to_some", "from_one", "links"]
-# What a probe does to its victim. "deliver" hands it honest messages that are in flight.
+# What a probe does to its victim. "deliver" hands it honest messages that are in flight. "certificate" forges a
+# certificate, and sends its words one by one.
 Action: TypeAlias = Literal["deliver", "timer", "restart", "lie", "certificate"]
 
 
 class Odds(NamedTuple):
     """The probabilities and weights of the search, by the module that uses them.
 
-    A `_percent` is the probability of the event that its comment states; `_percents` are choices for such a
-    probability. A mapping gives each outcome its weight. A sequence has equally likely outcomes.
+    A field named `_percent` is the probability of the event that its comment states. A mapping gives each outcome its
+    weight, and a tuple has equally likely outcomes. In a field named `_percents`, the outcomes are probabilities:
+    `restart_percents = {0: 3, 6: 1}` means a chance of 0 % in three walks out of four, and of 6 % in the fourth.
     """
 
     # --- draw: the committee of a walk ---
@@ -37,10 +49,12 @@ class Odds(NamedTuple):
     # Replicas added to the smallest committee that tolerates a liar. Quorum formulas differ most with two extra
     # replicas, and three may allow a second liar.
     extra_replicas: Mapping[int, int] = {0: 18, 1: 1, 2: 4, 3: 1}
+    # One replica has several seats, and the others one each.
     unequal_seats_percent: int = 25
 
     # --- walk: its `FaultProfile`, drawn once ---
 
+    # The walk's length: first the rounds without faults, then those with faults.
     fault_free_rounds: Mapping[int, int] = {0: 3, 1: 2, 2: 1, 3: 1}
     faulty_rounds: tuple[int, ...] = (3, 4, 5, 6)
     # A contended walk delays mainly votes, so that its rounds leave quorums behind, but no decision.
@@ -57,11 +71,12 @@ class Odds(NamedTuple):
     timer_percents: Mapping[int, int] = {0: 2, 3: 1, 12: 1}
     restart_percents: Mapping[int, int] = {0: 3, 6: 1}
     release_percents: Mapping[int, int] = {0: 2, 15: 1}
-    # A lie that affected a victim is also sent in the walk itself.
+    # A lie that a victim's copy *accepted* (it sent or stored something) is also sent in the walk itself.
     kept_lie_percents: Mapping[int, int] = {0: 2, 20: 1, 50: 1}
 
     # --- walk: the network ---
 
+    # Which links are affected if a phase is delayed, by its kind of word.
     proposal_cuts: Mapping[Cut, int] = {"to_all": 1, "to_most": 1, "to_some": 3}
     first_vote_cuts: Mapping[Cut, int] = {"to_all": 6, "to_most": 4, "to_some": 4, "from_one": 1, "links": 1}
     later_vote_cuts: Mapping[Cut, int] = {"to_all": 12, "to_most": 2, "to_some": 1, "links": 1}
@@ -70,7 +85,7 @@ class Odds(NamedTuple):
     cut_link_percent: int = 30
     # At a round's first stall, the next leader proposes before a quorum has timed out.
     early_proposal_percent: int = 40
-    # Otherwise a replica's timer fires.
+    # Otherwise each replica's timer fires with this probability at that stall.
     stall_timer_percents: tuple[int, ...] = (45, 60, 80, 100)
 
     # --- walk and targets: the number of probes at the first visit of a case ---
@@ -81,17 +96,17 @@ class Odds(NamedTuple):
     # Probes of a random replica, at the start of a phase and within one.
     new_phase_probes: int = 5
     same_phase_probes: int = 1
-    # These probes are of that replica's next round.
+    # These probes forge messages for that replica's next round instead of its current one.
     next_round_percent: int = 35
     # That replica also gets proposals of forbidden blocks, perhaps before an honest leader could propose.
     also_targets_percent: int = 10
-    # A forbidden block's weight, by whether the protocol proposes at its height at all.
+    # A target's weight. Its height is usual if its parent is final, or if the protocol builds on blocks that are not.
     usual_height_weight: int = 12
     unusual_height_weight: int = 1
-    # A factor on that weight, by whether the block that the proposal's proofs name is certified or final.
+    # A factor on that weight, by whether the subject is certified (has a quorum of votes, or is the last final block).
     certified_factor: int = 3
     uncertified_factor: int = 2
-    # A target gets weight * flaws / divisor probes, since a message with few fields has few possible flaws.
+    # A target gets weight * min(possible flaws of its proposal, target_flaws_max) // target_divisor probes.
     target_flaws_max: int = 8
     target_divisor: int = 9
     # Cases differ in the rounds and quorums since the last final block, up to these numbers.
@@ -106,6 +121,7 @@ class Odds(NamedTuple):
     # Then any victim may get one more action.
     setup_percent: int = 30
     setup_actions: Mapping[Action, int] = {"restart": 3, "timer": 1, "deliver": 2}
+    # A probe opens with a lie, if there are liars and the walk has not asked for a particular kind of lie.
     opening_lie_percent: int = 65
     # A probe without an opening lie begins with a delivery, a restart and a timer, to test what the victim has stored.
     durability_percent: int = 45
@@ -118,6 +134,7 @@ class Odds(NamedTuple):
     # It continues after a further action, by whether the victim has sent anything.
     after_answer_percent: int = 65
     after_silence_percent: int = 40
+    # The next action of a probe that continues, by whether the committee has liars.
     actions_with_liars: Mapping[Action, int] = {"deliver": 4, "timer": 2, "restart": 1, "lie": 4, "certificate": 3}
     actions_without_liars: Mapping[Action, int] = {"deliver": 4, "timer": 2, "restart": 1}
     # A delivery has only the messages of one phase.
@@ -137,7 +154,7 @@ class Odds(NamedTuple):
     # A lie, or the proposal of a forbidden block, starts from a known message instead of a new one.
     copied_lie_percent: int = 40
     copied_proposal_percent: int = 20
-    # The number of flaws.
+    # The number of flaws added to a copied lie, to a new lie, and to the proposal of a target.
     copied_lie_flaws: Mapping[int, int] = {0: 1, 1: 7, 2: 3}
     new_lie_flaws: Mapping[int, int] = {0: 4, 1: 7, 2: 1}
     proposal_flaws: Mapping[int, int] = {0: 4, 1: 7, 2: 1}
@@ -148,15 +165,16 @@ class Odds(NamedTuple):
     absent_percent: int = 25
     # A number is near the round, the previous round, a possible height, or far above the round.
     numbers: Mapping[str, int] = {"near": 3, "previous": 3, "height": 2, "far": 1}
+    # What "near" and "far" add to the message's round.
     near_offsets: tuple[int, ...] = (-3, -2, -1, 0, 1)
     far_offset: int = 999
     # A header or hash is that of a proposed block instead of a new one.
     known_header_percent: int = 20
     known_hash_percent: int = 80
-    # A hash or quorum names the *subject*: the block that the proofs of a target's proposal should name.
+    # A hash or quorum names the subject, while a target's proposal is forged.
     subject_hash_percent: int = 70
     subject_quorum_percent: int = 70
-    # An optional quorum is None if the subject has none.
+    # An optional quorum is None if no quorum for the subject is known.
     absent_quorum_percent: int = 35
     # A nested message is of the latest round that has its kind.
     latest_nested_percent: int = 50
@@ -164,6 +182,7 @@ class Odds(NamedTuple):
     known_nested_percent: int = 40
     # A Boolean field is True.
     true_percent: int = 50
+    # A tuple field is empty; if it is not, its items are shuffled.
     empty_tuple_percent: int = 8
     shuffled_tuple_percent: int = 50
     # The length of a tuple that is no certificate.
@@ -175,12 +194,14 @@ class Odds(NamedTuple):
     latest_certificate_percent: int = 70
     # It prefers honest words whose authors have the fewest seats.
     fewest_seats_percent: int = 60
-    # It prefers those with the lowest numbers, or else those with equal content.
+    # It prefers those with the lowest numbers; the second value applies while a target's proposal is forged.
     lowest_words_percent: int = 20
     lowest_words_with_subject_percent: int = 50
+    # Failing that, it prefers words with the same content as the first honest one.
     equal_words_percent: int = 50
     # The liars sign an honest word's content instead of their own.
     echo_percent: int = 30
+    # Honest words are added to the liars' until the certificate has this many seats; f is the tolerated faulty seats.
     certificate_seats: Mapping[str, int] = {"quorum": 6, "all": 1, "2f+1": 2}
 
     # --- flaws ---
@@ -188,7 +209,7 @@ class Odds(NamedTuple):
     # The flaw is in a word's round.
     wrong_round_percent: int = 4
     wrong_round_offsets: tuple[int, ...] = (-2, -1, 1)
-    # The later scalar fields are fitted to a changed scalar, or to a changed proof.
+    # After a flaw in a scalar or in a proof, the scalar fields declared after it are drawn again to suit the new value.
     refit_after_scalar_percent: int = 25
     refit_after_proof_percent: int = 50
     # A nested message or tuple gets the flaw inside it, instead of being replaced.
@@ -211,13 +232,15 @@ class Odds(NamedTuple):
 
     # --- knowledge, shapes and sampler ---
 
-    # An *origin* is a guess at where a scalar comes from. It weighs 1 + (scale * share) ** exponent, where share is the
-    # fraction of its guesses that matched honest messages.
+    # The forger fills a scalar from an *origin*, a guessed rule such as "the enclosed quorum's round, plus one". An
+    # origin weighs 1 + (scale * share) ** exponent, where share is the fraction of its guesses that matched honest
+    # messages. So a high exponent favours the best rule.
     origin_scale: int = 20
     origin_exponent: int = 6
-    # The ways in which a tuple can be false, besides those of an item.
+    # The number of *possible flaws* is an estimate: 1 for a plain value, 1 plus those of its fields for a message, and
+    # this number plus those of one item for a tuple.
     tuple_flaws: int = 3
-    # A *recent* item is drawn from the last n items of a list. These are the choices for n; None means the whole list.
+    # Known blocks and messages are drawn from the latest n. These are the choices for n; None means all.
     recent_windows: tuple[int | None, ...] = (1, 2, 3, None)
 
 

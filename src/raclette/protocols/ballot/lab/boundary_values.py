@@ -4,6 +4,13 @@ In `ballot`, miners propose *candidate* blocks, each with a *claimed* time, and 
 (randomised testing) calls `ask` with a `Case`: the parameters and stakes of one chain. Each `_check_*` function drives
 a single engine and compares it with the rules BAL-n of spec/ballot.md, by `expect(description, actual, expected)`.
 
+A voter collects candidates for a time (the *window*), votes in round 0, and goes on to further rounds until one is
+elected. The `quorum` is the fraction of the voters that an election must exceed. There are two versions of voting:
+
+- Version 1 weighs voters by their rank in stake, and counts turnout by heads. Any round can elect.
+- Version 2 (`by_stake`) uses stake for both. From a quorum of 1/2 on it has *two phases*: votes of even rounds *choose*
+  a candidate, and votes of odd rounds *confirm* and thereby elect it.
+
 Elections are checked after each single vote, and at two heights, because the voters come from the parent block's *roll*
 (validator registry), which a block may change.
 """
@@ -43,7 +50,7 @@ from raclette.protocols.ballot.rules import extra_data
 from raclette.sim.harness.replica import feed
 
 _STREAM = 123  # selects this module's sequence of random numbers
-PEER = b"\x0c" * 32
+PEER = b"\x0c" * 32  # the node id from which all messages arrive, whoever signed them
 HEIGHTS, CANDIDATES = 2, 3  # elections in a row, and candidates in each
 TRANSACTIONS_MAX = 12  # only limits of transactions below this are tested
 # For `_check_later_choice`: the number of equal voters, and pairs of (quorum, tolerated Byzantine share).
@@ -54,10 +61,15 @@ LEADER_PERIOD, LEADER_TIMER, FOLLOWER_TIMER = 8, 3, 6
 
 
 class EngineDriver:
-    """One engine under test, by default an observer, and the candidates delivered to it."""
+    """One engine under test, by default an observer, and the candidates delivered to it.
+
+    An observer has no vote. Nothing happens by itself: a test advances `now_ms`, fires timers, and signs all other
+    voters' votes. Header timestamps are in seconds, claimed times in ms, and the times of events in ns.
+    """
 
     def __init__(self, case: Case, number: int | None = None) -> None:
-        self.case, self.parameters = case, case.read  # `case.read` holds the parsed genesis parameters
+        self.case = case
+        self.parameters = case.read  # the parsed genesis parameters
         # `number` is the node's index; the one after the last gives an observer.
         self.engine, self.chain = case.engine(case.nodes if number is None else number)
         self.builder = LightChain(CHAIN_ID, GENESIS)  # a second chain, on which the test builds its blocks
@@ -65,7 +77,7 @@ class EngineDriver:
         self.by_stake = self.parameters.voting_version == 2
         # The first round whose votes elect. With two phases, round 0 only chooses and round 1 confirms (BAL-47).
         self.electing_round = 1 if self.by_stake and 2 * Fraction(self.parameters.quorum) >= 1 else 0
-        self._candidates: dict[bytes, Any] = {}
+        self._candidates: dict[bytes, Any] = {}  # candidate messages by block hash, to answer a `Fetch`
         self.handle(Started(self.now_ms * MILLISECOND))
 
     def handle(self, event: Event) -> list[Any]:
@@ -87,7 +99,8 @@ class EngineDriver:
     def deliver_candidate(self, parent: Header, miner: int, transactions: int = 0, age_ms: int = 0) -> Block:
         """Build, seal and deliver a block on `parent` that claims to be `age_ms` old.
 
-        `miner` is the miner's number, which makes siblings differ.
+        `miner` is a small number that makes siblings differ. It also advances the clock by so many ms, so that they
+        arrive at different times. The block has `transactions` dummy transactions.
         """
         # The parent's timestamp is its claimed time rounded down. Put the clock and the new claim safely after that.
         self.now_ms = max(self.now_ms, parent.timestamp * 1_000 + 2_000) + miner
@@ -142,6 +155,7 @@ def ask(case: Case) -> None:
     _check_round_timeouts(EngineDriver(case))
     _check_first_choice(case, random)
     _check_later_choice(case, random)
+    # A split vote may elect nothing, which leaves no parent for the next height.
     parent = GENESIS
     for height in range(1, HEIGHTS + 1):
         block = _check_election(driver, parent, case.roll(height - 1), random)
@@ -163,6 +177,7 @@ def _check_headers(driver: EngineDriver, random: Random) -> None:
     """Check header validation (BAL-4 to BAL-8)."""
     parameters, limit = driver.parameters, driver.parameters.future_limit_ms
     parent_ms = GENESIS.timestamp * 1_000
+    # A claim may be `limit` ms ahead of the clock. Setting the clock back moves that boundary near the parent's time.
     now_ms = parent_ms + random.choice((0, 1, 5_000)) - random.choice((0, limit, limit + 2))
     difficulty = max(1, parameters.initial_difficulty // parameters.candidates)
 
@@ -215,8 +230,10 @@ def _check_round_timeouts(driver: EngineDriver) -> None:
         expect(f"how long each round at height {height + 1} lasts", timeouts_ms, [max(20, ms) for ms in wanted])
         for voter in voters:
             driver.deliver(driver.vote(voter, block))
-        # BAL-55: with two phases, the next head does not reset the timeout.
-        if driver.chain.head.hash != block.hash or driver.electing_round:  # or nothing was elected
+        is_elected = driver.chain.head.hash == block.hash
+        has_two_phases = driver.electing_round > 0
+        # There is no reset to test without a new head, or with two phases, where the timeout is not reset (BAL-55).
+        if not is_elected or has_two_phases:
             return
         parent = block
 
@@ -224,13 +241,15 @@ def _check_round_timeouts(driver: EngineDriver) -> None:
 def _check_first_choice(case: Case, random: Random) -> None:
     """Check that the vote goes to the earliest candidate (BAL-14, BAL-15), or the lowest hash (BAL-53).
 
-    A claimed time counts at most `claim_bound_ms` before the candidate's arrival.
+    Version 1 takes the earliest, but against backdating, a claim counts as at most `claim_bound_ms` before the arrival.
+    Version 2 takes the hardest; these candidates are equally hard, so the hash decides.
     """
     # An account with less than a trillionth of the stake has no vote (BAL-45).
     voters = [number for number, stake in enumerate(case.stakes) if 10**12 * stake >= sum(case.stakes) > 0]
     if not voters:
         return
-    driver, ranks = EngineDriver(case, random.choice(voters)), list[tuple[int, bytes]]()
+    driver = EngineDriver(case, random.choice(voters))
+    ranks: list[tuple[int, bytes]] = []  # each candidate's (time that counts, hash); the least wins
     bound = driver.parameters.claim_bound_ms
     for miner in range(1, CANDIDATES + 1):
         block = driver.deliver_candidate(
@@ -246,7 +265,11 @@ def _check_first_choice(case: Case, random: Random) -> None:
 
 
 def _check_later_choice(case: Case, random: Random) -> None:
-    """Check which candidate a voter chooses after a round without an election, and when (BAL-50, BAL-59)."""
+    """Check which candidate a voter chooses after a round without an election, and when (BAL-50, BAL-59).
+
+    The other voters' votes of the two preceding rounds make the engine skip to the tested round. Each of three
+    candidates stands for one reason to choose: it had most votes, some voters confirmed it, or the leader chose it.
+    """
     quorum, faults = random.choice(QUORUMS)
     parameters = {"voting_version": 2, "quorum": quorum, "faults": faults}
     # Equal stakes, which no block changes (`moved`).
@@ -256,15 +279,16 @@ def _check_later_choice(case: Case, random: Random) -> None:
     # Draw the leader by BAL-59: the voter at a pseudo-random point of the total weight.
     total = int(sum(stake_weights(case.roll()).values()))
     point = int.from_bytes(sha256(GENESIS.hash + tested_round.to_bytes(8))) % total
-    leader = None if tested_round % LEADER_PERIOD else case.ids[point * VOTERS // total]
+    has_leader = tested_round % LEADER_PERIOD == 0
+    leader = case.ids[point * VOTERS // total] if has_leader else None  # the ids are sorted, and weigh the same
     tested_voter = leader if leader and random.chance(1, 4) else random.choice(case.ids)
     driver = EngineDriver(case, case.ids.index(tested_voter))
     others = [voter for voter in case.ids if voter != tested_voter]
-    popular, confirmed, leaders_choice = blocks = [
-        driver.deliver_candidate(GENESIS, index).hash for index in range(1, CANDIDATES + 1)
-    ]
+    blocks = [driver.deliver_candidate(GENESIS, miner).hash for miner in range(1, CANDIDATES + 1)]
+    popular, confirmed, leaders_choice = blocks  # a failure names them candidates 0, 1 and 2
     driver.fire_timer("ballot/window", driver.parameters.window_ms)
-    confirmations, faulty_voters = random.below(VOTERS // 2), Fraction(faults) * VOTERS
+    confirmations = random.below(VOTERS // 2)
+    faulty_voters = Fraction(faults) * VOTERS
     # Two rounds earlier, most weight goes to `popular`. In the round before, a minority confirms `confirmed`, and the
     # others vote blank, which is a vote for the parent.
     for index, voter in enumerate(others):
@@ -272,21 +296,22 @@ def _check_later_choice(case: Case, random: Random) -> None:
         driver.deliver(driver.vote_in(1, tested_round - 2, voter, earlier_choice))
         driver.deliver(driver.vote_in(1, tested_round - 1, voter, confirmed if index < confirmations else GENESIS.hash))
     # The engine must vote for `choice` when its round timer has fired `due_timer` times.
-    due_timer = 1 if leader is None else LEADER_TIMER if leader == tested_voter else FOLLOWER_TIMER
+    if leader is None:
+        due_timer = 1
+    elif leader == tested_voter:
+        due_timer = LEADER_TIMER
+    else:
+        due_timer = FOLLOWER_TIMER
     # Confirmations decide if they exceed the tolerated faults; to overrule a leader, twice that number.
     choice = confirmed if confirmations > faulty_voters else popular
     if leader is not None and leader != tested_voter and random.chance(2, 3):
         driver.deliver(driver.vote_in(1, tested_round, leader, leaders_choice))
-        due_timer, choice = 1, confirmed if confirmations > 2 * faulty_voters else leaders_choice
-    timers = (
-        (timer, driver.fire_timer("ballot/round", driver.parameters.round_ms)) for timer in range(1, due_timer + 1)
-    )
-    cast = [
-        (timer, blocks.index(vote.block_hash))
-        for timer, votes in timers
-        for vote in votes
-        if vote.round == tested_round
-    ]
+        due_timer = 1  # with the leader's vote, there is nothing to wait for
+        choice = confirmed if confirmations > 2 * faulty_voters else leaders_choice
+    cast: list[tuple[int, int]] = []  # the engine's votes in the tested round, as (timers fired, candidate)
+    for timer in range(1, due_timer + 1):
+        votes = driver.fire_timer("ballot/round", driver.parameters.round_ms)
+        cast += [(timer, blocks.index(vote.block_hash)) for vote in votes if vote.round == tested_round]
     what = (
         f"timer and candidate of the choice in round {tested_round}, after {confirmations} confirmations of candidate 1"
     )
@@ -313,7 +338,7 @@ def elected_by(
 
 
 def _check_election(driver: EngineDriver, parent: Header, roll: Sequence[Member], random: Random) -> Header | None:
-    """Deliver votes one by one, some from non-voters, checking the head; return the elected header."""
+    """Deliver votes one by one, some from non-voters, checking the head; return the elected header or None."""
     weights, quorum = driver.weights(roll), Fraction(driver.parameters.quorum)
     weights = {voter: weight for voter, weight in weights.items() if weight}
     unit = 1 if driver.by_stake else 10  # certificates of voting version 1 count tenths
@@ -322,7 +347,7 @@ def _check_election(driver: EngineDriver, parent: Header, roll: Sequence[Member]
     votes: dict[bytes, bytes] = {}  # voter -> block hash
     certified_weight: dict[bytes, Fraction] = {}  # of each block that has been elected
     cast: list[Vote] = []
-    head = parent
+    head = parent  # the head that the rules demand; it stays `parent` until the first election
     signers = [*(member.node_id for member in roll), b"\x0d" * 32]  # the last one is not on the roll
     for voter in random.sample(signers, len(signers)):
         block = favourite if random.chance(3, 4) else random.choice(blocks)
@@ -346,10 +371,14 @@ def _check_election(driver: EngineDriver, parent: Header, roll: Sequence[Member]
 def _check_certificate(
     driver: EngineDriver, parent: Header, blocks: Sequence[Header], cast: Sequence[Vote], elected: bytes, weight: int
 ) -> None:
-    """Check that a newcomer accepts the electing votes, but not one less or a wrong weight (BAL-26)."""
+    """Check that a newcomer accepts the electing votes, but not one less or a wrong weight (BAL-26).
+
+    The newcomer is a new engine that sees the votes only in a certificate. The last vote in `cast` has completed the
+    election, and `weight` is the winner's support in the certificate's unit.
+    """
     if parent is not GENESIS:
         return  # a newcomer has only genesis
-    offers = (
+    offers = (  # (description, votes, the weight that the certificate states, whether it is valid)
         ("all", cast, weight, True),
         ("all but the last", cast[:-1], weight, False),
         ("all", cast, weight + 1, False),

@@ -1,12 +1,21 @@
 """Stateful attacks of a Byzantine `hybrid` node in a *world*: a simulated network of consensus engines.
 
-A strategy's `say` gets each message that the node's unmodified engine sends (see `lab.hunt.engines.plans`). The world
-*seals* headers (adds their proof of work) at no cost. To stay realistic, a strategy seals only what could have been
-mined in advance, or replaces work that its engine has found.
+`hybrid` (spec/hybrid.md) uses a slow proof-of-work chain, the *snail chain*, to elect BFT committees:
 
-In `hybrid` (spec/hybrid.md), miners of *snail blocks*, or of easier *fruits*, get the *seats* of a committee for one
-*day*. Members sign an *entry* for each block that they order (`Signed`); enough signatures are its *proof* (`Logged`),
-which snail blocks *record*. A day that fails to end is *cut*, and later closed at its highest recorded entry.
+- Miners of snail blocks, or of *fruits* (easier proofs of work), get the *seats* (votes) of a committee. That committee
+  orders transactions for one term, called a *day*.
+- Members sign an *entry* for each block that they order (message `Signed`). Enough signatures are the entry's *proof*
+  (message `Logged`).
+- A snail block's `transactions` field holds *records*: first its miner's name, then others such as a proved entry.
+- A day should end once the next committee is elected. If it fails to, it is *cut*: its members stop signing. Later it
+  is closed at its highest recorded entry.
+
+The Byzantine node runs an ordinary engine, and a strategy's `say` gets each message that this engine sends, with the
+receivers' indexes. It returns `Replacements`, where `{}` changes nothing. Some strategies use `say` to patch the
+engine instead, and do so at each message, since a restart replaces the engine.
+
+The world *seals* headers (adds their proof of work) at no cost. To stay realistic, a strategy seals only what could
+have been mined in advance, or replaces work that its engine has found.
 """
 
 from collections.abc import Mapping, Sequence
@@ -29,12 +38,13 @@ from raclette.protocols.probabilities import by_reorganisation
 from raclette.sim.harness.world import NON_VALIDATOR, Replica
 
 # Receiver's index -> what it gets in place of the message. A receiver that is not listed gets the original.
+# An empty sequence withholds the message. A `PlannedMessage` is a message with an optional delay in ms.
 Replacements = Mapping[int, Sequence[PlannedMessage]]
 YEAR_S = 365 * 86_400
 # Sizes of a stock of sealed headers; the larger ones exceed what a node remembers.
 STOCKS = (10, 300, 300, 1_100)
-# A new genesis must survive an attacker with the share ATTACKER of the hash power, and any luck of that attacker whose
-# chance per election exceeds PROMISED.
+# The security target of a new chain's parameters: it must survive an attacker with the share ATTACKER of the hash
+# power, even in a streak of luck, unless that streak's chance per election is at most PROMISED.
 ATTACKER, PROMISED = Fraction(1, 10), Fraction(1, 10**8)
 _POLL = 50 * MILLISECOND  # how often `OverdueRun` checks whether its run is complete
 
@@ -44,9 +54,11 @@ def _sealed(replica: Replica, header: Header, records: tuple[bytes, ...]) -> Blo
 
     With fruits, most sealed headers are only fruits, so `extra_data` is varied until one qualifies.
     """
-    world, header = replica.world, replace(header, transactions_root=body_root(records))
+    world = replica.world
+    fruits_per_block = world.parameters.get("fruits") or 1  # without fruits, every sealed header is a block
+    header = replace(header, transactions_root=body_root(records))
     tries = (world.seal.seal(replace(header, extra_data=b"%d" % number)) for number in count())
-    return Block(next(sealed for sealed in tries if is_block(sealed, world.parameters.get("fruits") or 1)), records)
+    return Block(next(sealed for sealed in tries if is_block(sealed, fruits_per_block)), records)
 
 
 def _is_own(replica: Replica, message: Message) -> bool:
@@ -60,7 +72,7 @@ class Stockpile:
     """Strategy that sends a stock of proofs of work again and again, in half of the runs as a non-member.
 
     The stock has snail blocks with chosen dates on parents that no node has, which could be mined at any time in
-    advance. The strategy also replays blocks and fruits that the node has relayed.
+    advance. The strategy also replays blocks and fruits that its engine has sent.
     """
 
     def __init__(self, replica: Replica, random: Random) -> None:
@@ -70,7 +82,7 @@ class Stockpile:
         # Two timestamps, of which each forged block gets one.
         self._dates = [replica.world.now // SECOND + ahead for ahead in random.sample((YEAR_S, 600, 0, -YEAR_S), 2)]
         self._interval_ns = random.choice((50, 200)) * MILLISECOND
-        self._forged: list[Message] = []
+        self._forged: list[Message] = []  # the stock: grows by one with each send up to `_size`, then repeats
         self._relayed: list[Message] = []
         self._send_count = 0
         replica.world.at(self._interval_ns, self._send)  # `at` takes a delay
@@ -98,6 +110,7 @@ class Stockpile:
                     world.at(MILLISECOND, world.arrival(replica, receiver, message, self._peer))
 
     def _forge(self) -> Message:
+        """Seal a block on a random parent hash, at a height just above the snail chain's head or far above it."""
         random, head = self._random, self._replica.engine.snail.chain.head
         number = head.number + random.choice((1, 2, 10**6))
         header = Header(random.bytes(32), number, random.choice(self._dates), difficulty=head.difficulty)
@@ -106,7 +119,7 @@ class Stockpile:
 
 
 class FalseDates:
-    """Strategy that dates its snail blocks back, or ahead by less or more than the limit."""
+    """Strategy that dates its snail blocks back, or ahead by less or more than nodes tolerate."""
 
     def __init__(self, replica: Replica, random: Random) -> None:
         self._replica, self._random = replica, random
@@ -131,12 +144,11 @@ class ManyNames:
 
     def say(self, message: Message, receivers: Sequence[int]) -> Replacements:
         # The chain calls `_make_records` for the records of each block to mine; they name `core.me` as the miner.
-        # Patch it at each message, since a restart replaces the engine.
         self._replica.engine.snail.chain._make_records = self._make_records
         return {}
 
     def _make_records(self, schedule: Schedule, parent: Header) -> tuple[bytes, ...]:
-        """Return the records of the engine's next candidate, made under another name."""
+        """Call the unpatched original, which belongs to `snail` and not to its chain, under another node id."""
         engine = self._replica.engine
         engine.core.me = self._random.choice(self._node_ids)
         records: tuple[bytes, ...] = engine.snail._make_records(schedule, parent)
@@ -147,6 +159,7 @@ class ManyNames:
 class LateProofs:
     """Strategy that withholds its signatures and all proofs, but records the highest proof in its snail blocks.
 
+    The engine does that recording by itself, so honest nodes may first learn of a proof from the snail chain.
     In half of the runs it still sends a random eighth of those messages, several seconds late.
     """
 
@@ -157,15 +170,17 @@ class LateProofs:
     def say(self, message: Message, receivers: Sequence[int]) -> Replacements:
         if not isinstance(message, Signed | Logged):
             return {}
-        is_shown = self._delay_ms and self._random.chance(1, 8)
-        return dict.fromkeys(receivers, (PlannedMessage(message, self._delay_ms),) if is_shown else ())
+        if self._delay_ms and self._random.chance(1, 8):
+            return dict.fromkeys(receivers, (PlannedMessage(message, self._delay_ms),))
+        return dict.fromkeys(receivers, ())
 
 
 def longest_run(stable_depth: int) -> int:
     """Return the longest lucky run of an attacker with the share `ATTACKER` that the protocol must survive.
 
-    That is the greatest n for which the attacker finds n blocks before the others do, with a chance above a limit. The
-    limit is `PROMISED`, or the chance of a reorganisation of `stable_depth` blocks if that is greater.
+    That is the greatest n for which the attacker finds n blocks before the others find n, with a chance above a limit.
+    The limit is `PROMISED`, or the chance of a reorganisation of `stable_depth` blocks if that is greater: the protocol
+    treats snail blocks of that depth as final, and so accepts that risk anyway.
     """
     chance_limit = max(PROMISED, by_reorganisation(ATTACKER, stable_depth))
 
@@ -182,6 +197,9 @@ class OverdueRun:
 
     A *run* is a series of blocks during which the other miners find none. It begins at the cut, or when the end of the
     day is due. It is no longer than the luck that the parameters must tolerate (`longest_run`).
+
+    The aim is to keep the day's latest entries off the snail chain until the day is closed without them. The strategy
+    makes one run, by taking all hash power for its duration.
     """
 
     def __init__(self, replica: Replica, random: Random) -> None:
@@ -193,24 +211,27 @@ class OverdueRun:
         # How many snail blocks before the cut the run begins. The end of a day is due `patience` blocks before its cut.
         self._before_cut = random.choice((0, 1, parameters.patience))
         self._powers: list[int] = []  # every instance's hash power before the run
-        # The height at which the run ends; 0 until it begins.
+        # The height at which the run ends; 0 until it begins, and never reset.
         self._end_height = 0
 
     def say(self, message: Message, receivers: Sequence[int]) -> Replacements:
         engine, world = self._replica.engine, self._replica.world
         # Make the engine find no proof to record, and no next committee to hand over to.
         engine.snail._proof_for = lambda schedule: None
-        if engine.run is not None:  # the node runs the current day's consensus
+        if engine.run is not None:  # the node's BFT instance for the day; unrelated to a run of blocks
             engine.run.frame.stable_successor = lambda: None
+        # The snail chain's state at its head: the height (`number`), all elected `days`, and the `ends` of past days.
         branch = self._reference.head_of(engine, world.parameters)
         day = len(branch.ends) + 1  # the oldest day that has not ended; it is cut only once its successor is elected
-        is_due = day < len(branch.days) and branch.number + 1 >= branch.cut_height(day) - self._before_cut
-        # A voter without hash power shows that another liar's run is in progress.
+        has_successor = day < len(branch.days)  # days count from 1
+        next_height = branch.number + 1
+        is_due = has_successor and next_height >= branch.cut_height(day) - self._before_cut
+        # `voters` are the running honest miners. One without hash power shows that another attacker is in its run.
         if is_due and not self._end_height and all(voter.power for voter in world.voters):
             self._end_height = branch.number + self._length
             self._powers = [instance.power for instance in world.instances]
-            # Give this replica the hash power of the whole network.
-            self._set_powers([sum(self._powers) * (instance is self._replica) for instance in world.instances])
+            total_power = sum(self._powers)
+            self._set_powers([total_power if instance is self._replica else 0 for instance in world.instances])
             world.at(_POLL, self._end_run)
         return {}
 
@@ -223,6 +244,7 @@ class OverdueRun:
             self._set_powers(self._powers)
 
     def _set_powers(self, powers: Sequence[int]) -> None:
+        """Set the hashes per second of all replicas, honest or not, in the order of `world.instances`."""
         for instance, power in zip(self._replica.world.instances, powers, strict=True):
             instance.power = power
             if instance.search is not None:
