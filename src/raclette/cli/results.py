@@ -89,7 +89,7 @@ def _check_writable(folder: Path, error_prefix: str, target: Path) -> None:
         with tempfile.TemporaryFile(dir=existing):
             free = shutil.disk_usage(existing).free
         if target.is_file():
-            target.open("ab").close()
+            target.open("ab").close()  # tests that an existing file is writable, without changing it
     except OSError as error:
         raise ConfigError(f"{error_prefix}: {error.strerror}") from None
     if free < REPORT_BYTES:

@@ -26,7 +26,7 @@ _SCALAR = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?|true|false|null")
 # Line ends and marks that a file or an editor adds around a line.
 _ENDS = "\r\n\ufeff"
 _DURATION = re.compile(r"(\d{1,9})\s*(s|sec|seconds?|m|min|minutes?|h|hours?|d|days?)")
-_SECONDS_PER_UNIT = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
+_SECONDS_PER_UNIT = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}  # by the unit's first letter
 
 
 def data_of(text: str) -> Any:
@@ -34,7 +34,7 @@ def data_of(text: str) -> Any:
 
     Raises ConfigError for invalid JSON, or JSON that would lose digits or keys.
     """
-    stripped = bare(text)
+    stripped = bare(text)  # without surrounding white space and invisible characters
     if not stripped.startswith(_JSON_STARTS):
         return text.strip(_ENDS)
     try:

@@ -75,6 +75,7 @@ class Host(BaseModel):
     @classmethod
     def _check_path(cls, text: str) -> str:
         text = _HOME.sub("~", text)
+        # Refuse other variables and "~user": `remote_path` quotes them, so the remote shell would not expand them.
         if not text or "$" in text or (text.startswith("~") and text[1:2] not in ("", "/")):
             raise ValueError("accepted: an absolute path, or one from the home directory, such as ~/raclette")
         return text
@@ -158,7 +159,7 @@ def _is_secondary(detail: Any) -> bool:
 
 def _explain(detail: Any) -> str:
     """Describe one of pydantic's validation errors for the user."""
-    where, key = ".".join(map(str, detail["loc"])), str(detail["loc"][-1])
+    where, key = ".".join(map(str, detail["loc"])), str(detail["loc"][-1])  # "loc" is the path to the key
     if detail["type"] == "missing":
         return f"{where}: missing; add {_REQUIRED_KEYS[key]}"
     if detail["type"] == "extra_forbidden":

@@ -5,6 +5,7 @@ have snapshots. Blocks are not downloaded here: the node fetches them once it ru
 
 `source` is the node that the user named. Its first reply, `source.first`, offers the blocks from `source.first.first`
 to `source.first.final`. `Known` is what the joining node already trusts; a snapshot is verified against it.
+The setting `keep_blocks` makes a node prune old blocks; with 0 it keeps all.
 
 Each step can be repeated after a kill: the download resumes, and the database is replaced atomically.
 """
@@ -86,7 +87,7 @@ class Synced(NamedTuple):
 
 
 def check_file(file: Path, genesis_hash: bytes) -> None:
-    """Raise StoreRefused unless the file begins as a snapshot of this chain; OSError."""
+    """Raise StoreRefused unless the file begins as a snapshot of this chain, and OSError if it is unreadable."""
     with file.open("rb") as opened, _blame_file(file):
         check_manifest(RowReader(opened, str(file), KIND).manifest, genesis_hash)
 
@@ -113,7 +114,7 @@ def sync_state(
     if options.file is None and lock_holder(data_dir / "db"):
         return Synced("blocks", "the node is running; stop it first if it needs a snapshot")
     with explain_os_errors(data_dir), folder_locked(data_dir, "another join or restore is using this folder"):
-        remove_leftovers(data_dir)
+        remove_leftovers(data_dir)  # of an earlier replacement of the database that did not finish
         if options.file is not None:
             known = _load_known(config)
             with _blame_file(options.file):
@@ -121,6 +122,7 @@ def sync_state(
             _check_blocks(config, source, peers, snapshot.headers[0].number)  # the newest header
             return _install(config, snapshot, known, user)._replace(why=str(options.file))
         synced = _sync_from_peers(config, _deciding_node(config, source, peers), peers, options, user)
+        # Keep partial downloads only after failed attempts, so that the next run can resume them.
         if synced.way == "snapshot" or not synced.failures:
             discard_downloads(data_dir)
         return synced
@@ -148,12 +150,17 @@ def _check_keeps_all(config: NodeConfigFile, first: int) -> None:
 def _check_blocks(config: NodeConfigFile, source: GenesisSource, peers: Sequence[PeerAddress], head: int) -> None:
     """Raise PeerFault ("no-blocks") if the nodes have pruned blocks above `head`."""
     if gap := find_gap(ask_nodes(source, peers, load_key(config.key_path), head), head):
+        # No node has the blocks from `gap.start` up to the first block of the node `gap.beyond`.
         detail = f"the blocks below {gap.beyond.first.first:,}, and this node needs block {gap.start:,}"
         raise PeerFault("no-blocks", detail)
 
 
 def _deciding_node(config: NodeConfigFile, source: GenesisSource, peers: Sequence[PeerAddress]) -> GenesisSource:
-    """Return the node whose range decides between blocks and a snapshot: `source` if it is ahead of this node."""
+    """Return the node whose range decides between blocks and a snapshot.
+
+    That is `source` if it is ahead of this node. Otherwise prefer a node whose blocks begin after a gap that no node
+    can fill, since its range shows that a snapshot is needed.
+    """
     _, head = _own_block_range(config)
     if source.first.final > head:
         return source
@@ -170,10 +177,11 @@ def _sync_from_peers(
     first, final, address = source.first.first, source.first.final, _address_of(source.node)
     if not final:
         return Synced("blocks", f"{address} offers no snapshot: it has no blocks, or an older version")
+    # A snapshot includes `snapshot_headers` headers, so it is not worthwhile for a shorter chain that is unpruned.
     if final <= RETENTION.snapshot_headers and first <= 1:
         return Synced("blocks", f"the chain has only {final:,} final blocks")
     known, failures = _load_known(config), list[str]()
-    is_needed = first > known.final.number + 1
+    is_needed = first > known.final.number + 1  # `source` has pruned the block after our last final one
     if known.final.number and not is_needed:
         return Synced("blocks", f"the node has {known.final.number:,} blocks, and {address} has the next ones")
     if not (is_needed or options.from_snapshot or config.node.keep_blocks):
@@ -182,10 +190,11 @@ def _sync_from_peers(
     if is_needed:
         user.say(f"{address} has pruned the blocks below {first:,}, so this node downloads a snapshot")
         user.say("To get the blocks from its peers instead, join with --full-history.")
-    for peer in [source.node, *(peer for peer in peers if peer.node_id != source.node.node_id)][:SNAPSHOT_PEERS_MAX]:
+    candidates = [source.node, *(peer for peer in peers if peer.node_id != source.node.node_id)]
+    for peer in candidates[:SNAPSHOT_PEERS_MAX]:
         try:
             snapshot = _download_snapshot(peer, config, known, options, user)
-            if (block := snapshot.headers[0].number) + 1 < first:
+            if (block := snapshot.headers[0].number) + 1 < first:  # the headers are newest first
                 raise PeerFault("old", f"it ends at block {block:,}, and {address} has pruned those below {first:,}")
         except PeerFault as fault:
             failures.append(f"no snapshot from {_address_of(peer)}: {_describe_fault(fault)}")
@@ -201,15 +210,15 @@ def _download_snapshot(
     peer: PeerAddress, config: NodeConfigFile, known: Known, options: SyncOptions, user: Display
 ) -> Snapshot:
     """Download and verify one node's snapshot. Raises PeerFault, OSError."""
-    data_dir, seed = config.node.data_dir, load_key(config.key_path)
+    data_dir, private_key = config.node.data_dir, load_key(config.key_path)
     while True:
         with user.progress(f"snapshot from {_address_of(peer)}, KiB", None) as report:
             download = Download(
                 peer,
-                seed,
+                private_key,
                 data_dir,
                 options.mebibytes_max * MEBIBYTE,
-                lambda done, size: report(done >> 10, size >> 10),
+                lambda done, size: report(done >> 10, size >> 10),  # bytes to KiB
             )
             file = asyncio.run(download.run())
         try:
@@ -223,6 +232,7 @@ def _download_snapshot(
 
 
 def _verify_file(file: Path, name: str, known: Known, options: SyncOptions, user: Display) -> Snapshot:
+    """Verify a snapshot file, which errors call `name`. Raises PeerFault, StoreRefused, OSError."""
     with file.open("rb") as opened, user.progress("verifying the snapshot", None):
         return verify_snapshot(RowReader(opened, name, KIND), known, options.mebibytes_max * MEBIBYTE)
 
@@ -232,15 +242,17 @@ def _load_known(config: NodeConfigFile) -> Known:
     node = config.node
     origin = open_database(node.genesis, node.data_dir, with_chain=True, options=config.storage.options())
     with closing(origin.store):
-        first_block = origin.first_block()
-        trusted = TrustedBlock.parse(node.trust) if node.trust else None
-        resets = list(stored_resets(node.data_dir, first_block.hash).values())
-        return read_known(origin.store, origin.genesis, first_block, resets, trusted)
+        genesis_block = origin.first_block()
+        trusted = TrustedBlock.parse(node.trust) if node.trust else None  # a block that the operator vouches for
+        # A reset is a change of validators that operators made without a vote.
+        resets = list(stored_resets(node.data_dir, genesis_block.hash).values())
+        return read_known(origin.store, origin.genesis, genesis_block, resets, trusted)
 
 
 def _install(config: NodeConfigFile, snapshot: Snapshot, known: Known, user: Display) -> Synced:
     """Replace the node's blocks and state. A node that was to keep all blocks keeps its old database, too."""
     data_dir = config.node.data_dir
+    # The old database is renamed to `keep_as`, or deleted if that is empty.
     keep_as = f"db.until-{known.final.number}" if known.final.number and not config.node.keep_blocks else ""
     with user.progress("writing the database", None), replacing(data_dir, config.storage.options(), keep_as) as stores:
         old_store, new_store = stores
@@ -252,7 +264,7 @@ def _install(config: NodeConfigFile, snapshot: Snapshot, known: Known, user: Dis
             mark_lost(new_store, os.urandom(RANDOM_BYTES))
             user.say("This validator has no voting record, and does not sign: `raclette status` will say what to do.")
     replaced = (data_dir / "db").resolve().with_name(keep_as) if keep_as else None
-    return Synced("snapshot", "", snapshot.headers[0].number, snapshot.kept.block, replaced=replaced)
+    return Synced("snapshot", why="", block=snapshot.headers[0].number, first=snapshot.kept.block, replaced=replaced)
 
 
 def _address_of(peer: PeerAddress) -> str:

@@ -84,6 +84,7 @@ def with_elections(
             if candidate.voters and (percent := election.percent_of(*candidate.voters)):
                 captions[candidate.hash] = f"{percent:.3g} %"
     leaves = _leaves(reader, lowest, highest, replaced, captions)
+    # Heights above the head have no winner yet, so all their known blocks form the stack.
     stack_sizes |= Counter(header.number for header in side_blocks if header.number > head)
     y = max(leaf.y for leaf in leaves) + STEP
     stacks = [
@@ -117,7 +118,7 @@ def _leaves(
         previous_day, day = day, reader.declared.day(header)
         note = f"day {day}" if day != previous_day else captions.get(header.hash, "")
         leaves.append(_place(header, 0, kind, highest, positions, note))
-    for header, row in _assign_rows(side, [view.head.number]):
+    for header, row in _assign_rows(side, last_heights=[view.head.number]):
         kind = "lost" if header.number <= view.head.number else "open"
         leaves.append(_place(header, row, kind, highest, positions, captions.get(header.hash, "")))
     return leaves
@@ -148,7 +149,8 @@ def _assign_rows(headers: Sequence[Header], last_heights: list[int]) -> list[tup
             row = next(
                 (n for n in range(1, len(last_heights)) if last_heights[n] < header.number - 1), len(last_heights)
             )
-            last_heights += [0] * (row == len(last_heights))
+            if row == len(last_heights):
+                last_heights.append(0)
         row_by_hash[header.hash] = row
         last_heights[row] = header.number
     return [(header, row_by_hash[header.hash]) for header in headers]

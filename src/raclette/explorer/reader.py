@@ -87,7 +87,7 @@ class BlockSizeCache:
         self._sizes: OrderedDict[bytes, Size] = OrderedDict()
 
     def of(self, header: Header, load_block: Any) -> Size | None:
-        """Return a block's size, loading it with `read(hash)` if needed; None if its body is missing."""
+        """Return a block's size, calling `load_block(hash)` if needed; None if its body is missing."""
         size = self._sizes.get(header.hash)
         if size is None:
             block = load_block(header.hash)
@@ -106,7 +106,7 @@ class ReaderCaches:
         """Start empty. `names` are local account names, which override the chain's directory."""
         self.sizes = BlockSizeCache()
         self.outcomes: ResultCache[tuple[Outcome, ...]] = ResultCache(OUTCOMES_MAX, weight_of)
-        self.stopwatch = Stopwatch()
+        self.stopwatch = Stopwatch()  # measures how long transactions take to become final
         self.artifacts, self.names = artifacts, names
         self.visitors = VisitorUploads()
         self.tokens = TokenCache()
@@ -154,7 +154,7 @@ class Reader:
     def find_header(self, name: str) -> Header:
         """Find a header by number, hash or a tag such as "latest". Raises NotFound."""
         header = None
-        if name.isdecimal() and len(name) < 20:
+        if name.isdecimal() and len(name) < 20:  # such a number fits into 64 bits
             header = self.view.canonical(int(name))
         elif (digest := as_bytes(name, size=32)) is not None:
             header = self.view.header(digest)
@@ -196,7 +196,7 @@ class Reader:
             return None
 
     async def secret_election(self, name: str) -> dict[str, Any] | None:
-        """Return a secret election's status with its `electorate`; None if there is no such election."""
+        """Return a secret election's status, with figures on its voters in `electorate`; None if it is unknown."""
         if (status := self.query_ledger("secret_election", name)) is None:
             return None
         return {**status, "electorate": await self.caches.electorates.read(self.view, status, self.state)}

@@ -74,7 +74,7 @@ class Background:
         try:
             self.check_thread()
         except Misuse:
-            work.close()
+            work.close()  # avoids Python's warning that the coroutine was never awaited
             raise
         with self._submit_lock:
             if self._closed:

@@ -6,6 +6,15 @@ the end of a `with` block or the program's exit delivers its values, disconnects
 The *rule* is the program's validation function `valid`. `Peer` is a facade: `PeerNode` (`_live`) runs the node and
 passes calls to its thread, and `PeerLinks` (`_links`) manages the connections. `Fates` tracks whether each value is
 mined, or has *lost* to a conflicting one. *Delivering* means waiting until other peers have the values in a block.
+
+`disconnect()` stops the node's thread without closing the peer. There are three ways to reach the node:
+
+- `_live.call(function)` runs on the node's thread. It restarts a stopped node, unless `if_stopped` supplies the result.
+- `_live.run(work)` is like `call`, but `work` gets the background loop and submits a coroutine to it.
+- `_live.read(function)` never restarts the node. If that is stopped, `function` runs on the caller's thread.
+
+`_live.host` drives the node with real time and I/O; elsewhere, `host` is a network address. A *tracker* is a server at
+which peers find each other.
 """
 
 import atexit
@@ -71,7 +80,7 @@ def _explaining_folder() -> Iterator[None]:
     try:
         yield
     except StoreRefused as refusal:
-        if refusal.may_pass:
+        if refusal.may_pass:  # the error is temporary
             raise
         raise StoreRefused(
             f"{refusal}. A folder serves one open Peer, with the rule's name and the parameters that it began with: "
@@ -79,7 +88,7 @@ def _explaining_folder() -> Iterator[None]:
         ) from None
 
 
-class Peer(WithoutDataCrit):
+class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_crit` instead of passing `valid`
     """A network participant that adds data, stores the chain and mines or votes. It starts when created.
 
     An `Answer` is true if the input was accepted; otherwise `reason` says why not.
@@ -119,7 +128,7 @@ class Peer(WithoutDataCrit):
             self.name = check_name(name)
         except DecodeError as error:
             raise ConfigError(f"name: {error.detail}") from None
-        disable_notice()
+        disable_notice()  # the store must not report slow work on the program's standard error
         self._folder = None if folder is None else Path(folder).absolute()
         self.identity = identity or (Identity() if self._folder is None else Identity.kept_in(self._folder))
         if chain is not None:
@@ -128,7 +137,8 @@ class Peer(WithoutDataCrit):
         self.genesis = genesis or make_genesis(valid, protocol, parameters, members)
         self._ledger = make_ledger(self.genesis, valid)
         if genesis is None and self._folder is not None:
-            # The folder may hold a chain that an earlier release began with other defaults.
+            # The folder may hold a chain of an early release, whose genesis did not write out the protocol's
+            # recommended parameters. `recall_genesis` picks the genesis that matches the stored chain.
             former = make_genesis(valid, protocol, parameters, members, written_out=False)
             with _explaining_folder():
                 self.genesis = recall_genesis(self._folder / "db", self.genesis, former, self._ledger)
@@ -137,7 +147,7 @@ class Peer(WithoutDataCrit):
             for caution in find_protocol(self.genesis.protocol).cautions(self.genesis.protocol_parameters):
                 _log.warning("unsafe-genesis", what=caution)
         self._waits = wait
-        chain_identity = identity_of(self.genesis, self._ledger)
+        chain_identity = identity_of(self.genesis, self._ledger)  # chain id and genesis hash; not a key
         self._links = PeerLinks(self.name, self.identity, chain_identity, tracker, has_host=host is not None)
         config = node_config(
             self.genesis,
@@ -161,7 +171,7 @@ class Peer(WithoutDataCrit):
         listen = LOOPBACK if host is None else host, port
         try:
             self._live = PeerNode(self.name, config, store, self._folder, self._links, listen)
-            self._live.launch(lambda: self._take_over(chain))
+            self._live.launch(lambda: self._take_over(chain))  # copies `chain` once the node has started
         except BaseException:
             store.close()
             raise
@@ -173,9 +183,9 @@ class Peer(WithoutDataCrit):
         A peer that has connected first waits up to `timeout` seconds (None: without limit), or until Ctrl-C, for its
         values to be in a block at another peer, and at each that `connect` has named. It warns of those that are not.
         """
-        if self._live.background.is_inherited:
+        if self._live.background.is_inherited:  # this is a forked process, and the node belongs to its parent
             return
-        self._live.background.check_thread()
+        self._live.background.check_thread()  # raises on the node's own thread
         atexit.unregister(self._close_at_exit)
         self._live.close(math.inf if timeout is None else timeout)
 
@@ -219,11 +229,13 @@ class Peer(WithoutDataCrit):
         key = None if node_id is None else read_hash(node_id, "the node id")
         if ":" in host and not port:
             host, port = parse_host_port(host)
+        # After `disconnect()` (`is_offline`), a call without address and tracker is valid.
         if not host and not self._links.tracker_at and not self._links.is_offline:
             raise Misuse(
                 "connect: no address, and this peer has no tracker; pass host and port, or set tracker= in Peer()"
             )
         link = partial(self._links.connect, host, port, key, timeout)
+        # `link` keeps to `timeout` itself. The longer limit only guards against a stuck thread.
         return self._live.run(lambda background: background.run(link(), min(timeout + CALL_SECONDS_MAX, TIMEOUT_MAX)))
 
     def disconnect(self, who: str | bytes | None = None, *, timeout: float | None = DELIVERY_SECONDS) -> int:
@@ -235,7 +247,7 @@ class Peer(WithoutDataCrit):
         """
         if who is None:
             return self._live.go_offline(math.inf if timeout is None else timeout)
-        self._live.call(self._live.report_head, if_stopped=lambda: None)
+        self._live.call(self._live.report_head, if_stopped=lambda: None)  # tell the peers our head before the cut
         return self._live.call(lambda: self._links.disconnect(who), if_stopped=lambda: 0)
 
     @property
@@ -256,6 +268,7 @@ class Peer(WithoutDataCrit):
     @property
     def lag(self) -> Lag | None:
         """How far this peer is behind: `height`, `highest`, `is_fetching`. None if it knows of no missing block."""
+        # A stopped node reports only the lag that an interrupted download has left (`unfinished`).
         monitor = self._links.monitor
         return self._live.call(
             lambda: monitor.lag(self._live.node), if_stopped=lambda: monitor.unfinished(self._live.node)
@@ -277,9 +290,11 @@ class Peer(WithoutDataCrit):
             raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; pass its transactions to `submit`")
         raw = sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(value))
         answer = self.submit(raw)
-        if not (self._waits if wait is None else wait) or not answer:
+        should_wait = self._waits if wait is None else wait
+        if not should_wait or not answer:
             return answer
         outcome = self._await_outcome(answer, timeout)
+        # If the value is still undecided, read once more. Unlike the wait, this raises NotRunning on a closed peer.
         return self._live.read(lambda: self._live.fates.outcome(answer)) if isinstance(outcome, Undecided) else outcome
 
     def submit(self, raw: bytes) -> Answer:
@@ -295,7 +310,8 @@ class Peer(WithoutDataCrit):
             why = "syncing: this peer is still fetching the chain; repeat the call"
             return Answer(Status.RETRY, why, transaction.hash)
         self._links.warn_if_stale(is_read=False)
-        self._live.fates.submitted(transaction)
+        self._live.fates.submitted(transaction)  # track it as this program's, whichever key has signed it
+        # Answer at once if it is pending already (ACCEPTED), or conflicts with a pending transaction.
         objection = validation.objection_to(self._live.node, raw)
         if objection is not None:
             return objection
@@ -328,7 +344,7 @@ class Peer(WithoutDataCrit):
 
         return self._live.run(
             lambda background: background.run(wait_and_read(), min(timeout + CALL_SECONDS_MAX, TIMEOUT_MAX)),
-            read_stopped,
+            if_stopped=read_stopped,
         )
 
     def query(self, path: str, *arguments: Any) -> Any:
@@ -361,7 +377,7 @@ class Peer(WithoutDataCrit):
 
     def add_block(self, block: chain_block.Block, certificate: bytes = b"") -> Answer:
         """Verify a block from elsewhere and take it in; the engine decides whether it becomes the head."""
-        plain = chain_block.Block(block.header, block.transactions)
+        plain = chain_block.Block(block.header, block.transactions)  # the argument may be the library's `Block`
 
         def offer() -> Answer:
             return validation.offer(
@@ -377,7 +393,7 @@ class Peer(WithoutDataCrit):
         node, host = self._live.node, self._live.host
         if pending := chain.view.mempool()["pending"]:
             _log.warning("pending-not-copied", name=self.name, count=pending)
-        blocks = ((block, chain.view.certificate(block.hash)) for block in chain.blocks[1:])
+        blocks = ((block, chain.view.certificate(block.hash)) for block in chain.blocks[1:])  # without the genesis
         if problem := validation.offer_chain(node, blocks, host.now, host.apply_effects):
             raise Misuse(f"chain: {problem}")
 
@@ -391,6 +407,7 @@ class Peer(WithoutDataCrit):
         return bool(self._await_outcome(answer, timeout))
 
     def _await_outcome(self, answer: Answer, timeout: float) -> Answer:
+        """Poll `outcome` until it is decided. Return an `Undecided` if the wait ends before that."""
         outcome: Answer = Undecided.of(answer.hash)
 
         def is_decided() -> bool:

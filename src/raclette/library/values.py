@@ -26,9 +26,9 @@ from raclette.primitives.keys import checksum_address
 
 _log = Logger("peer")
 
-# Levels of lists and dictionaries that orjson writes.
+# The deepest nesting of lists and dictionaries that orjson can write.
 DEPTH_MAX = 254
-# The digits 0 and 1 as white space of JSON.
+# Space and tab, which JSON ignores. `as_repeat` uses them as the binary digits 0 and 1.
 _BLANKS = b" \t"
 # Types of truthy results by which a rule's author may have meant "invalid", such as -1 and (False, "why").
 _MISTAKABLE = (int, float, str, bytes, tuple, list, set, dict, Exception, Iterator, Coroutine)
@@ -63,10 +63,10 @@ class History:
         """
         if not isinstance(field, str):
             raise Misuse(f"the field of past.has is {field!r:.60}; it must be a string")
-        charge_size(value)
+        charge_size(value)  # spends the rule's steps in proportion to the value's size
         # Decoding gives plain types, so the search runs no user code.
         field, value = orjson.loads(encode_value(field)), orjson.loads(encode_value(value))
-        return self._past.read(has_field, field, value)
+        return self._past.read(has_field, field, value)  # calls `has_field(state, field, value)`
 
     def by(self, author: str) -> Iterator[Record]:
         """Iterate over one author's records, newest first, without reading those of others."""
@@ -74,13 +74,14 @@ class History:
 
 
 Valid: TypeAlias = Callable[[Record, History], bool]
-"""May this record follow those? Pure, and the same at every peer: see `raclette.ledgers.data`."""
+"""A rule: may this record follow this history? It must be pure and equal at all peers: see `raclette.ledgers.data`."""
 
 
 def encode_value(value: Any) -> bytes:
     """Encode a value; tuples become lists. Raises Misuse with the path of any part that JSON cannot preserve."""
     try:
         text = orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
+        # The round trip detects values that orjson changes silently, such as NaN. A tuple differs too, but is allowed.
         problem = "" if orjson.loads(text) == value else _find_non_json(value, "data")
     except TypeError as error:
         problem = _find_non_json(value, "data") or str(error)
@@ -105,7 +106,7 @@ def _find_non_json(value: Any, path: str, depth_left: int = DEPTH_MAX) -> str:
         )
         bad_key = next((f"{path} has the key {key!r}" for key in value if not isinstance(key, str)), "")
         return bad_key or next(filter(None, problems), "")
-    if isinstance(value, list) or type(value) is tuple:
+    if isinstance(value, list) or type(value) is tuple:  # orjson refuses named tuples
         problems = (_find_non_json(part, f"{path}[{index}]", depth_left - 1) for index, part in enumerate(value))
         return next(filter(None, problems), "")
     try:
@@ -134,7 +135,10 @@ def as_record(entry: Entry) -> Record:
 
 
 def read_record(entry: Entry, block: int = -1) -> Record:
-    """Convert an entry to a record; non-JSON data, which a chain without a rule accepts, stays bytes."""
+    """Like `as_record`, but strip the suffix of `as_repeat`, and keep other non-canonical data as bytes.
+
+    Only a chain without a rule has such entries.
+    """
     try:
         return Record(checksum_address(entry.author), decode_value(entry.data.rstrip(_BLANKS)), block)
     except ValueError:
@@ -158,6 +162,7 @@ def raw_rule(valid: Valid) -> RawRule:
     has_warned = False
 
     def warn_of(result: object) -> None:
+        """Warn once if a truthy result may have been meant as a rejection. 1 counts as True."""
         nonlocal has_warned
         with suppress(Exception):  # a failure of the log must not change the verdict
             if not has_warned and isinstance(result, _MISTAKABLE) and result != 1:
@@ -166,13 +171,16 @@ def raw_rule(valid: Valid) -> RawRule:
 
     def rule(entry: Entry, past: Past) -> bool:
         record = as_record(entry)
+        # A large integer can make a single line slow. If the value has one, a trial run of the rule charges for such
+        # work, and raises OutOfSteps if it is too much. The lambda builds the rule's arguments for the trial.
         probe_sizes(valid, record.value, lambda value: (Record(record.author, value), History(past)))
         result: object = valid(record, History(past))
         if not result:
             return False
+        # `RUNNING` holds the step counter of the rule that this thread is executing.
         if result is not True and (steps := RUNNING.get()) is not None:
             steps.untraced(warn_of, result)  # the warning does not count as the rule's steps
         return True
 
-    vars(rule)["steps_max"] = getattr(valid, "steps_max", STEPS_MAX)
+    vars(rule)["steps_max"] = getattr(valid, "steps_max", STEPS_MAX)  # pass on the rule's own limit, if it has one
     return rule

@@ -25,7 +25,7 @@ log = logging.getLogger("raclette.rpc")
 # Called with the JSON of the notification's result; must not block.
 Deliver = Callable[[bytes], None]
 
-# Client name under which the feed's CPU time is scheduled.
+# The budget (`LoopTimeBudget.run`) charges CPU time to a client. This is the feed's name as such a client.
 FEED = "feed"
 # Deliveries between two yields: less than a millisecond's work.
 DELIVERIES_PER_TURN = 256
@@ -34,7 +34,7 @@ LOGS_PER_TURN = 100
 
 # The topics. Those with a comma are internal variants of a subscription, which differ in their encoding.
 NEW_HEADS = "newHeads"
-WHOLE_HEADS = "newHeads, with whole extraData"
+WHOLE_HEADS = "newHeads, with whole extraData"  # `NEW_HEADS` cuts an overlong `extraData`
 PENDING_HASHES = "newPendingTransactions"
 PENDING_FULL = "newPendingTransactions, full"
 LOGS = "logs"
@@ -165,13 +165,13 @@ class Feed:
         receipts = None if block is None else view.receipts(header.hash)
         if block is None or receipts is None:
             return
-        log_index = 0
-        for index, receipt in enumerate(receipts):
+        log_index = 0  # counts across the whole block
+        for tx_index, receipt in enumerate(receipts):
             for log in receipt.logs:
                 subscription_ids = list(self._log_filters.find(log))
                 if subscription_ids:
                     await self._deliver_log(
-                        subscription_ids, orjson.dumps(log_json(log, log_index, block, index, removed=removed))
+                        subscription_ids, orjson.dumps(log_json(log, log_index, block, tx_index, removed=removed))
                     )
                 elif log_index % LOGS_PER_TURN == 0:
                     await asyncio.sleep(0)

@@ -68,6 +68,7 @@ def reference() -> str:
 
 
 def _introduction() -> str:
+    # `CHANGES_PER_S` counts changes of the mempool. It is halved below, since each transaction enters and leaves.
     config, limits = RpcConfig(), RpcLimits()
     return f"""# JSON-RPC reference
 
@@ -172,12 +173,12 @@ def signature(method: Method) -> str:
 
 def _method(method: Method) -> str:
     text = [f"### `{method.name}`", signature(method), method.about]
-    if told := [f"- `{each.name}`: {each.about}" for each in method.parameters if each.about]:
-        text.append("\n".join(told))
-    shown = [example(method)["params"]] if method.parameters else []
-    shown += [] if method.example is None else [method.example]
-    if shown:
-        text.append("Example: " + " → ".join(f"`{_dump(each)}`" for each in shown))
+    if parameter_notes := [f"- `{each.name}`: {each.about}" for each in method.parameters if each.about]:
+        text.append("\n".join(parameter_notes))
+    examples = [example(method)["params"]] if method.parameters else []
+    examples += [] if method.example is None else [method.example]
+    if examples:
+        text.append("Example: " + " → ".join(f"`{_dump(each)}`" for each in examples))
     return "\n\n".join(text) + "\n"
 
 

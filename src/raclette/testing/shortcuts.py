@@ -45,7 +45,7 @@ def _transaction_in(method: str, params: Any) -> dict[str, Any] | None:
 
 
 def _validate(layer: _Layer, method: str, params: Any) -> Any:
-    """Ask for the chain id only if the transaction names one."""
+    """Ask for the chain id only if the transaction names one. Blocks and non-dict transactions are still validated."""
     fields = _transaction_in(method, params)
     is_needed = (method in _TRANSACTION_METHODS | _BLOCK_METHODS) if fields is None else "chainId" in fields
     return (layer.through if is_needed else layer.past)(method, params)
@@ -76,7 +76,7 @@ def _fill_gas(layer: _Layer, method: str, params: Any) -> Any:
         return layer.through(method, params)
     gas, limit = layer.web3.eth.estimate_gas(dict(fields)), layer.gas_limit()
     if gas > limit:
-        return layer.through(method, params)
+        return layer.through(method, params)  # web3.py raises its own error
     return layer.past(method, ({**fields, "gas": hex(min(limit, gas + _GAS_BUFFER))},))
 
 

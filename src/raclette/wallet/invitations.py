@@ -2,7 +2,7 @@
 
 A *ticket* is the private key in one link. The chain knows only its address. A *batch* is the tickets that one command
 has created. The wallet stores it as `invitations/GENESIS/SERIES.NUMBER.json`, and never changes that file. SERIES is a
-hash of the command's arguments, so a repeated command finds its earlier batch.
+hash of the command's arguments, so a repeated command finds its earlier batch. NUMBER counts a series' batches from 1.
 """
 
 import json
@@ -88,13 +88,18 @@ def read_batch(path: Path) -> list[Ticket]:
 
 def read_tickets(folder: Path) -> list[Ticket]:
     """Return the tickets of all batches, oldest first. Raises as `read_batch`."""
+    # `visible` is a glob that skips hidden files.
     paths = sorted(visible(folder, "*.json"), key=lambda path: (path.stat().st_mtime_ns, path))
     return [ticket for path in paths for ticket in read_batch(path)]
 
 
 async def read_invitations(client: RpcClient, tickets: Sequence[bytes]) -> dict[bytes, dict[str, Any]]:
-    """Return the invitations that the chain has, by ticket. This machine's clock decides on the status `expired`."""
+    """Return the invitations that the chain has for `tickets`, which are addresses here, keyed by these.
+
+    This machine's clock decides on the status `expired`.
+    """
     addresses = [checksum_address(ticket) for ticket in tickets]
+    # A query takes up to `TICKETS_MAX` addresses, and answers None for each unknown one.
     parts = [addresses[start : start + TICKETS_MAX] for start in range(0, len(addresses), TICKETS_MAX)]
     answers = [one for part in await query_each(client, "invitations", parts) for one in part]
     invitations = {}

@@ -72,7 +72,7 @@ def refusing_malformed(method: str, *further: type[Exception]) -> Iterator[None]
         yield
     except malformed as error:
         if isinstance(error, ConfigError) and not isinstance(error, further):
-            raise
+            raise  # ConfigError is a ValueError, but does not mean a malformed answer
         raise FalseAnswer(method, f"it is malformed ({type(error).__name__})") from error
 
 

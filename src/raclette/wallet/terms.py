@@ -3,7 +3,7 @@
 A *term* is the period of one validator set, and its `base` is the block before its first. A *border* proves the change
 from one term to the next, so all terms can be verified from the genesis file. A *proposal* is a next validator set that
 is collecting signed *approvals*. A *reset* is a change that operators made without a vote; nothing proves it, so it is
-accepted only from a local file.
+accepted only from a local file. A `record` describes a term, or a proposed one: its number and its validators.
 """
 
 from contextlib import AbstractContextManager
@@ -41,7 +41,8 @@ class Standing(NamedTuple):
     """The state of a chain's validators.
 
     `terms`, `proposals` and the recent final block `certified` are verified. The other fields are only the node's
-    claims. `nodes` is keyed by node id, and `keep_history` and `silent` list node ids.
+    claims. `nodes` is keyed by node id. `keep_history` has the ids of the nodes that still have block 1, and `silent`
+    those of the validators that do not sign, for example after losing their stored votes.
     """
 
     terms: Terms
@@ -99,12 +100,13 @@ class TermReader:
             with reading_terms():
                 return await self._verify(client, answer)
         except PeerFault as fault:
-            if fault.reason == "border-reset":
+            if fault.reason == "border-reset":  # a term began with a reset that is not stored here
                 raise Refused("reset-unknown", f"{fault.detail}: see `raclette validators reset --file`") from None
             raise FalseAnswer("raclette_terms", str(fault)) from None
 
     async def _verify(self, client: RpcClient, answer: dict[str, Any]) -> Standing:
-        proof, ours = answer["proof"], self._terms.all[0].base.hash
+        """Verify an answer of `raclette_terms`, and advance `_terms` to the node's current term."""
+        proof, ours = answer["proof"], self._terms.all[0].base.hash  # the first term's base is block 0
         if (theirs := read_bytes(proof["genesis"])) != ours:
             raise ConfigError(
                 f"the node at {client.url} is on another chain: its block 0 is 0x{theirs.hex()[:16]}…, that of the "
@@ -115,11 +117,12 @@ class TermReader:
             if not page:
                 raise FalseAnswer("raclette_terms", f"no border leads to term {answer['term']}")
             borders = [Border.decode(read_bytes(one)) for one in page]
-            self._terms = self._terms.verified(borders, self._verifier, self._resets)
+            self._terms = self._terms.verified(borders, self._verifier, self._resets)  # appends a term for each border
         for reset in self._resets:
-            if reset not in self._terms.borders:  # its chain may be the one that the reset has abandoned
+            if reset not in self._terms.borders:  # the node may be on the branch that the reset has abandoned
                 lacks = f"has not followed your reset of term {reset.record.number}"
                 raise Refused("reset-missing", f"the node at {client.url} {lacks}: it is behind, or lacks the file")
+        # Take the node's final block if it lies in the current term; otherwise the term's base, which is trusted.
         term, header = self._terms.current, Header.decode(read_bytes(proof["header"]))
         if header.number > term.base.number:
             self._terms.verify(header, read_bytes(proof["certificate"]), self._verifier)
@@ -132,26 +135,26 @@ class TermReader:
         nodes = [
             KnownNode(one["id"], str(one["name"]), str(one["version"]), int(one["rules"])) for one in answer["nodes"]
         ]
+        # The node's text on what each proposal still lacks, by the hash of its record.
         claimed_shortfalls = {read_bytes(one["id"]): str(one["lacks"] or "") for one in answer["proposals"]}
         proposals = [
             self._proposal(term, approvals, claimed_shortfalls.get(approvals.record.hash, ""))
             for approvals in open_approvals
         ]
-        by_id, keep_history = (
-            {read_bytes(one.id): one for one in nodes},
-            map(read_bytes, answer.get("keep_history", ())),
-        )
+        nodes_by_id = {read_bytes(node.id): node for node in nodes}
+        keep_history = map(read_bytes, answer.get("keep_history", ()))
         silent = tuple(map(read_bytes, answer.get("silent", ())))
         is_syncing, has_seen = bool(answer["syncing"]), answer.get("seen_proposal")
-        return Standing(self._terms, proposals, header, by_id, is_syncing, tuple(keep_history), silent, has_seen)
+        return Standing(self._terms, proposals, header, nodes_by_id, is_syncing, tuple(keep_history), silent, has_seen)
 
     def _proposal(self, term: Term, approvals: Approvals, claimed: str) -> Proposal:
         """Verify a proposal's signatures, and add its *shortfall*: a text that says what it still lacks.
 
         The node's `claimed` text is used only if it begins with the text computed here, so it cannot hide anything.
         """
+        # The proposed set (`record`) must be for the next term, and a current validator must be among its signers.
         is_backed = term.precedes(approvals.record) and not approvals.signers.isdisjoint(term.record.validators)
-        if not is_backed or not all(map(self._verifier.holds, approvals.claims())):
+        if not is_backed or not all(map(self._verifier.holds, approvals.claims())):  # checks each signature
             raise FalseAnswer("raclette_terms", f"no validator of term {term.number} has signed one of its proposals")
         verified = term.shortfall(approvals.record, approvals.signers)
         return Proposal(approvals, claimed if claimed.startswith(verified) else verified)

@@ -69,7 +69,8 @@ def receipt(
             return replace(pin, resets=(*pin.resets, *read_resets(reset, receipt_chain)))
 
         proven = check_receipt(read_receipt(check), trusted_pin)
-        if transaction_hash not in (None, proven_hash := f"0x{keccak256(proven.raw).hex()}"):
+        proven_hash = f"0x{keccak256(proven.raw).hex()}"
+        if transaction_hash not in (None, proven_hash):
             fail(f"{check} proves transaction {proven_hash}, not {transaction_hash}")
     elif check is None and transaction_hash is not None and out is not None:
         client = proven_client(rpc, wallet, fingerprint)
@@ -106,7 +107,7 @@ def _json_fields(proven: "ProvenTransaction") -> dict[str, Any]:
         "blockHash": header.hash,
         "timestamp": header.timestamp,
         "index": proven.position,
-        **dict.fromkeys(("from", "to", "amount", "data", "outputs")),
+        **dict.fromkeys(("from", "to", "amount", "data", "outputs")),  # None unless decoding supplies them
         **_decoded_fields(proven),
         "logs": [log._asdict() for log in proven.receipt.logs],
         "raw": proven.raw,

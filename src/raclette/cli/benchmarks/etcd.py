@@ -30,6 +30,7 @@ MEMBERS, HOST = 3, "127.0.0.1"
 START_TIMEOUT_S, ANSWER_TIMEOUT_S, POLL_INTERVAL_S = 60.0, 30.0, 0.05
 # Puts that are sent one at a time. Many are needed, since systems count CPU time in hundredths of a second.
 SINGLES, SINGLES_WARM_UP = 1_000, 100
+# The figures for which the ratio of Raclette to etcd is reported.
 COMPARED = ("committed_per_s", "cpu_us_per_transaction", "single_p50_ms", "single_cpu_ms")
 MISSING = "note: etcd is not on the PATH, so nothing is compared with it (Debian: etcd-server; conda-forge: etcd)"
 
@@ -40,6 +41,7 @@ PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 # A frame's header: 24 bits of length and 8 of type, the flags, the stream.
 FRAME = struct.Struct(">IBI")
 # HPACK (RFC 7541). The first request adds four fields to the server's table; later ones name them by index.
+# Both encode POST, http, and those four: the path, the authority, the content type and "te: trailers".
 FIRST_FIELDS = b"\x83\x86\x44\x14/etcdserverpb.KV/Put\x41\x09localhost\x5f\x10application/grpc\x40\x02te\x08trailers"
 LATER_FIELDS = b"\x83\x86\xc1\xc0\xbf\xbe"
 # A PutRequest with a value of a signed transfer's size, behind gRPC's five bytes of prefix.
@@ -95,7 +97,7 @@ def _measure(client: "PutClient", pids: list[int], seconds: float, outstanding: 
         "committed_per_s": len(latencies) / (time.perf_counter() - start),
         "cpu_us_per_transaction": used_per(millions, before, cpu()),
         "client_cpu_us_per_transaction": used_per(millions, client_cpu_before, time.process_time()),
-        "p50_ms": percentiles(latencies)[0],
+        "p50_ms": percentiles(latencies)[0],  # of (median, 99th percentile)
         "single_p50_ms": percentiles(singles)[0],
         "single_cpu_ms": single_cpu,
     }

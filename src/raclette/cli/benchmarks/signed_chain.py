@@ -51,7 +51,7 @@ def certify(term: Term, header: Header) -> bytes:
     statement = Statement(view=0, height=header.number, block_hash=header.hash)
     digest = committee.commit_digest(statement)
     votes = tuple((seat, _SIGNERS[committee.ids[seat]].sign(digest)) for seat in range(committee.quorum))
-    return Codec(committee, 1).encode_finality(statement, votes, descendants=())
+    return Codec(committee, window=1).encode_finality(statement, votes, descendants=())
 
 
 class SignedChain:
@@ -65,8 +65,9 @@ class SignedChain:
         origin = open_database(genesis, data_dir, with_chain=True)
         rules, first, self.store, self._accounts = origin.genesis, origin.first_block(), origin.store, accounts
         callbacks = ChainCallbacks(no_reward)
+        # The genesis state can be empty here, since `open_database` has initialised the store.
         self.chain = Chain.open(self.store, first, {}, ledger_of(rules), chain_id=rules.chain_id, callbacks=callbacks)
-        self.terms = Terms.of_genesis(rules, first.header).restored(self.chain, ())
+        self.terms = Terms.of_genesis(rules, first.header).restored(self.chain, resets=())
 
     def adopt(self, mix_hash: bytes = ZERO_HASH, nonce: bytes = ZERO_NONCE) -> Header:
         """Add a block without making it final."""

@@ -8,8 +8,12 @@ The ledgers `poll` and `community` have three kinds of election:
 - Secret ballots: voters get personal invitation URLs (*links*), and trustees decrypt only the sum of the ballots.
   The commands pass this kind on to the subpackage `secret`.
 
-`Sender` sends transactions and records them in the wallet, so that a repeated command resumes. Its result has the key
-"waits" if a transaction is still unconfirmed.
+`Sender` sends transactions, one per *step*, and records them in the wallet. A repeated command with the same `contents`
+resumes from that record. The result has the key "waits" if a transaction is still unconfirmed. `@signs` makes a command
+wait until its node has caught up. `Reader` runs queries, and with --verify proves them at one block.
+
+`given(context)` is the set of parameters on the command line, and `refuse(names, why)` raises unless `names` is empty.
+The module `terms` has the options of a secret election; it is unrelated to the terms of validators.
 """
 
 import re
@@ -84,7 +88,7 @@ async def _query(client: RpcClient, path: str, *arguments: Any) -> Any:
     try:
         await operations.require_capability(client, ELECTIONS, "elections are held")
     except RpcError as error:
-        if error.code != METHOD_NOT_FOUND:  # the port of the pages answers queries, but has no `raclette_status`
+        if error.code != METHOD_NOT_FOUND:  # the check needs `raclette_status`, which a node's web port lacks
             raise
     return await client.call("raclette_query", path, list(arguments))
 
@@ -100,6 +104,7 @@ async def _query_secret(client: RpcClient, path: str, *arguments: Any) -> Any:
 
 
 async def _secret_names(client: RpcClient) -> list[str]:
+    """Return the names of all elections with secret ballots. The query's argument is the offset of a page."""
     names: list[str] = []
     while page := await _query_secret(client, "elections", len(names)):
         names += page["entries"]
@@ -111,7 +116,7 @@ async def _secret_names(client: RpcClient) -> list[str]:
 def _refuse_sending_options(context: typer.Context) -> None:
     """Raise ConfigError if the user has passed --no-wait, --again or --id."""
     for name in sorted(given(context) & set(_SENDING_OPTIONS)):
-        if name != "wait" or not context.params[name]:
+        if name != "wait" or not context.params[name]:  # an explicit --wait is accepted
             raise ConfigError(
                 f"{_SENDING_OPTIONS[name]} is not for secret ballots: the command waits, and can be repeated"
             )
@@ -132,6 +137,7 @@ async def _fetch_election(client: RpcClient, name: str, path: str = "election") 
 
 
 async def _fetch_deadline(client: RpcClient, name: str) -> Deadline | None:
+    """Return the end of the election's current phase; None if it has no end."""
     return await ending_of(client, await _fetch_election(client, name))
 
 
@@ -204,7 +210,7 @@ def vote(
     An account votes once, and its vote is permanently public; with --revealing, once `raclette election reveal` has
     made it count. `raclette election list` lists elections; `raclette up --ledger poll` has sample-0.
     """
-    if election == "-" or re.search("[/#]", election):
+    if election == "-" or re.search("[/#]", election):  # a link: no election's name contains / or #
         _refuse_sending_options(context)
         if "sender" in given(context):
             raise ConfigError("--from is not for a link, which has an account of its own")
@@ -246,6 +252,7 @@ def vote(
 
 
 def _note_after_voting(election: str, sealed: bool, deadline: Deadline | None) -> str:
+    """Return the hint on what comes next, or "". Voting may have closed since the vote was sent."""
     if sealed and (deadline is None or deadline.what != VOTING_CLOSES):
         return f"voting has closed; now: raclette election reveal {election}"
     then = f"; then: raclette election reveal {election}" if sealed else ""
@@ -280,6 +287,7 @@ def reveal(
             raise Refused("nothing-to-reveal", f"{checksum_address(key.address)} has nothing to reveal: {state}")
         if details["phase"] == "voting":
             deadline = await ending_of(client, details)
+            # Only an election that ends at a time, not at a height, has "closes_at".
             until = "" if "closes_at" in details else f" until height {details['closes']}"
             raise Refused("election-open", f"voting in {election} goes on{until}: {deadline}")
         chain_id, name = await operations.chain_id(client), election.encode()
@@ -320,22 +328,24 @@ def tally(
 
     async def work(client: RpcClient) -> tuple[dict[str, Any], Deadline | None]:
         if (status := await _query_secret(client, "election", election)) is not None:
+            # Secret ballots: add "electorate", which describes the list of voters and its corrections.
             return await with_electorate(Session(client, election), status, warn), None
         return await _fetch_election(client, election, "tally"), await _fetch_deadline(client, election)
 
     reader = Reader(rpc, wallet, verify, fingerprint)
     counts, deadline = reader.run(work)
-    counts, has_trustees = with_results(counts), "trustees" in counts
+    counts, has_trustees = with_results(counts), "trustees" in counts  # only secret ballots have trustees
     if csv is not None:
+        # `lag_notes` puts a warning into the file if the node may be behind.
         write_file(csv, (secret_tally_csv if has_trustees else tally_csv)(counts, lag_notes()))
     if json:
         reader.print_json(counts if has_trustees else counts | _deadline_json(deadline))
         return
     if has_trustees:
         results.print_status(counts)
-        reader.print_block()
+        reader.print_block()  # with --verify, names the proven block
         return
-    (result,) = results_of(counts)
+    (result,) = results_of(counts)  # open and sealed elections have one question
     results.print_result(result)
     keys = ("phase", "height", "enrolled", "cast", "unrevealed")
     winners = ", ".join(counts["winners"]) + " (tie)" * bool(result.tied)
@@ -357,6 +367,7 @@ def elections(
     """List the elections of a chain."""
 
     async def work(client: RpcClient) -> tuple[list[dict[str, Any]], list[tuple[str, ...]]]:
+        """Return the elections as JSON, and as rows of the table."""
         all_details = [await _fetch_election(client, name) for name in await _query(client, "elections")]
         rows: list[tuple[str, ...]] = []
         for details in () if json else all_details:
@@ -473,6 +484,7 @@ def open_election(
             given(context) & {"voter", "voters", *Choices._fields},
             "is not for --like; use `election add-voters` afterwards",
         )
+        # Reuse the earlier threshold only together with the earlier trustees.
         threshold = threshold or (None if trustee else earlier.threshold)
         trustee, page = trustee or earlier.trustees, page or earlier.page
     if trustee:
@@ -502,13 +514,14 @@ def open_election(
             json=json,
         )
         return
+    # Without trustees, the election is open or sealed.
     refuse(
         [name.replace("_", "-") for name in given(context) & _SECRET_OPTIONS], "is for secret ballots: add --trustee"
     )
     if not choices:
         raise ConfigError("the election has no choices; give --choice at least twice")
     voting, reveal_period = parse_duration(lasting, "--lasting"), parse_duration(revealing, "--revealing")
-    if reveal_period.number and not voting.number:
+    if reveal_period.number and not voting.number:  # `number` is seconds or blocks; 0 means no such period
         raise Refused("no-end", "a sealed election has to close before votes are revealed: add --lasting")
 
     listed = listed_voters(voter, voters)
@@ -523,7 +536,7 @@ def open_election(
                 message = f"there is an election {election} already; to add voters: raclette election add-voters"
                 raise Refused("election-exists", f"{message} {election} …")
             schedule = await schedule_of(client, voting, reveal_period, len(addresses))
-            recorder.details["warnings"] = list(schedule.notes)
+            recorder.details["warnings"] = list(schedule.notes)  # becomes part of `result`
             return _open_action(election, question, choices, schedule, key, addresses[:VOTERS_PER_ACTION_MAX])
 
         # The opening transaction enrols the first voters, and further transactions enrol the rest.
@@ -537,6 +550,7 @@ def open_election(
         (ENDLESS, []) if "waits" in result else at_node(rpc, lambda client: _new_deadlines(client, election))
     )
     what = f"election {election} with {result['voters']} voter{'s' * (result['voters'] > 1)}"
+    # Tell the organiser which choices count as abstentions. The dict describes a question that takes one answer.
     abstentions = abstention_note({"answers": [*map(same_text, choices)], "max": 1})
     report_outcome(result | deadline_json, what, json, [*deadlines, abstentions, *result.get("warnings", ())])
 
@@ -595,7 +609,7 @@ def add_voters(
     result = _run_with_key(sending, sender, rpc, work)
     new, known = result["new"], result["voters"] - result["new"]
     what = f"{new} more voter{'s' * (new != 1)} in {election}" + f" ({known} enrolled already)" * bool(known)
-    if "hash" in result or json:
+    if "hash" in result or json:  # there is a hash only if a transaction was sent
         report_outcome(result, what, json)
     else:
         console.print(f"{what}: nothing was sent", markup=False, soft_wrap=True)
@@ -616,10 +630,11 @@ async def _await_enrolment(
     try:
         result = await sending | {"voters": len(voters)}
     except (RpcError, Refused):
-        if len(voters) > VOTERS_PER_ACTION_MAX:
+        if len(voters) > VOTERS_PER_ACTION_MAX:  # several transactions, of which some may have succeeded
             await report_enrolled()
         raise
-    return result | await report_enrolled() if "waits" in result or not result.get("succeeded", True) else result
+    is_incomplete = "waits" in result or not result.get("succeeded", True)
+    return (result | await report_enrolled()) if is_incomplete else result
 
 
 async def _new_deadlines(client: RpcClient, name: str) -> tuple[dict[str, Any], list[str]]:
@@ -628,18 +643,16 @@ async def _new_deadlines(client: RpcClient, name: str) -> tuple[dict[str, Any], 
     if found is None:
         return ENDLESS, [f"once it is in a block, this shows its end: raclette election tally {name}"]
     deadlines = [await ending_of(client, found, phase) for phase in ("voting", "revealing")]
-    return _deadline_json(deadlines[0]), [str(deadline) for deadline in deadlines if deadline is not None] or [
-        "it never closes"
-    ]
+    lines = [str(deadline) for deadline in deadlines if deadline is not None]
+    return _deadline_json(deadlines[0]), lines or ["it never closes"]
 
 
 def _open_action(
     name: str, question: str, choices: Sequence[str], schedule: Schedule, key: AccountKey, voters: Sequence[bytes]
 ) -> Open:
     opens, closes, reveals, is_timed, _ = schedule
-    question_text, *choice_texts = (
-        same_text(text).encode() for text in (question, *choices)
-    )  # no two choices may look the same
+    # Normalise the texts, so that choices that look the same are equal.
+    question_text, *choice_texts = (same_text(text).encode() for text in (question, *choices))
     return Open(
         Election(name.encode(), question_text, tuple(choice_texts), opens, closes, reveals, key.address, is_timed),
         tuple(voters),

@@ -2,6 +2,9 @@
 
 This module parses the options and prints the tables; `lab.compare` runs the simulations. A `Row` is the result of one
 protocol with one seed in one *case*, such as a crashed leader. With --which, `recommendations` takes over.
+
+`jobs` is a number of processes, whereas `jobs_of` lists the simulations to run. `given(context)` is the set of
+parameters that the user has set on the command line.
 """
 
 from collections.abc import Sequence
@@ -84,9 +87,9 @@ def compare(
     from raclette.lab.compare.page import to_json, write_numbers, write_page
     from raclette.protocols import PROTOCOLS
 
-    folder = report_for(out)
+    folder = report_for(out)  # only checks the folder, so that a bad one fails before the runs
     if folder is not None:
-        need(*DRAWING)
+        need(*DRAWING)  # raises unless the plotting libraries are installed
     comparison = Comparison(
         protocols=tuple(name.strip() for name in protocols.split(",")) if protocols else tuple(PROTOCOLS),
         nodes=nodes,
@@ -107,19 +110,21 @@ def compare(
             comparison,
             network_settings(given(context), nodes, distance, uplink, full=full),
             folder,
-            command=typed(context),
-            rate=rate if "rate" in given(context) else 0,
+            command=typed(context),  # the user's command line
+            rate=rate if "rate" in given(context) else 0,  # the required throughput; 0 for none
             jobs=jobs or usable_cores(),
             json=json,
         )
         return
-    refuse_which_options(given(context))
+    refuse_which_options(given(context))  # those that need --which
     if "depth" in given(context) and not is_by_depth(comparison):
         refuse({"depth"}, "has no effect here: these protocols finalise blocks by votes, not by depth; remove it")
     rows, all_finished = _run(comparison, run_comparison, jobs or usable_cores())
     write_error = ""
     if folder is not None and rows:
-        command = _command(comparison, put or [], has_depth=any("depth" in row.finality for row in rows))
+        has_depth = any("depth" in row.finality for row in rows)
+        command = _command(comparison, put or [], has_depth=has_depth)
+        # After Ctrl-C, save the numbers of the finished runs, without a page.
         write = partial(write_page, command=command) if all_finished else write_numbers
         write_error = write_report(folder, lambda: write(comparison, rows, folder))
         if all_finished and not write_error and not json:
@@ -131,11 +136,11 @@ def compare(
     if write_error:
         fail(write_error, USAGE)
     if not all_finished:
-        interrupted(f"{len(rows)} of {len(list(jobs_of(comparison)))} runs had ended")
+        interrupted(f"{len(rows)} of {len(list(jobs_of(comparison)))} runs had ended")  # exits
 
 
 def _run(comparison: "Comparison", run_comparison: Any, jobs: int) -> tuple[list["Row"], bool]:
-    """Return the finished rows and whether all runs finished."""
+    """Run with a progress bar. Return the finished rows, and whether all runs finished (False after Ctrl-C)."""
     from raclette.lab.compare import jobs_of
 
     planned, finished = list(jobs_of(comparison)), list["Row"]()
@@ -149,15 +154,18 @@ def _run(comparison: "Comparison", run_comparison: Any, jobs: int) -> tuple[list
         try:
             return run_comparison(comparison, jobs=jobs, progress=on_row), True
         except KeyboardInterrupt:
+            # Runs finish in any order, so restore the planned one.
             positions = {(job.protocol, job.case, job.seed): position for position, job in enumerate(planned)}
             return sorted(finished, key=lambda row: positions[row.protocol, row.case, row.seed]), False
 
 
 def _show(comparison: "Comparison", rows: Sequence["Row"]) -> None:
+    """Print the table of the runs without faults, the table of those with faults, and the conclusions."""
     from raclette.lab.compare import summarise
     from raclette.lab.compare.page import COSTS_HEAD, TROUBLE_HEAD, answer, caveats, costs, method, trouble
 
     summaries = summarise(rows)
+    # `numbers` selects the numeric columns, which are right-aligned.
     print_table("while nothing goes wrong", COSTS_HEAD, costs(summaries), numbers=COSTS_HEAD[2:])
     print_table("in trouble", TROUBLE_HEAD, trouble(summaries), numbers=TROUBLE_HEAD[3:-1])
     for line in (*answer(summaries), *caveats(rows), method(comparison)):
@@ -179,7 +187,7 @@ def _parse_parameters(overrides: Sequence[str]) -> dict[str, dict[str, Any]]:
 
 
 def _command(comparison: "Comparison", overrides: Sequence[str], *, has_depth: bool) -> str:
-    """Return the command that reproduces the rows."""
+    """Return the command that reproduces the rows. `has_depth`: some protocol's finality depends on --depth."""
     words = [
         "raclette",
         "lab",

@@ -79,7 +79,7 @@ def filming(also: "Callable[[Entry], None] | None" = None, *, blocks: int = 0) -
     from raclette.explorer.film import FilmRecorder
 
     with progress_bar(elapsed=True) as progress:
-        bar = progress.add_task("simulating", total=blocks or None)
+        bar = progress.add_task("simulating", total=blocks or None)  # `blocks`: the expected height, or 0
 
         def on_entry(entry: "Entry") -> None:
             if also is not None:

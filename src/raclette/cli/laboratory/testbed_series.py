@@ -3,6 +3,7 @@
 An *axis* is one --over option, and a *point* is one of its values. A *cell* is one combination of points with one seed;
 its result is a *row*, which the `Journal` stores. Real processes *skip* the parts of a scenario that they cannot
 reproduce. `emulates` says whether they run in network namespaces, which can add delays, loss and partitions.
+`neighbours` is the policy by which the tracker, the peer discovery server, assigns each node its peers.
 """
 
 import asyncio
@@ -36,13 +37,17 @@ DAY_S = 86_400
 
 
 class Series:
-    """Runs the missing cells of a grid. Each has folders of its own, `run-1` and so on, in `keep` and `profiles`."""
+    """Runs the cells of a grid that have no result yet.
+
+    `keep` is the folder for the runs' files (default: temporary), and `profiles` the folder for profiler output. In
+    both, each cell gets a subfolder: `run-1` and so on.
+    """
 
     def __init__(self, grid: "Grid", run: RunOnce, *, keep: Path | None = None, profiles: Path | None = None) -> None:
         self._grid, self._run, self._keep, self._profiles = grid, run, keep, profiles
         self._run_numbers = {(cell.values, cell.seed): number for number, cell in enumerate(grid.plan.cells, 1)}
         self._forecast = Forecast({cell.name: self._seconds(cell) for cell in grid.plan.cells})
-        self._set_status: Callable[[str], None] = lambda text: None
+        self._set_status: Callable[[str], None] = lambda text: None  # `work` connects it to the progress bar
 
     def work(self, plan: "Plan", journal: "Journal") -> None:
         """Execute the runs in sequence; an error becomes a row and the series continues."""
@@ -55,12 +60,14 @@ class Series:
         with progress_bar() as progress:
             bar = progress.add_task("", total=len(plan.cells), completed=len(journal.rows))
             self._set_status = lambda text: progress.update(bar, description=text)
+            # With `workers=0`, this process calls `run_cell` itself.
             run_sweep(plan, journal, self.run_cell, workers=0, progress=lambda _: progress.advance(bar))
 
     def run_cell(self, given: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> "Row":
         """Run one cell; return a row with the externally observable columns of `raclette sweep`.
 
-        `run_sweep` calls this. Its argument `given` is not needed, since the grid has the scenario.
+        `values` has the cell's (setting, value) pairs. `run_sweep` also passes `given`, which is not needed here, since
+        the grid has the scenario.
         """
         number = self._run_numbers[values, seed]
         cell = self._grid.plan.cells[number - 1]
@@ -75,6 +82,7 @@ class Series:
             self._forecast.took(cell.name, time.monotonic() - began)
 
     def _row(self, number: int, values: tuple[tuple[str, Any], ...], seed: int) -> "Row":
+        """Run the cell with this run number on real processes, and return its measurements."""
         from raclette.lab.scenario.metrics import measure
         from raclette.lab.sweep.scenario import row_of
 
@@ -86,18 +94,19 @@ class Series:
                 folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="raclette-testbed-")))
             if self._profiles is not None:
                 profiles = self._profiles / f"run-{number}"
-            real = asyncio.run(self._run(_config(self._grid, values, seed), folder, profiles))
-        row = row_of(scenario, real.report, measure(scenario.metrics, real.report, real.record))
+            result = asyncio.run(self._run(_config(self._grid, values, seed), folder, profiles))
+        row = row_of(scenario, result.report, measure(scenario.metrics, result.report, result.record))
         return row if profiles is None else {**row, "profiles": str(profiles)}
 
     def skipped(self, neighbours: str, cell: "Cell", row: "Row") -> list[str]:
         """Return a note for each part of the scenario that a finished run left out."""
         config = _config(self._grid, cell.values, cell.seed)
+        # The column "wires" says how the run's nodes were connected.
         omissions = not_done(config, neighbours, emulates=row["wires"] == Namespaces.name)
         return [f"Not done: {each.what}: {each.why}." for each in omissions]
 
     def _seconds(self, cell: "Cell") -> float:
-        """Return the scenario's duration in seconds."""
+        """Return the scenario's duration in seconds, extended to the end of its last fault and of its workload."""
         from raclette.sim.faults import quiet_from
 
         config = _config(self._grid, cell.values, cell.seed)
@@ -108,6 +117,7 @@ def refuse_skipped_axes(grid: "Grid", neighbours: str, *, emulates: bool) -> Non
     """Raise ConfigError for an axis whose values differ only in what processes skip."""
     if axis := skipped_axis(grid, emulates=emulates):
         configs = (_config(grid, cell.values, cell.seed) for cell in grid.plan.cells)
+        # Keyed by the reason, so that each is given once.
         reasons = {each.why: each.what for one in configs for each in not_done(one, neighbours, emulates=emulates)}
         explanation = "; ".join(f"{what}: {why}" for why, what in reasons.items())
         raise ConfigError(
@@ -124,18 +134,20 @@ def skipped_axis(grid: "Grid", *, emulates: bool) -> "Axis | None":
     """
     configs = [(dict(cell.values), _config(grid, cell.values, cell.seed)) for cell in grid.plan.cells]
     for axis in grid.axes:
+        # For each point of the axis, the configs of all cells that have this point.
         points = [
             [config for values, config in configs if all(values[key] == value for key, value in point)]
             for point in axis.settings()
         ]
-        simulated = {repr(point) for point in points}
-        real = {repr([applied(config, emulates=emulates) for config in point]) for point in points}
-        if len(points) > 1 and len(real) < max(2, len(simulated)):
+        simulated_count = len({repr(point) for point in points})
+        real_count = len({repr([applied(config, emulates=emulates) for config in point]) for point in points})
+        if len(points) > 1 and real_count < max(2, simulated_count):
             return axis
     return None
 
 
 def _config(grid: "Grid", values: Iterable[tuple[str, Any]], seed: int) -> "SimConfig":
+    """Return the configuration of one cell's run."""
     from raclette.lab.scenario import resolve, to_config
 
     return to_config(resolve(grid.scenario(dict(values)), seed), grid.file.folder)

@@ -51,14 +51,18 @@ OpenChain = Callable[[RocksStore], CheckedChain]
 def plan_check(
     store: RocksStore, open_chain: OpenChain, rows_max: Mapping[Table, int], jobs: int | None, progress: "Progress"
 ) -> CheckPlan:
-    """Return a plan that uses `jobs` processes and adds a bar to `progress`. `open_chain` must be picklable."""
-    bar, shown = progress.add_task("opening the chain", total=None), ""
+    """Return a plan that uses `jobs` processes and adds a bar to `progress`.
+
+    `open_chain` must be picklable, since the workers call it too. `rows_max` has upper bounds of the tables' row
+    counts, which save counting them.
+    """
+    bar, shown_stage = progress.add_task("opening the chain", total=None), ""
 
     def show(stage: str, done: int, total: int | None) -> None:
-        nonlocal bar, shown
-        if stage != shown:  # each stage has its own speed
+        nonlocal bar, shown_stage
+        if stage != shown_stage:  # each stage has its own speed
             progress.remove_task(bar)
-            bar, shown = progress.add_task(f"verifying {stage}", total=total, completed=done), stage
+            bar, shown_stage = progress.add_task(f"verifying {stage}", total=total, completed=done), stage
         progress.update(bar, completed=done)
 
     return CheckPlan(verify_ranges=partial(_verify_ranges, store, open_chain, jobs), progress=show, rows_max=rows_max)
@@ -79,7 +83,7 @@ def _verify_ranges(
             with closing(_from_workers(store, open_chain, worker_count, numbers)) as reports:
                 for verified_range, report in reports:
                     yield report
-                    numbers = numbers[len(verified_range) :]
+                    numbers = numbers[len(verified_range) :]  # the blocks that remain if the workers fail
         except (WorkerDied, StoreRefused, OSError) as error:
             errors.print(f"continuing in one process: {error}", markup=False, soft_wrap=True)
     yield from verify_in_turn(verify, numbers)
@@ -91,7 +95,7 @@ def _from_workers(
     """Yield each range with its report, in order. Raises WorkerDied, StoreRefused, OSError."""
     from raclette.lab.workers import WorkerDied, Workers
 
-    buffered: dict[range, RangeReport] = {}
+    buffered: dict[range, RangeReport] = {}  # reports that arrived ahead of their turn
     # A read-only store creates a scratch folder, a `View`. Killed workers cannot remove theirs, so they create them
     # inside this one, which the command removes.
     with closing(View(store.path)) as view:
@@ -134,7 +138,7 @@ class _Worker:
 
     @cached_property
     def _verifier(self) -> VerifyRange:
-        tempfile.tempdir = str(self.scratch)
+        tempfile.tempdir = str(self.scratch)  # the read-only store creates its scratch folder there
         store = RocksStore(self.database, read_only=True)
         if _fingerprint(store) != self.fingerprint:
             raise StoreRefused("a running node has changed the database; stop it to use all cores")

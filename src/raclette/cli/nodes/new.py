@@ -2,7 +2,9 @@
 
 This module turns the options into a `Plan` for `deploy.network_folders`, and prints how to start the result. The
 *tracker* is a server at which nodes find peers. The *newcomer* folder is a template for machines that join later.
-`founding` has the settings of a community's own currency, if --currency is given.
+`founding` has the settings of a community's own currency, if --currency is given. `start_line` is the shell command
+that copies a folder to its machine and starts it there. It needs the service files, which `HAS_SERVICES` says are
+written: everywhere but on Windows.
 """
 
 import os
@@ -193,8 +195,10 @@ def network(
     if hosts or compose or page:
         refuse_on_windows("--hosts" if hosts else "--compose" if compose else "--page")
     if compose and not hosts:
-        machines = containers(check_new(folder), port, rpc_port or RPC_PORT)
+        network_name = check_new(folder)
+        machines = containers(network_name, port, rpc_port or RPC_PORT)
     else:
+        # With a tracker, a network may begin without machines.
         machines = _machines(hosts, port, rpc_port) if hosts or not tracker else []
     if compose:
         check_compose(machines, bool(tracker), manual.ROOT)
@@ -209,6 +213,7 @@ def network(
         founding.check(protocol, ledger)
         if coins != Plan.coins:
             raise ConfigError("--coins cannot be used with --currency; set the total amount of money with --ceiling")
+        # A chain with its own currency gives the owner no initial coins, and always restricts who may send.
         coins, permissions = 0, f"{permissions},send"
     parameters = settings.protocol | {LEDGER_PREFIX + key: value for key, value in settings.ledger.items()}
     plan = Plan(
@@ -229,6 +234,8 @@ def network(
     if alloc is not None:
         cap_wei, own_currency = alloc_cap and alloc_cap * ETHER, founding and founding.settings.currency
         plan = replace(plan, alloc=read_alloc(alloc, ledger, cap_wei, plan.ledger_parameters, own_currency))
+
+    # Write the folders. `add_files` adds the files of --compose or --page, and is unused without these options.
     newcomer = Machine("0.0.0.0", plan.peer_port, plan.rpc_port)
     add_files = partial(
         write_compose, machines=machines, manual=manual.ROOT, is_one_machine=not hosts, newcomer=newcomer
@@ -238,7 +245,9 @@ def network(
     if page:
         add_files = partial(write_page, plan=plan, host=page_host(page, plan), home=folder)
     created = create_network(folder, plan, new_passphrase, add_files if compose or page else None)
-    compose_folders = [] if not compose else [folder / name for name in created.names] if hosts else [folder]
+
+    # Print the notes and the result. With --hosts, each machine's folder is a Compose project of its own.
+    compose_folders = ([folder / name for name in created.names] if hosts else [folder]) if compose else []
     cautions = find_protocol(protocol).cautions(created.genesis.protocol_parameters)
     genesis_notes = (
         *fork_notes(created.genesis),
@@ -247,7 +256,7 @@ def network(
     )
     for note in (*_notes_on(protocol), *cautions, *genesis_notes, *beneficiary_notes(plan)):
         errors.print(f"note: {note}", markup=False, soft_wrap=True)
-    tolerance = tolerance_of(created.genesis, len(machines)) if machines else None
+    tolerance = tolerance_of(created.genesis, len(machines)) if machines else None  # how many machines may fail
     if tolerance is not None and tolerance.warning:
         errors.print(f"note: {tolerance.warning}", markup=False, soft_wrap=True)
     if json:
@@ -290,11 +299,13 @@ def _machines(hosts: str, port: int = PEER_PORT, rpc_port: int | None = None) ->
     host_list = read_table(parse_path(hosts), _listed_hosts)
     if host_list.items:
         print_notes(host_list.summary)
+        # A host's `word` is its notation in --hosts: [user@]host[:port].
         machines = parse_machines(" ".join(host.word for host in host_list.items), port, rpc_port or RPC_PORT)
         return [
             replace(machine, ssh=f"-p {host.ssh_port} {machine.ssh}") if host.ssh_port and machine.ssh else machine
             for machine, host in zip(machines, host_list.items, strict=True)
         ]
+    # The file is an inventory, in which a node's RPC port follows its peer port.
     return [
         Machine(
             host.address, host.first_port, rpc_port or host.first_port + 1, command_line(host.ssh_words), host.raclette
@@ -306,11 +317,11 @@ def _machines(hosts: str, port: int = PEER_PORT, rpc_port: int | None = None) ->
 def _listed_hosts(text: str) -> Reading[ListedHost]:
     """Return the validated hosts of a list; none for a testbed inventory. Raises TextError with the line."""
     if has_inventory(text):
-        return Reading([], [], ["a testbed inventory"])
+        return Reading(items=[], lines=[], summary=["a testbed inventory"])
     host_list = hosts_in(text)
     for host, line in zip(host_list.items, host_list.lines, strict=True):
         with at_line(line):
-            parse_machines(host.word)
+            parse_machines(host.word)  # only to validate it
     return host_list
 
 
@@ -372,6 +383,7 @@ def _how_to_start(created: CreatedNetwork, plan: Plan) -> str:
 def _how_to_publish(created: CreatedNetwork, plan: Plan, start_instructions: str) -> str:
     """Return the instructions for --page. They omit `start_instructions` for a single local node without a tracker."""
     first = plan.machines[0]
+    # On a remote machine, the node's folder is copied without the network's folder around it.
     script = Path(created.folder if is_loopback(first.host) else "", created.names[0], SCRIPT)
     lines = [] if is_loopback(first.host) and len(plan.machines) == 1 and not plan.tracker else [start_instructions, ""]
     lines += [f"On {first.host}, this starts the node and adds its pages to Caddy, with sudo:", ""]
@@ -382,7 +394,7 @@ def _how_to_publish(created: CreatedNetwork, plan: Plan, start_instructions: str
 def _how_to_compose(created: CreatedNetwork, plan: Plan, projects: Sequence[Path]) -> str:
     """Return the instructions for starting the Compose projects in these folders."""
     up = "docker compose up --build --detach"
-    if projects == [created.folder]:
+    if projects == [created.folder]:  # all containers run on this machine
         lines = [
             f"{created.folder} has the chain's genesis and a container for each node. Start them:",
             "",
@@ -410,6 +422,7 @@ def _how_to_start_tracker(created: CreatedNetwork, tracker: Machine) -> list[str
 
 
 def _how_to_start_nodes(created: CreatedNetwork, machines: Sequence[Machine]) -> list[str]:
+    """Return the instructions for starting the nodes. The last line introduces the caller's `raclette join`."""
     named = list(zip(created.names, machines, strict=True))
     return [
         "This copies the folders by SSH, and starts the nodes, now and whenever their machines start:",

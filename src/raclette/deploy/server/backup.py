@@ -5,8 +5,10 @@ node derives its warnings; `live.server_copies` explains its fields.
 
 - A *snapshot* is one upload in the restic repository. *Thinning* deletes old snapshots.
 - A *series* is the snapshots that a server has made since one restore.
-- An operator who continues from an older backup *gives up* the later ones. A *mark* identifies such a backup.
+- An operator who continues from an older backup *gives up* the later ones. A *mark* is the id under which a backup is
+  recorded as given up: in the data folder (`read_marks`), and in the `gives_up` of a later snapshot.
 - A *rival* is another server that uploads the same chain to the repository.
+- A `Comparison` groups snapshots by whether this chain has their last final block: `contained`, `lacking` or `unknown`.
 """
 
 import os
@@ -36,6 +38,7 @@ from raclette.store.files import make_folder, move_file
 from raclette.store.locks import folder_locked
 from raclette.system.locks import lock_holder
 
+# The copy's subfolder, the node's data folder, and the key file within the data folder.
 FOLDER, DATA, KEY = "backup", "data", "node.key"
 _DAY_SECONDS = 24 * 60 * 60
 _CONNECT_SECONDS = 5
@@ -55,7 +58,7 @@ def server_settings(folder: Path) -> NodeConfigFile:
 def refuse_other_node(folder: Path) -> None:
     """Raise StoreRefused if a process answers this node's clients, while none has its database open."""
     settings, database = server_settings(folder), folder / DATA / "db"
-    if lock_holder(database) is not None:
+    if lock_holder(database) is not None:  # a process has the database open
         return
     # Probe the ports of the web pages if there are any, since an unrelated test chain may use the default RPC port.
     rpc = [settings.rpc.listen] if settings.rpc.enabled else []
@@ -83,13 +86,13 @@ def _is_listening(address: str) -> bool:
 
 def backup_lock(folder: Path) -> AbstractContextManager[None]:
     """Return the lock that excludes other backups of a node. Raises ConfigError, StoreRefused."""
-    server_settings(folder)
+    server_settings(folder)  # only to validate the folder
     make_folder(folder / FOLDER / DATA)
     return folder_locked(folder / FOLDER, "another backup is running; repeat the command when it has ended")
 
 
 def back_up(folder: Path, new_repository: Repository | None = None) -> Copies:
-    """Renew the copy of a node, which may run, upload it, and record the result. Raises ConfigError, StoreRefused.
+    """Copy a running or stopped node, upload the copy, and record the result. Raises ConfigError, StoreRefused.
 
     The caller holds `backup_lock`. A `new_repository` replaces the folder's own.
     """
@@ -115,13 +118,17 @@ def back_up(folder: Path, new_repository: Repository | None = None) -> Copies:
 
 
 def _run_steps(folder: Path, copies: Copies) -> Iterator[Copies]:
-    """Make a backup, and yield its record after each step, since the next may hang or be killed."""
+    """Make a backup, and yield its record after each step, since the next may hang or be killed.
+
+    The record's `local`, `uploaded`, `read_back` and `thinned` are the Unix times at which these steps last succeeded.
+    Their ages are taken with `abs`, so that a time far in the future does not postpone a step.
+    """
     repository, now, marks = Repository.of(folder), int(time.time()), read_marks(folder / DATA)
     copies = copies.with_repository(repository is not None)
     yield copies
     refuse_other_node(folder)
     current = _copy_chain(folder, now, marks)
-    drop_copy_marks(folder / DATA, marks)
+    drop_copy_marks(folder / DATA, marks)  # a mark of the old local copy is used up, now that the copy is replaced
     _copy_files(folder)
     copies = copies._replace(local=now)
     yield copies
@@ -131,8 +138,10 @@ def _run_steps(folder: Path, copies: Copies) -> Iterator[Copies]:
     # Compare the repository's snapshots with this node's chain.
     copies = _remove_stale_locks(repository, copies)
     yield copies
-    snapshots, unreadable = repository.listing()
-    with closing(open_existing(folder / DATA / "db")[0]) as store:
+    snapshots, unreadable_ids = repository.listing()
+    store, _ = open_existing(folder / DATA / "db")
+    with closing(store):
+        # Snapshots that were given up cause no warning, but may still be thinned out. `current.key` is the node's id.
         comparison = compare(not_given_up(snapshots, marks), store, current.key)
         superseded = _superseded(copies, compare(snapshots, store, current.key), current)
         if current.final_hash:
@@ -145,7 +154,8 @@ def _run_steps(folder: Path, copies: Copies) -> Iterator[Copies]:
     # Upload the copy, with the marks that the repository does not know yet.
     new_marks = marks & {one.mark for one in not_given_up(snapshots)}
     uploaded = repository.upload(folder / FOLDER, current._replace(gives_up=tuple(sorted(new_marks))))
-    remembered = {*unreadable, *(one.id for one in superseded)}
+    # `own` lists the ids of this server's snapshots. Keep those that thinning may delete, and the unreadable ones.
+    remembered = {*unreadable_ids, *(one.id for one in superseded)}
     copies = copies._replace(own=(*(name for name in copies.own if name in remembered), uploaded.id))
     yield copies
 
@@ -159,7 +169,7 @@ def _run_steps(folder: Path, copies: Copies) -> Iterator[Copies]:
     yield copies
     # Thin out once a day. Any lock would make that fail, so wait up to one more day while there is a lock.
     if abs(now - copies.thinned) >= (2 if copies.locks else 1) * _DAY_SECONDS:
-        repository.forget(surplus([*superseded, uploaded]))
+        repository.forget(surplus([*superseded, uploaded]))  # deletes what the retention policy does not keep
         yield copies._replace(thinned=now)
 
 
@@ -169,7 +179,7 @@ def _remove_stale_locks(repository: Repository, copies: Copies) -> Copies:
     A lock's own host name and date prove nothing: clones share the name, and a clock can be wrong.
     """
     locks, now = repository.locks(), int(time.time())
-    if set(locks) - set(copies.locks) or now < copies.locks_since:
+    if set(locks) - set(copies.locks) or now < copies.locks_since:  # a new lock, or the clock was set back
         return copies._replace(locks=locks, locks_since=now)
     if locks and now - copies.locks_since >= _STALE_LOCK_SECONDS:
         repository.unlock()
@@ -182,10 +192,11 @@ def _with_warnings(copies: Copies, comparison: Comparison, current: Snapshot) ->
     `lacks` names a final block that a snapshot has and this chain does not. `rival` is the time of another server's
     recent upload that cannot be compared, because it names no final block.
     """
+    # `overlapping` keeps the snapshots that another series has made since this server's series began.
     others = overlapping([one for one in comparison.unknown if one.final is None], current)
     recent = [one.time for one in others if abs(current.time - one.time) <= _DAY_SECONDS]
     copies = copies._replace(rival=max(recent, default=0), lacks=0, lacks_hash="")
-    blocks = [(one.final or 0, one.final_hash or "") for one in comparison.lacking]
+    blocks = [(one.final or 0, one.final_hash or "") for one in comparison.lacking]  # (number, hash)
     if not blocks:
         return copies
     # Prefer to report a block that conflicts with the chain: the node may still fetch the blocks above its head.
@@ -213,23 +224,24 @@ def _read_back(repository: Repository, snapshot: Snapshot) -> None:
 
 
 def _copy_chain(folder: Path, now: int, marks: set[str]) -> Snapshot:
-    """Write the chain's file, and describe it as a snapshot without an id."""
+    """Export the chain into the local copy, and describe that as a snapshot without an id."""
     database, file = folder / DATA / "db", folder / FOLDER / CHAIN_FILE
     store, identity = open_existing(database)
     with closing(store):
         if store.get(Table.META, HEAD_KEY) == identity.genesis_hash:
-            refuse_empty_chain(folder / DATA, identity.genesis_hash)
+            refuse_empty_chain(folder / DATA, identity.genesis_hash)  # raises only if the node may once have had blocks
     try:
-        manifest = write_backup(database, file, lambda done, total: None)
-    except NotContinued:
+        manifest = write_backup(database, file, lambda done, total: None)  # no progress display
+    except NotContinued:  # the existing file has a chain that the database does not continue
+        # The mark of a local copy is the hash of its last block.
         if (copy := extent_of(file, KIND)) is None or copy.last_hash not in marks:
             raise
-        # The operator has given up that file's later blocks with `db sign-again`. It stays as their record.
+        # The operator has given up the file's later blocks with `db sign-again`. Keep the file as a record of them.
         move_file(file, file.with_name(f"{CHAIN_FILE}.abandoned-{now}"), replaces=False)
         manifest = write_backup(database, file, lambda done, total: None)
-    key = key_in(folder / DATA / KEY)
-    current = Snapshot(now, "", identity.genesis_hash.hex(), series_of(database), manifest["head"], key)
-    if manifest["head"] and not manifest["final"]:  # no finality
+    node_id = key_in(folder / DATA / KEY)
+    current = Snapshot(now, "", identity.genesis_hash.hex(), series_of(database), manifest["head"], node_id)
+    if manifest["head"] and not manifest["final"]:  # the chain has blocks, but no final one
         return current
     return current._replace(final=manifest["final"], final_hash=manifest["final_hash"].removeprefix("0x"))
 

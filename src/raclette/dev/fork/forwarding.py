@@ -7,7 +7,8 @@
 2. A search of history (`Finds`) joins the results of both chains.
 3. Any other request runs the ordinary handler, which is retried after missing state has been fetched.
 
-Throughout, `values` are a request's raw JSON parameters, and `arguments` are the parsed ones.
+Throughout, `values` are a request's raw JSON parameters, and `arguments` are the parsed ones. `Origin` is the remote
+node: `ask` sends it a request, and `run_fetching` runs local code, retrying after each fetch of missing state.
 """
 
 from collections.abc import Mapping, Sequence
@@ -76,7 +77,7 @@ class Forwarder:
             try:
                 return await self._answer(method, context, values, arguments)
             except ForkError as error:
-                raise refusal(error) from None
+                raise refusal(error) from None  # as an RpcError
 
         return _MethodWithRawValues(
             method.name, method.parameters, method.returns, answer, method.example, reads=method.reads
@@ -84,7 +85,7 @@ class Forwarder:
 
     async def _answer(self, method: Method, context: Context, values: list[Any], arguments: Sequence[Any]) -> Any:
         match method.reads:
-            case Reads.NODE | Finds.OWN:
+            case Reads.NODE | Finds.OWN:  # about this node, or a search that covers only local blocks
                 return await self._answer_locally(method, context, arguments)
             case Reads.BLOCK | Reads.TRANSACTION | Reads.STATE | Reads.PROOF:
                 return await self._look_up(method, context, values, arguments)
@@ -101,6 +102,7 @@ class Forwarder:
                 first, last = await self._range(context.view, *arguments)
                 if first > self._fork_number:
                     return await self._answer_locally(method, context, arguments)
+                # The only parameter is the filter, which is passed both raw and parsed.
                 return await self._searches(context, method).calls(values[0], arguments[0], first, last)
             case Finds.OLDER_TRANSACTIONS:
                 return await self._searches(context, method).before(*arguments)
@@ -131,7 +133,7 @@ class Forwarder:
         if forwarded is not None:
             lookup = _lookup_request(method, arguments)
             answer = await self._ask_remote(method.name, forwarded, lookup)
-            if answer is not None or lookup is None:
+            if answer is not None or lookup is None:  # without a `lookup`, the request names no hash
                 return answer
             lookup_method, _ = lookup
             # If the block itself precedes the fork, null is the true answer, as for an index beyond its transactions.
@@ -143,6 +145,8 @@ class Forwarder:
         return await self._origin.run_fetching(lambda: _run_handler(method, context, arguments))
 
     def _searches(self, context: Context, method: Method) -> Searches:
+        """Return the helper that runs `method` on both chains and joins the results."""
+
         async def remote(values: Sequence[Any]) -> Any:
             return _json_values(await self._ask_remote(method.name, values))
 
@@ -150,6 +154,7 @@ class Forwarder:
             return _json_values(await self._origin.run_fetching(lambda: _run_handler(method, context, arguments)))
 
         async def is_shared(transaction: str) -> bool:
+            """Return whether the remote chain has this transaction in a block up to the fork block."""
             return await self._ask_remote("eth_getTransactionByHash", [transaction]) is not None
 
         return Searches(self._fork_number, remote, local, is_shared)
@@ -176,13 +181,10 @@ class Forwarder:
 
         async def fetch() -> Json:
             answer = await self._origin.ask(name, values)
-            needs_number = lookup is not None and lookup != (name, values) and answer is not None
-            if (
-                lookup is not None
-                and needs_number
-                and not _has_block_number(answer)
-                and await self._ask_remote(*lookup) is None
-            ):
+            # A request that is its own `lookup` need not be repeated.
+            can_look_up = lookup is not None and lookup != (name, values) and answer is not None
+            needs_number = can_look_up and not _has_block_number(answer)
+            if lookup is not None and needs_number and await self._ask_remote(*lookup) is None:
                 raise _NoResult
             if isinstance(answer, ErrorResponse):
                 raise RpcError(answer.code or SERVER_ERROR, sanitise(answer.message), answer.data)
@@ -191,7 +193,7 @@ class Forwarder:
             return Json(orjson.dumps(answer))
 
         try:
-            return await self._cache.recall(orjson.dumps([name, values]), fetch)
+            return await self._cache.recall(orjson.dumps([name, values]), fetch)  # calls `fetch` on a miss
         except _NoResult:
             return None
 
@@ -201,7 +203,7 @@ class Forwarder:
         number = fields.get("blockNumber", fields.get("number", 0))
         try:
             return number is None or quantity(number, "number") > self._fork_number
-        except ConfigError:
+        except ConfigError:  # the field is not a number
             return False
 
     def _remote_block_ref(self, view: NodeView, ref: BlockRef, *, is_state: bool) -> Any:
@@ -218,14 +220,15 @@ class Forwarder:
         else:
             number = 0 if ref.tag == "earliest" else view.head.number
         # The fork block itself is remote, but its state is local, since it includes the funded test accounts.
-        return hex(number) if number + is_state <= self._fork_number else None
+        last_remote = self._fork_number - 1 if is_state else self._fork_number
+        return hex(number) if number <= last_remote else None
 
     def _is_local_hash(self, view: NodeView, item_hash: bytes) -> bool:
         """Return whether a local block or transaction has this hash."""
         header = view.header(item_hash)
         if header is not None:
             return header.number > self._fork_number
-        return view.locate(item_hash) is not None or view.pooled(item_hash) is not None
+        return view.locate(item_hash) is not None or view.pooled(item_hash) is not None  # in a block, or the mempool
 
     async def _fees(
         self, context: Context, method: Method, values: list[Any], count: int, newest: BlockRef, percentiles: Any
@@ -239,6 +242,7 @@ class Forwarder:
         local_count = last - self._fork_number
         if not 0 < local_count < count:
             return None
+        # The parameters of `eth_feeHistory` are the block count, the newest block and the percentiles.
         older = await self._ask_remote(method.name, [hex(count - local_count), hex(self._fork_number), *values[2:]])
         if older is None:
             return None
@@ -280,22 +284,24 @@ class Forwarder:
         logs_max, blocks_max = latest_limits(options)
         parts = [query]
         if query.block_hash is None:
+            # `LATEST` is also what an omitted `fromBlock` is parsed as, and here it means no lower bound.
             first = 0 if query.first == LATEST else await self._block_number(context.view, query.first)
             last = await self._block_number(context.view, query.last)
+            # Search backwards in ranges of doubling length, first the local blocks, until enough logs are found.
             parts = [
                 *ranges_newest_first(query, max(first, self._fork_number + 1), last),
                 *ranges_newest_first(query, first, min(last, self._fork_number)),
             ]
-        blocks: list[list[Any]] = []
+        blocks: list[list[Any]] = []  # the logs of each block, newest first
         for part in parts:
             try:
                 logs = _json_values(await self._logs(context, part)) or []
             except RpcError as error:
-                if part.first.number is None:
+                if part.first.number is None:  # a search by block hash has no range to report
                     raise
                 cause = f"{_LOGS} fails for blocks {part.first.number} to {part.last.number}: {error.message}"
                 raise RpcError(error.code, f"{cause}; ask for fewer logs or a shorter range") from None
-            blocks += (list(same) for _, same in groupby(reversed(logs), itemgetter("blockNumber")))
+            blocks += (list(block_logs) for _, block_logs in groupby(reversed(logs), itemgetter("blockNumber")))
             if len(blocks) >= blocks_max or sum(map(len, blocks)) >= logs_max:
                 break
         return [log for block in blocks[:blocks_max] for log in block][:logs_max]
@@ -320,15 +326,15 @@ class Forwarder:
         state = cast(ForkedState, context.view.state(require_header(context.view, ref).hash))
         keys = (address, *(slot_key(address, int.from_bytes(slot.key)) for slot in slots))
         if any(state.get(key) is not None and not state.is_local(key) for key in keys):
-            first = f"block {self._fork_number}"
+            fork_block = f"block {self._fork_number}"
             raise server_error(
-                f"this account or slot has not changed since {first}, and a fork can prove only its own changes; "
-                f"ask for the proof at {first}"
+                f"this account or slot has not changed since {fork_block}, and a fork can prove only its own changes; "
+                f"ask for the proof at {fork_block}"
             )
 
 
 async def _run_handler(method: Method, context: Context, arguments: Sequence[Any]) -> Any:
-    result = await method.begin(context, list(arguments))
+    result = await method.begin(context, list(arguments))  # the handler's result, which may be an awaitable
     return await result if isawaitable(result) else result
 
 
@@ -346,6 +352,7 @@ def _search_of(context: Context, filter_id: str) -> Search:
 
 
 def _criteria_json(wanted: LogCriteria) -> dict[str, Any]:
+    """Return the address and topics of an `eth_getLogs` filter. A topic of None matches anything."""
     criteria = {
         "address": sorted(map(hex_data, wanted.addresses)),
         "topics": [sorted(map(hex_data, choice)) or None for choice in wanted.topics],
@@ -370,7 +377,7 @@ def _lookup_request(method: Method, arguments: Sequence[Any]) -> _Request | None
 
 
 def _block_request(block_hash: bytes) -> _Request:
-    return "eth_getBlockByHash", ["0x" + block_hash.hex(), False]
+    return "eth_getBlockByHash", ["0x" + block_hash.hex(), False]  # False: without full transactions
 
 
 def _first_object(answer: Any) -> Mapping[str, Any]:

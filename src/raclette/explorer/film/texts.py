@@ -12,7 +12,7 @@ _TIME_UNITS = ((3600 * SECOND, "h"), (60 * SECOND, "min"), (SECOND, "s"), (MILLI
 
 
 def moment(time: int) -> str:
-    """Format a time, in ns since the start of the run, for the list of turning points."""
+    """Format a time, in ns since the start of the run, for the film's list of key events."""
     minutes, seconds = divmod(time // SECOND, 60)
     if minutes >= 60:
         return f"{minutes // 60} h {minutes % 60:02} min"

@@ -60,7 +60,7 @@ class RpcServer:
         listener = bind(
             self._config.host,
             self._config.port,
-            self._config.key,
+            self._config.key,  # the name of the address's setting, for error messages
             awaits_address=self._config.awaits_address,
             backlog=BACKLOG,
             receive_bytes=RECEIVE_BYTES,
@@ -72,7 +72,7 @@ class RpcServer:
         while not self._server.started:
             await asyncio.sleep(0)
             if self._task.done():
-                self._task.result()
+                self._task.result()  # raises the task's error, if it has one
                 raise ConfigError(f"rpc: the server on {host}:{port} stopped while it was starting")
         return host, port
 
@@ -86,9 +86,9 @@ class RpcServer:
         if self._task is None or self._server is None or self._app is None:
             return
         self._server.should_exit = True
-        await self._app.close()
+        await self._app.close()  # ends subscriptions and filters
         await asyncio.gather(self._task, return_exceptions=True)
-        self._app.end()
+        self._app.end()  # stops the worker threads
         self._task = None
 
 

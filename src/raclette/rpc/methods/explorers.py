@@ -8,7 +8,8 @@ The index (`chain.address_index`) has several kinds of rows for an address:
 
 A `Place` is a position in the chain: block number, transaction index and log index. A page's cursor is the encoded
 `Place` of its last entry. In lists of balances it is the last address, followed by the 32-byte token id if there is
-one.
+one. `first_block` adds the key "first" to a page if old blocks are not covered. `Finds.OWN` tells a fork of a remote
+chain to search only its local blocks.
 """
 
 import asyncio
@@ -151,7 +152,7 @@ async def _balance(context: Context, token: bytes, holder: bytes, token_id: byte
     """Call `balanceOf`; return 0 if the call fails or the contract is gone."""
     data = (_BALANCE_OF_ID_SELECTOR if token_id else _BALANCE_SELECTOR) + holder.rjust(32, b"\0") + token_id
     fields = {"to": token, "input": data, "gas": BALANCE_GAS_MAX}
-    call = await prepare_call(context, fields, context.view.head, {}, {})
+    call = await prepare_call(context, fields, context.view.head, accounts={}, block={})  # no overrides
     result = await call.ask()
     return int.from_bytes(result.output) if result.succeeded and len(result.output) == 32 else 0
 

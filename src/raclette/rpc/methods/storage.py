@@ -40,7 +40,7 @@ async def storage_range(
     def work() -> dict[str, Any]:
         return storage_after(snapshot.state, address, start.key, count, Budget(context.limits))
 
-    return await context.lookup.trace(context.client, work)
+    return await context.lookup.trace(context.client, work)  # runs `work` in the trace thread
 
 
 def storage_after(state: StateReader, address: bytes, start: bytes, count: int, budget: Budget) -> dict[str, Any]:
@@ -62,7 +62,7 @@ def storage_after(state: StateReader, address: bytes, start: bytes, count: int, 
             if (slot_hash := keccak256(slot)) >= start:
                 yield slot_hash, slot
 
-    slots = nsmallest(count + 1, hashed_slots())
+    slots = nsmallest(count + 1, hashed_slots())  # the extra slot gives `nextKey`
     storage = {}
     for slot_hash, slot in slots[:count]:
         word = decode_word(state.get(slot_key(address, int.from_bytes(slot))))

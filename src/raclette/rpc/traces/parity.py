@@ -1,7 +1,8 @@
 """Tracers in Parity's format: flat call lists and state diffs. Source: OpenEthereum's and Erigon's trace modules.
 
 A tracer executes one transaction and returns encoded JSON. In a flat list, a call's `traceAddress` is its path of child
-indexes from the outermost call, and `subtraces` is its number of children.
+indexes from the outermost call, and `subtraces` is its number of children. `replayed.budget` limits a trace's cost;
+its `encode` returns JSON and charges for the bytes.
 """
 
 from collections.abc import Mapping, Sequence
@@ -49,7 +50,7 @@ def list_calls(
     is set. `parity_errors` selects Parity's error messages instead of geth's.
     """
     entries: list[dict[str, Any]] = []
-    ancestors: list[dict[str, Any]] = []
+    ancestors: list[dict[str, Any]] = []  # the latest entry at each `level` (call depth; 0 is the outermost call)
     for call in calls:
         is_hidden = call.is_precompiled and call.level and not call.value and not precompiles
         if not call.has_begun or is_hidden:
@@ -157,7 +158,7 @@ def _changes_json(touched: Sequence[Touched], state: StateReader) -> dict[str, A
         fields["storage"] = {
             _hex_word(slot): _change(_hex_word(old) if before else None, _hex_word(new))
             for slot, (old, new) in slots.items()
-            if after
+            if after  # a deleted account lists no slots
         }
         changes[hex_data(account.address)] = fields
     return changes

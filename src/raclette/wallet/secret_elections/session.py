@@ -25,7 +25,8 @@ STALL_PATIENCE_S = 15.0
 class Session:
     """The election `name` on one node. `patience` is the longest wait for a final block, in seconds.
 
-    With an anchored `ProvenClient` it can only read, and each answer is proven against that client's certified block.
+    `interval` is the pause between two polls, in seconds. With a `ProvenClient`, the session can only read, and each
+    answer is proven against the block that the client's `anchor` has selected.
     """
 
     def __init__(self, client: RpcClient, name: str, *, patience: float = 120.0, interval: float = 0.2) -> None:
@@ -74,7 +75,7 @@ class Session:
                 return entries
 
     async def wait_for(self, is_reached: Callable[[dict[str, Any]], object], what: str) -> dict[str, Any]:
-        """Return the status in the last final block once it passes the test. Raises as `BlockWait.pause`."""
+        """Return the final status once it passes the test. Raises as `BlockWait.pause`, with `what` in the message."""
         wait = BlockWait(self)
         while (status := await self.ask("election", block=FINAL)) is None or not is_reached(status):
             await wait.pause(what)
@@ -121,7 +122,7 @@ class BlockWait:
     def __init__(self, session: Session) -> None:
         self._session, self._now = session, asyncio.get_running_loop().time
         self._deadline = self._now() + session.patience
-        self._next_look = self._now() + STALL_PATIENCE_S
+        self._next_look = self._now() + STALL_PATIENCE_S  # when to ask the node whether it has stalled
 
     async def pause(self, what: str, reason: str = "not-final") -> None:
         """Sleep between two polls for `what`. Raises Refused after the session's patience, or if the node stalls."""

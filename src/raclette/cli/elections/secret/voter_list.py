@@ -139,7 +139,7 @@ def _completions(
     """
     parsed = apply_choices(sheets, choices)
     if isinstance(parsed, Question):
-        # Try the first few answers, and always the last one.
+        # Try the first few answers, and always the last one, which may be "none" (no such header or column).
         for answer in parsed.answers[:-1][: _COMMANDS_SHOWN_MAX - 1] + parsed.answers[-1:]:
             yield from _completions(sheets, choices.with_answer(**answer))
     elif parsed.undecided:
@@ -153,6 +153,7 @@ def _completions(
 
 
 def _answer_options(question: Question) -> list[str]:
+    """Return each answer as the command-line options that would give it."""
     return [command_line(Choices(**answer).options_beyond(Choices())) for answer in question.answers]
 
 

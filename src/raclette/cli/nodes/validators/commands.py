@@ -2,7 +2,7 @@
 
 A *term* is the period of one validator set. A change is a *proposal* for the next term, and takes effect once a quorum
 has signed approvals of it. `signing.py` and `reset.py` do the work. The commands import them lazily, so that printing
-help stays fast.
+help stays fast. `@signs` makes a command wait until its node has caught up with the chain.
 """
 
 import os
@@ -44,11 +44,12 @@ def validators(config: Config = None, rpc: Rpc = None, json: bool = Json) -> Non
         terms_json = at_node(rpc or os.environ.get("RACLETTE_RPC") or DEFAULT_RPC, ask_terms)
     else:
         settings = load_settings(config)
-        standing = at_node(rpc or rpc_of(settings), reader_of(settings).read)
+        standing = at_node(rpc or rpc_of(settings), reader_of(settings).read)  # the verified terms and proposals
         terms_json = standing.described()
+        # Warn if this node is or would become a validator, although its settings say `active = false`.
         if is_inactive_member(settings, standing.terms.current.record, *(one.record for one in standing.proposals)):
             say(f"warning: {INACTIVE}", to=errors)
-    with reading_terms():
+    with reading_terms():  # reports a malformed answer as the node's fault
         terms_json.pop("proof", None)
         lines = list(term_lines(terms_json))
     if json:

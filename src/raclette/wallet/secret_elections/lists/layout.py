@@ -1,7 +1,7 @@
 """Guesses which sheet, header row and columns of a spreadsheet hold a list of voters.
 
 A *title* is a cell of the header. Each column gets a *role*: name, mail address, weight (number of votes) or unused. An
-ambiguous guess is marked as uncertain, and `choices` then asks the organiser.
+ambiguous guess is marked as uncertain, and the module `choices` turns it into a question for the organiser.
 """
 
 import re
@@ -13,7 +13,7 @@ from raclette.primitives.tables import column_name
 from raclette.store.workbooks import Sheet, SheetRow
 
 NAME, ADDRESS, WEIGHT, UNUSED = "name", "address", "weight", "unused"
-# Rows among which the header is searched.
+# The header is searched among this many rows at the top.
 HEAD_ROWS = 12
 # Patterns of whole cells, in lower case and with spaces for punctuation. "first", "last" and "full" are titles of name
 # columns, and "vague" ones may be. "code" is for numbers that are not weights. "standing" and "status" are for columns
@@ -34,7 +34,7 @@ WORDS = {
     "no": "no|n|nein|non|false|falsch|faux|falso|0"
     "|left|former|deceased|ina[ck]tive?|ausgetreten|ehemalig|verstorben|baja",
 }
-_TITLES = ("first", "last", "full", "vague", "address", "weight")
+_TITLES = ("first", "last", "full", "vague", "address", "weight")  # the kinds of `WORDS` that reveal a header
 _PATTERNS = {kind: re.compile(pattern) for kind, pattern in WORDS.items()}
 # No title or address is longer, and no pattern is tried on a cell that is.
 _CELL_CHARS_MAX = 320
@@ -60,6 +60,7 @@ class Layout(NamedTuple):
 
 def means(kind: str, cell: str) -> bool:
     """Return whether the cell is one of the `WORDS` of this kind."""
+    # `same_text` and `column_name` normalise the cell to the spelling that the patterns expect.
     return len(cell) <= _CELL_CHARS_MAX and _PATTERNS[kind].fullmatch(column_name(same_text(cell))) is not None
 
 
@@ -69,7 +70,7 @@ def is_title(cell: str) -> bool:
 
 
 def mailbox(cell: str) -> tuple[str, str]:
-    """Split `Name <address>`; any other cell is all address."""
+    """Split `Name <address>` into (name, address). Any other cell gives ("", cell)."""
     found = _MAILBOX.fullmatch(cell)
     return (found[1].strip().strip('"'), found[2].strip()) if found else ("", cell)
 
@@ -91,6 +92,7 @@ def likely_sheets(sheets: Sequence[Sheet]) -> list[Sheet]:
 
 
 def _has_people(rows: Sequence[SheetRow]) -> bool:
+    """Return whether the rows have a mail address, or a known title near the top with some row below it."""
     has_header = any(is_title(cell) for row in rows[:-1][:HEAD_ROWS] for cell in row.cells)
     return has_header or any(is_address(cell) for row in rows for cell in row.cells)
 
@@ -98,19 +100,21 @@ def _has_people(rows: Sequence[SheetRow]) -> bool:
 def guess_header(rows: Sequence[SheetRow]) -> tuple[int, bool]:
     """Return the header's line (0: none), and whether that is sure."""
     head = [row for row in rows if not is_comment(row)][:HEAD_ROWS]
-    first_address = next((index for index, row in enumerate(head) if any(map(is_address, row.cells))), len(head))
+    address_row = next((index for index, row in enumerate(head) if any(map(is_address, row.cells))), len(head))
     # A header needs one known title. From the first mail address on, which may be in a letterhead, it needs two.
-    titled = [row for index, row in enumerate(head) if _count_titles(row, rows) > (index >= first_address)]
+    titled = [row for index, row in enumerate(head) if _count_titles(row, rows) >= (2 if index >= address_row else 1)]
     if titled:
+        # Prefer a row with several cells: a single cell may be the sheet's heading.
         return next((row for row in titled if len(row.cells) > 1), titled[0]).line, True
-    if not first_address:
+    if not address_row:  # no row precedes the first address, so there is no header
         return 0, True
     # No title is known. Suggest the first row with several cells above the first address, or else the very first row.
-    return max(head[:first_address], key=lambda row: len(row.cells) > 1 and first_address < len(head)).line, False
+    has_address = address_row < len(head)
+    return next((row for row in head[:address_row] if len(row.cells) > 1 and has_address), head[0]).line, False
 
 
 def _count_titles(row: SheetRow, rows: Sequence[SheetRow]) -> int:
-    """Count a row's titles. A word such as Member is a value if its column repeats it."""
+    """Count a row's titles. A vague word such as "Member" is data, not a title, if its column repeats it."""
     return sum(
         is_title(cell) and not (means("vague", cell) and sum(one.at(column) == cell for one in rows) > 1)
         for column, cell in enumerate(row.cells)
@@ -136,6 +140,7 @@ def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
     body = [row for row in rows if row.line > header and not is_comment(row)]
 
     def titled(kind: str) -> list[int]:
+        """Return the unassigned columns whose title is one of the `WORDS` of this kind."""
         return [column for column, title in enumerate(titles) if roles[column] == UNUSED and means(kind, title)]
 
     def holding(test: Callable[[str], object]) -> list[int]:
@@ -147,6 +152,7 @@ def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
         for column in columns:
             roles[column] = role if is_sure else f"{role}?"
 
+    # Prefer columns in which title and cells both indicate addresses; then trust the cells, and last the title.
     with_addresses = holding(lambda cell: "@" in cell)
     addresses = [one for one in titled("address") if one in with_addresses] or with_addresses or titled("address")
     assign(addresses, ADDRESS, is_sure=len(addresses) == 1)
@@ -154,21 +160,23 @@ def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
     is_untitled_triple = roles == [UNUSED, ADDRESS, UNUSED] and not any(titles[1:]) and 2 in holding(_NUMBER.fullmatch)
     weights = [2] if is_untitled_triple else titled("weight")
     assign(weights, WEIGHT, is_sure=len(weights) == 1)
-    first_names = [
-        one for one in titled("first") if one not in holding(_NUMBER.fullmatch)
-    ]  # Nombre is French for number
+
+    # Names, in order of preference: columns with a name's title, one with a vague title, or all columns of text.
+    # "Nombre" is Spanish for first name but French for number, so columns of numbers are excluded.
+    first_names = [column for column in titled("first") if column not in holding(_NUMBER.fullmatch)]
     names = first_names + titled("last")
     if not (first_names and titled("last")):
         names += titled("full")
     text_columns = holding(lambda cell: cell[0].isalpha() and "@" not in cell)
     if any(titles[1:]):  # a column without a title has remarks, unless it is the first
         text_columns = [column for column in text_columns if titles[column] or not column]
-    vague = [one for one in titled("vague") if one in holding(bool)]
+    vague = [one for one in titled("vague") if one in holding(bool)]  # `holding(bool)`: the non-empty columns
     is_guess = not (names or vague) and len(text_columns) > 1
     names = names or vague[:1] or text_columns
     if not names and not addresses:
         names = holding(bool)[:1]
     name_titles = [titles[column] for column in names if titles[column]]
+    # A title that occurs twice, or two columns of full names, may mean several lists side by side.
     is_repeated = len(set(name_titles)) < len(name_titles) or len(set(titled("full")) & set(names)) > 1
     assign(names, NAME, is_sure=not (is_guess or is_repeated))
     if not weights:
@@ -184,5 +192,6 @@ def repeats_names(layout: Layout, titles: Sequence[str]) -> bool:
 
 
 def _mostly(test: Callable[[str], object], cells: Sequence[str]) -> bool:
+    """Return whether more than half of the non-empty cells pass the test."""
     filled = [cell[:_CELL_CHARS_MAX] for cell in cells if cell]
     return 2 * sum(bool(test(cell)) for cell in filled) > len(filled)
