@@ -2,7 +2,7 @@
 
 import pytest
 
-from raclette.deploy.host_lists import hosts_in
+from raclette.deploy.host_lists import expand_range, hosts_in
 from raclette.deploy.network_folders import parse_machines
 from raclette.primitives.errors import ConfigError
 
@@ -45,3 +45,16 @@ def test_ranges_are_machines_and_wrong_addresses_are_refused() -> None:
     for text in ("10.0.0.256", "10.0.0", "10.0.0.1.2", "cellar.7", "10.0.0.4-1"):
         with pytest.raises(ConfigError, match="a range must go from" if "-" in text else "not a valid IP address"):
             parse_machines(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"), [("10.0.0.1-10.0.1.4", "only in their last number"), ("n[1:100]x[1:100]", "at most 1,000 hosts")]
+)
+def test_range_across_networks_or_with_too_many_combinations_is_refused(text, cause):
+    with pytest.raises(ConfigError, match=cause):
+        hosts_in(text)
+
+
+def test_range_may_repeat_its_network_and_combine_up_to_the_limit():
+    assert list(expand_range("root@10.0.0.1-10.0.0.2:7045")) == ["root@10.0.0.1:7045", "root@10.0.0.2:7045"]
+    assert len(set(expand_range("n[1:10]x[1:100]"))) == 1_000

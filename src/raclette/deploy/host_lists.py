@@ -30,7 +30,10 @@ _OTHER_FORMATS = (
 )
 # 10.0.0.1-4 as people write it, node[01:12] as Ansible does, node{1..4} as shells do.
 _RANGES = (
-    re.compile(r"(?P<before>(?:.*@)?(?:\d+\.){3})(?P<low>\d+)-(?:(?:\d+\.){3})?(?P<high>\d+)(?P<after>(?::\d+)?)"),
+    re.compile(
+        r"(?P<before>(?:.*@)?(?P<network>(?:\d+\.){3}))(?P<low>\d+)"
+        r"-(?P<end_network>(?:\d+\.){3})?(?P<high>\d+)(?P<after>(?::\d+)?)"
+    ),
     re.compile(r"(?P<before>.*)\[(?P<low>\d+)[:-](?P<high>\d+)\](?P<after>.*)"),
     re.compile(r"(?P<before>.*)\{(?P<low>\d+)\.\.(?P<high>\d+)\}(?P<after>.*)"),
 )
@@ -138,22 +141,24 @@ def _parse_ip(text: str) -> IPv4Address | IPv6Address | None:
         return None
 
 
-def expand_range(word: str) -> Iterator[str]:
+def expand_range(word: str, hosts_max: int = _RANGE_MAX) -> Iterator[str]:
     """Expand a range such as 10.0.0.1-4; yield other words unchanged. Raises ConfigError for an invalid range."""
     match = next(filter(None, (pattern.fullmatch(word) for pattern in _RANGES)), None)
     if match is None:
         yield word
         return
+    if (end_network := match.groupdict().get("end_network")) and end_network != match["network"]:
+        raise ConfigError(f"{word!r}: the ends of a range may differ only in their last number; write several ranges")
     low, high = int(match["low"]), int(match["high"])
-    if not low <= high < low + _RANGE_MAX:
+    if not low <= high < low + hosts_max:
         raise ConfigError(
             f"{word!r}: a range must go from the lower to the higher number, as in 10.0.0.1-4, "
-            f"and have at most {_RANGE_MAX:,} hosts"
+            f"and have at most {_RANGE_MAX:,} hosts, counting all its combinations with other ranges in the name"
         )
     width = len(match["low"]) if match["low"].startswith("0") else 0  # keeps leading zeros
     for number in range(low, high + 1):
-        # The word may contain further ranges.
-        yield from expand_range(f"{match['before']}{number:0{width}}{match['after']}")
+        # The word may contain further ranges, whose sizes multiply.
+        yield from expand_range(f"{match['before']}{number:0{width}}{match['after']}", hosts_max // (high - low + 1))
 
 
 def is_malformed_ip(host: str) -> bool:
