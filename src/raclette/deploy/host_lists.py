@@ -88,7 +88,7 @@ def _from_table(table: Table, column: ItemColumn) -> Iterator[_Entry]:
     extra_columns = [table.column(names) for names in (_USER_COLUMNS, _SSH_PORT_COLUMNS, ("peer port",))]
     for row, cell in cells:
         if needs_address and not _is_address(cell) and "." not in cell:
-            raise TextError(f"{quoted(cell)} is no address; accepted: an IP address or a full host name", row.line)
+            raise TextError(f"{quoted(cell)} is not an address; accepted: an IP address or a full host name", row.line)
         user, ssh_port, peer_port = (
             "" if index is None else table.cell(row, index, optional=True) for index in extra_columns
         )

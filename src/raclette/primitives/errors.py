@@ -35,7 +35,7 @@ class InvalidHeader(PeerFault):
 
 
 class NotYet(InvalidHeader):
-    """A header whose timestamp is ahead of this node's clock. Not a fault: it may become valid later."""
+    """A header that may become valid later, such as one dated ahead of this node's clock. It is not a fault."""
 
 
 class InvalidBlock(PeerFault):

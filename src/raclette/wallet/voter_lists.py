@@ -42,7 +42,9 @@ def _voters(table: Table) -> Iterator[tuple[int, str, str]]:
             with at_line(row.line):
                 voter = checksum_address(parse_address(addresses[0]))
         elif needs_address:
-            raise TextError(f"{quoted(cell)} is no address; accepted: 0x and 40 digits, as in the other rows", row.line)
+            raise TextError(
+                f"{quoted(cell)} is not an address; accepted: 0x and 40 digits, as in the other rows", row.line
+            )
         elif re.search(r"[\s,;@#]", cell):
             raise TextError(f"{quoted(cell)} is not an account; write an address, or a name of one word", row.line)
         else:

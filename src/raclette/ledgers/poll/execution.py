@@ -1,8 +1,7 @@
 """Validation and execution of the `poll` ledger's actions in open (public) and sealed (commit and reveal) elections.
 
-A *sealed* vote is hidden only until its voter reveals it, although one error message here calls such an election
-"secret". Elections with *secret* ballots, which stay encrypted, are a third kind that `poll.secret` executes. All three
-kinds share one namespace.
+A *sealed* vote is hidden only until its voter reveals it. Elections with *secret* ballots, which stay encrypted, are a
+third kind that `poll.secret` executes. All three kinds share one namespace.
 
 Mempool, proposers and validators all call `find_obstacle`. An *obstacle* is the pair (reason code, message) that says
 why an action fails; it is None for an action that succeeds. A failing action costs nothing. The genesis parameter
@@ -83,7 +82,7 @@ def _cannot_vote(
     if ballot.standing != ENROLLED:  # ENROLLED is the status of a voter that has not voted yet
         return "duplicate-vote", f"{DUPLICATE}: {checksum_address(sender)} has voted in {election.name.decode()}"
     if election.is_sealed != isinstance(action, Commit):
-        kind = "secret: it takes commitments" if election.is_sealed else "open: it takes votes"
+        kind = "sealed: it takes commitments" if election.is_sealed else "open: it takes votes"
         return "wrong-ballot", f"{election.name.decode()} is {kind}"
     if isinstance(action, Vote) and action.choice >= len(election.choices):
         return "unknown-choice", f"{election.name.decode()} has no choice {action.choice}"
