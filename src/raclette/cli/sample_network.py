@@ -1,6 +1,6 @@
 """Makes commands use a running local test network by default, so that a beginner needs no --rpc or --wallet.
 
-`raclette up` starts such a network, with a *sample wallet* of test accounts whose passphrase is public. `app` wraps
+`raclette up` starts such a network, with a *sample wallet* of test accounts whose passphrase is public. `cli.app` wraps
 each command that takes a node or a wallet in `sample_defaults`. A node or wallet of the user's own takes precedence. If
 several networks fit, the user must choose one.
 
@@ -25,11 +25,11 @@ from raclette.store.paths import parse_path
 from raclette.system.shell import quote
 from raclette.wallet.folder import SAMPLE_PASSPHRASE, UnknownAccount, default_folder, keystores_in
 
-RPC, WALLET, SECRET = "RACLETTE_RPC", "RACLETTE_WALLET", "RACLETTE_PASSPHRASE"
-# These commands never default to the sample wallet: their data must outlast the network, and their keys stay secret.
+RPC, WALLET, SECRET = "RACLETTE_RPC", "RACLETTE_WALLET", "RACLETTE_PASSPHRASE"  # environment variables
+# These commands never default to the sample wallet: what they store must outlast the network, or stay secret.
 _OWN_WALLET_COMMANDS = ("wallet import", "wallet pin")
 _KEY_CREATING_COMMANDS = ("wallet new", "join", "treasury join")
-# Whether a key that the running command makes joins the sample accounts.
+# Whether a key that the running command creates becomes one of the sample accounts.
 makes_test_account: ContextVar[bool] = ContextVar("makes a test account", default=False)
 # The network that the open console uses. Each line decides separately whether it gets the sample wallet.
 _console_network: ContextVar[RunningNetwork | None] = ContextVar("network of the console", default=None)
@@ -38,7 +38,7 @@ _console_node: ContextVar[str] = ContextVar("node of the console", default="")
 
 
 def has_own_wallet() -> bool:
-    """Return whether the user has named a wallet, or has keys or pinned chains in the default one."""
+    """Return whether the user has named a wallet, or has keys or trusted chains (`Pins`) in the default one."""
     from raclette.wallet.pins import Pins
 
     if os.environ.get(WALLET):
@@ -47,7 +47,7 @@ def has_own_wallet() -> bool:
     try:
         return folder.exists() and (bool(keystores_in(folder)) or not Pins(folder).is_empty)
     except OSError:
-        return True  # the command reports it
+        return True  # the command itself will report the unreadable wallet
 
 
 @contextmanager
@@ -58,8 +58,8 @@ def sample_defaults(command: str, context: Any) -> Iterator[None]:
     variables until the block ends.
     """
     parameters = context.params
-    is_chosen = "rpc" in parameters and context.get_parameter_source("rpc").name != "DEFAULT"
-    rpc = (parameters["rpc"] if is_chosen else os.environ.get(RPC)) or ""
+    is_rpc_given = "rpc" in parameters and context.get_parameter_source("rpc").name != "DEFAULT"
+    rpc = (parameters["rpc"] if is_rpc_given else os.environ.get(RPC)) or ""
     if rpc == _console_node.get():
         rpc = ""  # the console passed on its default, so the user did not choose it
     wallet = str(parameters.get("wallet") or os.environ.get(WALLET, ""))
@@ -74,15 +74,17 @@ def sample_defaults(command: str, context: Any) -> Iterator[None]:
     if not wallet and _console_network.get() is None and command != "wallet new":
         accounts = " and its sample accounts" if command == "join" or "wallet" in parameters else ""
         errors.print(f"note: using `raclette up` at {url}{accounts}", markup=False, soft_wrap=True, style="dim")
-    # With --wallet and no passphrase in the variable, a new key's passphrase is asked for, as in any wallet.
-    is_test = command in _KEY_CREATING_COMMANDS and (SECRET in os.environ or not parameters.get("wallet"))
+    # A new key becomes a sample account, unless the user gave --wallet without setting RACLETTE_PASSPHRASE. The command
+    # then asks for a passphrase, as in any wallet.
+    makes_sample_key = command in _KEY_CREATING_COMMANDS and (SECRET in os.environ or not parameters.get("wallet"))
     with ExitStack() as stack:
-        if command == "console":  # it keeps the network, even if another starts or the user gets a wallet
+        # Each `callback(variable.reset, variable.set(value))` sets a context variable until the block ends.
+        if command == "console":  # the console keeps this network, even if another starts or the user gets a wallet
             stack.callback(_console_network.reset, _console_network.set(network))
             stack.callback(_console_node.reset, _console_node.set("" if rpc else url))
         elif not wallet:
             stack.enter_context(_environment({WALLET: str(network.wallet), SECRET: SAMPLE_PASSPHRASE}))
-        stack.callback(makes_test_account.reset, makes_test_account.set(is_test))
+        stack.callback(makes_test_account.reset, makes_test_account.set(makes_sample_key))
         stack.enter_context(_advising_on_error(rpc, str(network.wallet)))
         yield
 
@@ -91,19 +93,20 @@ def _network_for(command: str, parameters: Mapping[str, Any], rpc: str, wallet: 
     """Return the network whose defaults apply; `rpc` and `wallet` are what the user has chosen, if anything."""
     if not _takes_defaults(command, parameters, rpc):
         return None
-    of_console = _console_network.get()
-    networks = running_networks() if of_console is None else [of_console]
+    console_network = _console_network.get()
+    networks = running_networks() if console_network is None else [console_network]
+    # Keep the networks that own the address given to the command: a tracker's (peer discovery), a node's, or a link's.
     if command == "join":
         networks = [one for one in networks if parameters["node"] == one.tracker]
-    elif rpc and (of_console is None or "rpc" in parameters):
+    elif rpc and (console_network is None or "rpc" in parameters):
+        # In a console, a command without the option --rpc keeps the console's network, whatever `rpc` is.
         networks = [one for one in networks if one.has(rpc)]
-    elif (
-        command == "treasury join" and of_console is None
-    ):  # a key for another community must not get the public passphrase
+    elif command == "treasury join" and console_network is None:
+        # A key for another community must not get the public passphrase. An invitation link is "PAGE_URL/#...".
         networks = [one for one in networks if one.has(parameters["link"].partition("/#")[0])]
     if wallet:
         return next((one for one in networks if _is_wallet_of(one, wallet)), None)
-    if not networks or (of_console is None and has_own_wallet()):
+    if not networks or (console_network is None and has_own_wallet()):
         return None
     if len(networks) == 1:
         return networks[0]
@@ -122,6 +125,7 @@ def _node_for(command: str, parameters: Mapping[str, Any], network: RunningNetwo
     Raises Misuse if another chain answers at the default URL, since the user could mean either. That check is skipped
     if the network `is_named`, that is, already selected by its wallet or by the console.
     """
+    # Probe no node for a command that will not use it. `treasury join` takes its node from the invitation link.
     if "rpc" not in parameters or command == "treasury join" or _works_offline(command, parameters):
         return network.urls[0]
     import asyncio
@@ -130,10 +134,10 @@ def _node_for(command: str, parameters: Mapping[str, Any], network: RunningNetwo
 
     url = _answering_node(network) or network.urls[0]
     if not is_named and url != DEFAULT_RPC and asyncio.run(has_other_network(DEFAULT_RPC, network)):
-        own = " --wallet FOLDER" if "wallet" in parameters else ""
+        wallet_arg = " --wallet FOLDER" if "wallet" in parameters else ""
         raise Misuse(
-            f"2 networks are running; choose one with --rpc {DEFAULT_RPC}{own} (the node at the default address) "
-            f"or --rpc {url} (`raclette up` in {network.folder})"
+            f"2 networks are running; choose one with --rpc {DEFAULT_RPC}{wallet_arg} (the node at the default "
+            f"address) or --rpc {url} (`raclette up` in {network.folder})"
         )
     return url
 
@@ -162,7 +166,7 @@ def _advising_on_error(rpc: str, wallet: str) -> Iterator[None]:
     try:
         yield
     except typer.Exit as ended:
-        # `one_line_errors` exits while it handles the command's error.
+        # Commands print their error and raise `Exit` while handling it, so `__context__` is the original error.
         for network in running_networks() if ended.__context__ else ():
             if advice := _advice(ended.__context__, network, rpc, wallet):
                 errors.print(f"note: {advice}", markup=False, soft_wrap=True)
@@ -170,11 +174,12 @@ def _advising_on_error(rpc: str, wallet: str) -> Iterator[None]:
 
 
 def _advice(error: BaseException | None, network: RunningNetwork, rpc: str, wallet: str) -> str:
+    """Return the hint that `network` offers for this error, or "" if it would not have helped."""
     from raclette.wallet.pins import OtherChain
     from raclette.wallet.rpc_errors import Unreachable
 
     if rpc not in ("", DEFAULT_RPC) and not network.has(rpc):
-        return ""
+        return ""  # the user has chosen an unrelated node
     is_account_error = isinstance(error, (UnknownAccount, OtherChain)) or "insufficient funds" in str(error)
     is_node_error = bool(rpc) and isinstance(error, Unreachable) and not error.may_have_arrived
     if is_account_error and not _is_wallet_of(network, wallet):
@@ -190,9 +195,9 @@ def _takes_defaults(command: str, parameters: Mapping[str, Any], rpc: str) -> bo
         return False
     if command in _KEY_CREATING_COMMANDS and os.environ.get(SECRET, SAMPLE_PASSPHRASE) != SAMPLE_PASSPHRASE:
         return False  # a new key with a passphrase of the user's own is no sample account
-    if command.startswith("validators"):  # its subcommands use the node whose key signs
+    if command.startswith("validators"):  # the subcommands get no default: they use the node whose key signs
         return command == "validators" and not (rpc or parameters["config"])
-    if command == "db stats" and parameters["path"]:
+    if command == "db stats" and parameters["path"]:  # reads a database folder, not a node
         return False
     # These work with an election's links. A link names its own node, and a voter's secret belongs in the user's own
     # wallet. The pattern below matches a link, or "-" for a link on standard input.

@@ -63,7 +63,7 @@ class Reader:
     proven: dict[str, Any] | None = None
 
     def run(self, work: Callable[[RpcClient], Awaitable[R]]) -> R:
-        """Do `work` as `at_node` does; with --verify, all of its calls are proven at one block."""
+        """Run `work` with a client of the node; with --verify, all of its calls are proven at one block."""
         if not self.verify:
             if self.fingerprint is not None:
                 raise ConfigError("--fingerprint works only with --verify; add --verify, or remove --fingerprint")
@@ -84,7 +84,10 @@ class Reader:
         return with_client(proven_client(self.rpc, self.wallet, self.fingerprint), verified)
 
     def print_json(self, result: Any, *, has_own_keys: bool = False) -> None:
-        """Print a result as `output.print_json` does; a verified one under `result`, beside its block."""
+        """Print a result as JSON; a verified one under `result`, beside its block.
+
+        Set `has_own_keys` if the result's keys are user data, such as account names; see `output.print_json`.
+        """
         if self.proven is None:
             print_json(result, has_own_keys=has_own_keys)
         else:

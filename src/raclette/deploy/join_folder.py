@@ -5,6 +5,7 @@ is filled, with the configuration last. Nothing is overwritten.
 
 - The *source* is the node or *tracker* (a server that lists peers) at the address that the user typed. `source.first`
   is its first reply, with its chain, its peers, and the number of its oldest block (`source.first.first`).
+  `source.seed` is the private key with which this process has contacted it.
 - A chain's *fingerprint* is the hash of block 0. The wallet *pins* it, to recognise the chain at an RPC address.
 - A *term* is the period of one validator set. A *reset*, stored as a `Border`, begins a term without a vote. Nothing
   proves a reset, so the user must supply its file.
@@ -82,7 +83,7 @@ class Joined(NamedTuple):
     is_new: bool
     has_terms: bool = False
     resets: Sequence[Border] = ()
-    synced: Synced = Synced("blocks", "the protocol has no snapshots")
+    synced: Synced = Synced("blocks", "the protocol has no snapshots")  # how the node gets the chain's state, and why
     # Whether an account can let the node vote with its stake.
     enrolls: bool = False
 
@@ -122,20 +123,21 @@ def join_network(
     _check_name(name)
     wallet = Wallet(wallet_folder)
     if account and not wallet.has(account):
-        wallet.check_free(account)
+        wallet.check_free(account)  # fail early if no account of this name can be created
     source_address = host_and_port(*address)
     waiting_key = wallet.folder / WAITING_KEY
-    source, uses_waiting = _contact(address, folder, waiting_key)
+    source, uses_waiting_key = _contact(address, folder, waiting_key)
     chain = source.first.chain
     # A trusted block can be checked this early only if it is block 0.
-    is_trusted = trusted is None or trusted.number > 0 or trusted.hash == chain.genesis_hash
-    if not is_trusted or (fingerprint and chain.genesis_hash != fingerprint):
+    fits_trusted = trusted is None or trusted.number > 0 or trusted.hash == chain.genesis_hash
+    if not fits_trusted or (fingerprint and chain.genesis_hash != fingerprint):
         raise PeerFault("wrong-genesis", f"its chain has fingerprint 0x{chain.genesis_hash.hex()}, not the given one")
     resets = [read_reset(file, chain.genesis_hash) for file in reset_files]
-    successor = None if folder else chain  # in a default folder, the node may reuse the ports of old sample chains
+    # In a default folder, the new chain succeeds old sample chains: `reserved_ports` lets it reuse their ports.
+    successor = None if folder else chain
     folder = folder or default_folder(chain)
     if sync.file is not None:
-        check_file(sync.file, chain.genesis_hash)
+        check_file(sync.file, chain.genesis_hash)  # a snapshot file that the user supplies
     # An existing node only gets current addresses, and perhaps a snapshot.
     if _has_node(folder, chain, source_address):
         joined = _load_node(folder, chain)
@@ -157,28 +159,29 @@ def join_network(
         name, account = _choose_free_name(source, wallet, name, account, user, ask_name)
     target = Path(os.path.realpath(folder))
     with _draft_folder(target) as draft:
-        _write_service(draft, target)  # before the download, since it refuses some paths
+        _write_service(draft, target)  # first, so that a path that systemd cannot use fails before the download
         key_file = draft / DATA / "node.key"
-        if uses_waiting:
+        if uses_waiting_key:
             make_folder(key_file.parent)
             create_file(key_file, waiting_key.read_bytes(), 0o600)
         node_id = Ed25519Signer(load_or_create_key(key_file)).public_key
         _fetch(source, draft / GENESIS, user)
-        rules = _init_database(draft, source_address, chain, user).genesis
-        user.say(f"chain {chain.chain_id}: {rules.protocol}, ledger {rules.ledger}")
+        genesis = _init_database(draft, source_address, chain, user).genesis
+        user.say(f"chain {chain.chain_id}: {genesis.protocol}, ledger {genesis.ledger}")
         user.say(f"fingerprint: 0x{chain.genesis_hash.hex()}")
         if trusted is not None:
-            check_applies(rules.protocol)
+            check_applies(genesis.protocol)  # raises unless the protocol supports a trusted block
         for reset in resets:
             write_reset(draft / DATA, chain.genesis_hash, reset)
         name = name or f"{socket.gethostname().partition('.')[0][:_HOST_CHARS] or 'node'}-{node_id.hex()[:_ID_DIGITS]}"
         owner = _account(wallet, account, user)
         _write_config(
-            draft, rules, source, name, owner, reserved_ports(wallet.folder, target, successor), trusted, mines=mines
+            draft, genesis, source, name, owner, reserved_ports(wallet.folder, target, successor), trusted, mines=mines
         )
-        load_config(NodeConfigFile, draft / CONFIG)
-    if uses_waiting:
+        load_config(NodeConfigFile, draft / CONFIG)  # only to validate the new file
+    if uses_waiting_key:
         waiting_key.unlink()
+    # Record the folder in the wallet, so that later joins avoid this node's ports.
     with suppress(OSError), (wallet.folder / JOINED).open("ab") as folder_list:
         folder_list.write(os.fsencode(target) + b"\n")
     # Pin the chain in the wallet, but leave the RPC address to another chain that is pinned there and is not a sample.
@@ -186,7 +189,7 @@ def join_network(
     try:
         pins, url = Pins(wallet.folder), f"http://{joined.config.rpc.listen}"
         is_taken = pins.keeps_for_another(url, chain.genesis_hash)
-        pins.add(chain.genesis_hash, rules, [] if is_taken else [url], [reset.encode() for reset in resets])
+        pins.add(chain.genesis_hash, genesis, [] if is_taken else [url], [reset.encode() for reset in resets])
         if is_taken:
             user.say(_taken_address_warning(url, chain.genesis_hash))
     except (ConfigError, OSError) as error:
@@ -195,10 +198,11 @@ def join_network(
 
 
 def _sync_node(joined: Joined, source: GenesisSource, options: SyncOptions, user: Dialogue) -> Joined:
-    """Run `sync_state` with all known peers, and return `joined` with the result."""
+    """Let `sync_state` fetch a snapshot if one applies, from any known peer; return `joined` with the result."""
+    # A node that the source lists at a loopback address is on the source's machine. Take each node's likeliest host.
     listed = (node._replace(host=hosts_to_dial(node.host, "", source.ip)[0]) for node in source.first.nodes)
-    named = _reachable((*listed, *source.first.peers), is_here=is_loopback(source.ip))
-    peers = _reachable((*named, *joined.config.peers), is_here=True)
+    from_source = _reachable((*listed, *source.first.peers), is_here=is_loopback(source.ip))
+    peers = _reachable((*from_source, *joined.config.peers), is_here=True)
     synced = sync_state(joined.config, source, peers, options, user)
     known = {joined.node_id, *(peer.node_id for peer in joined.config.peers)}
     if not source.is_tracker and source.node.node_id not in known:
@@ -215,6 +219,7 @@ def _contact(address: tuple[str, int], folder: Path | None, waiting_key: Path) -
     A network may admit only permitted node keys. This tries a throwaway key, then the keys of existing nodes, and last
     the key file `waiting_key`. That file is created if missing, so that the refusal names the id of the future node.
     """
+    # Without a given folder, look in the default folders, which are named "chain-...".
     files = (
         node_folder / DATA / "node.key" for node_folder in ([folder] if folder else sorted(Path().glob("chain-*")))
     )
@@ -228,7 +233,10 @@ def _contact(address: tuple[str, int], folder: Path | None, waiting_key: Path) -
 
 
 def _check_resets(source: GenesisSource, accepted: Sequence[Border], remedy: str) -> None:
-    """Raise ConfigError if the source follows a reset that the user has not accepted (TERM-42); PeerFault."""
+    """Raise ConfigError if the source follows a reset that is not `accepted` (TERM-42).
+
+    Raises PeerFault if the source presents an ordinary change of term as a reset.
+    """
     for reset in map(Border.decode, source.first.resets):
         if not reset.is_reset:
             raise PeerFault("bad-genesis-part", "a reset with a certificate")
@@ -259,7 +267,7 @@ def _draft_folder(target: Path) -> Iterator[Path]:
         if not _is_vacant(target):
             raise ConfigError(f"{target} is no longer empty, and nothing is overwritten; name another --folder")
         if target.exists():
-            for path in sorted(draft.iterdir(), key=lambda path: path.name == CONFIG):
+            for path in sorted(draft.iterdir(), key=lambda path: path.name == CONFIG):  # the configuration last
                 rename(path, target / path.name)
             sync_folder(target)
         else:
@@ -302,23 +310,24 @@ def _choose_free_name(
 
     If a new account was to be named like the node, it gets the new name too.
     """
-    tracker, chosen = _find_tracker(source)[0], name
-    own = {one.address for one in wallet.accounts()}
-    is_namesake = account == name and not wallet.has(account)
+    tracker, _ = _find_tracker(source)
+    chosen = name
+    own_addresses = {one.address for one in wallet.accounts()}
+    account_follows_name = account == name and not wallet.has(account)
     while tracker is not None:
         holder = asyncio.run(find_holder(tracker, source.first.chain, source.seed, chosen))
-        if holder is None or holder.account in own:
+        if holder is None or holder.account in own_addresses:
             break
         user.say(f"The name {chosen} is taken: another key has joined the tracker with it.")
         answer = ask_name()
         try:
             _check_name(answer)
-            if is_namesake and not wallet.has(answer):
+            if account_follows_name and not wallet.has(answer):
                 wallet.check_free(answer)
             chosen = answer or chosen
         except ConfigError as error:
             user.say(str(error))
-    account = chosen if is_namesake else account
+    account = chosen if account_follows_name else account
     if chosen != name:
         user.say(f"In later commands, your name is {chosen}" + (f" and your account {account}." if account else "."))
     return chosen, account
@@ -334,7 +343,7 @@ def _check_name(name: str) -> None:
 
 
 def _check_account_choice(wallet: Wallet, name: str) -> None:
-    """Raise ConfigError if the account is ambiguous."""
+    """Raise ConfigError if no account is named, and the wallet has several but no chosen default."""
     if not name and len(accounts := wallet.accounts()) > 1 and not wallet.has_choice:
         names = ", ".join(account.name for account in accounts)
         raise ConfigError(f"choose the account for the node's block rewards with --account; there are: {names}")
@@ -360,7 +369,7 @@ def _has_node(folder: Path, chain: ChainIdentity, source_address: str) -> bool:
         return False
     file = folder / CONFIG
     data = load_config(NodeConfigFile, file).node.data_dir if file.is_file() else folder / DATA
-    finish_swap(data)
+    finish_swap(data)  # completes an interrupted replacement of the database
     if not (data / "db" / "CURRENT").exists():  # every RocksDB database has this file
         if not file.is_file():
             raise ConfigError(f"{folder} exists, and nothing is overwritten; name another folder with --folder")
@@ -418,23 +427,23 @@ def _init_database(draft: Path, source_address: str, chain: ChainIdentity, user:
     file = draft / GENESIS
     try:
         with user.progress("first state of the chain", None):
-            origin = open_database(file, draft / DATA, with_chain=True)
+            database = open_database(file, draft / DATA, with_chain=True)
     except ConfigError as error:
         reason = str(error).replace(f"genesis file {file}: ", "").replace("\n", "; ")
         raise ConfigError(f"{source_address} sent a genesis file that cannot be used here: {reason}") from error
-    origin.store.close()
-    if origin.chain != chain:
-        actual_hash = origin.chain.genesis_hash.hex()
+    database.store.close()
+    if database.chain != chain:
+        actual_hash = database.chain.genesis_hash.hex()
         raise PeerFault(
             "wrong-genesis",
             f"its genesis file has hash 0x{actual_hash}, but its chain has fingerprint 0x{chain.genesis_hash.hex()}",
         )
-    return origin
+    return database
 
 
 def _write_config(
     draft: Path,
-    rules: Genesis,
+    genesis: Genesis,
     source: GenesisSource,
     name: str,
     owner: Account,
@@ -444,13 +453,13 @@ def _write_config(
     mines: bool,
 ) -> None:
     """Write the configuration, with ports that are not in `taken`, and copy custom modules."""
-    protocol = find_protocol(rules.protocol)
+    protocol = find_protocol(genesis.protocol)
     is_here = is_loopback(source.ip)
     peers = _reachable((*(() if source.is_tracker else (source.node,)), *source.first.peers), is_here=is_here)
     tracker, listen = _find_tracker(source)
-    # On a sample chain that is open to other machines, the node gets a faucet. That needs the genesis accounts, which
-    # `rules` lacks, so the file is read again.
-    is_open_sample = rules.extra_data == SAMPLE_MARK and not is_loopback(listen)
+    # On a sample chain that is open to other machines, the node gets a faucet. That needs the initial accounts, which
+    # the database's `genesis` omits, so the file is read again.
+    is_open_sample = genesis.extra_data == SAMPLE_MARK and not is_loopback(listen)
     payer = sample_payer(read_genesis(draft / GENESIS), owner.address) if is_open_sample else None
     if payer is not None:
         create_file(draft / FAUCET_KEY, f"{payer.secret.hex()}\n".encode(), 0o600)
@@ -465,7 +474,7 @@ def _write_config(
                 "account_key": owner.public_key.hex(),
                 # A new node can take part by mining (`seals`), by stake (`enrolls`), or in a later term.
                 "active": protocol.seals or protocol.enrolls or has_terms(protocol),
-                **({"joined": True} if has_terms(protocol) else {}),
+                **({"joined": True} if has_terms(protocol) else {}),  # health checks then expect no votes yet
                 **({} if mines else {"miner_threads": 0}),
                 **({} if trusted is None else {"trust": str(trusted)}),
             },
@@ -478,7 +487,7 @@ def _write_config(
             **({} if payer is None else {"faucet": {"key_file": FAUCET_KEY}}),
         },
     )
-    for path in extension_paths(rules.protocol, rules.ledger):
+    for path in extension_paths(genesis.protocol, genesis.ledger):
         copy_into(draft, path)
 
 
@@ -486,15 +495,18 @@ def _find_tracker(source: GenesisSource) -> tuple[PeerAddress | None, str]:
     """Return (the tracker's address as seen from this machine, or None; the host at which the new node listens)."""
     tracker = source.tracker
     if tracker is not None and not source.is_tracker and is_loopback(tracker.host):
-        # It runs on the source's machine, and only its own answer tells whether other machines reach it.
+        # The tracker runs on the source's machine. Only its own answer tells whether other machines reach it, so
+        # contact it there, and use it as the source below.
         host = hosts_to_dial(tracker.host, "", source.node.host)[0]
         with suppress(PeerFault):
             answer = asyncio.run(contact(host, tracker.port, source.seed))
             if answer.node.node_id == tracker.node_id:
                 source = answer
     if source.is_tracker and source.first.tracker is not None:
+        # `source.first.tracker.host` is where the tracker itself listens.
         return source.node, listen_host_of_member(source.ip, source.first.tracker.host, source.node.host)
     if tracker is None or is_loopback(tracker.host):
+        # No tracker, or one known only by a loopback address, which is of use only if the source is on this machine.
         return tracker if is_loopback(source.ip) else None, listen_host(source.ip)
     # The node announces the local address of its connection to the tracker, so it must listen on that IP version. The
     # source may use the other version.
@@ -507,7 +519,7 @@ def _update_moved_addresses(joined: Joined, source: GenesisSource, user: Dialogu
     network, file = joined.config.network, joined.folder / CONFIG
     current = {source.node.node_id: source.node}
     if any(peer.node_id == source.node.node_id and peer != source.node for peer in joined.config.peers):
-        tracker = _find_tracker(source)[0]
+        tracker, _ = _find_tracker(source)
         if tracker is not None and tracker.host == source.node.host:  # it has moved with the peer's machine
             current[tracker.node_id] = tracker
     for entry in filter(None, (network.tracker, *network.peers)):
@@ -542,7 +554,7 @@ def _taken_address_warning(url: str, fingerprint: bytes) -> str:
 def _restore_pin(joined: Joined, wallet: Wallet, user: Dialogue) -> None:
     """Pin this chain at its node's RPC address again, if a sample chain has been pinned there meanwhile."""
     pins, url, fingerprint = Pins(wallet.folder), f"http://{joined.config.rpc.listen}", joined.chain.genesis_hash
-    with suppress(ConfigError, OSError):  # the commands that need the pins report it
+    with suppress(ConfigError, OSError):  # the commands that need the pins will report the error
         is_displaced = pins.find(fingerprint) is not None and pins.chain_at(url) not in (None, fingerprint)
         if pins.keeps_for_another(url, fingerprint):
             user.say(_taken_address_warning(url, fingerprint))
@@ -569,7 +581,7 @@ def _address_warnings(joined: Joined, source: GenesisSource) -> Iterator[str]:
 
 
 def _write_service(draft: Path, target: Path) -> None:
-    """Write the service; `target` is the folder's final path. Raises ConfigError if a unit cannot hold it."""
+    """Write the systemd unit for the folder's final path `target`. Raises ConfigError for an unusable path."""
     program = Path(python_program()).with_name("raclette")
     service = re.sub(r"[^A-Za-z0-9-]", "-", target.name).lstrip("-") or "raclette"
     write_service(draft, service, str(program) if program.exists() else "raclette", target)

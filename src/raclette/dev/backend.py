@@ -1,7 +1,7 @@
 """RPC backend of the development chain: accepts transactions and decides when to mine.
 
 It is the asynchronous layer between the RPC methods and `DevChain`, and notifies subscribers of new blocks. If the
-chain is a fork of a remote chain, it also fetches missing state through `DevChain.origin`.
+chain is a fork of a remote chain, it also fetches missing state through `DevChain.origin`, which is otherwise None.
 """
 
 import asyncio
@@ -35,7 +35,7 @@ IDLE_BLOCKS_MIN, IDLE_BLOCKS_PER_TURN = 64, 1_536
 
 
 class Mode(NamedTuple):
-    """The backend's settings that are not part of the chain."""
+    """A copy of the `DevBackend` settings that are not part of the chain; its constructor explains them."""
 
     automine: bool
     interval: float
@@ -54,7 +54,7 @@ class DevBackend:
         self.automine = True
         # Seconds between timed blocks; 0: off.
         self.interval: float = 0
-        # Report blocks and console output.
+        # Report blocks, and the console output of contracts (`console.log`).
         self.logging_enabled = True
         # Accounts for which transactions are accepted without a signature.
         self.impersonated: set[bytes] = set()
@@ -64,13 +64,13 @@ class DevBackend:
         # Called after the chain was replaced.
         self.on_chain_replaced: Callable[[], None] = lambda: None
         self._on_block = on_block
-        self._hub = NoticeHub()
+        self._hub = NoticeHub()  # delivers notices of transactions and blocks to subscribers
         self._mining_task: asyncio.Task[None] | None = None
         self._started_at = time.time()
 
     def _attach(self, dev: DevChain) -> None:
         self.dev, self.view = dev, DevView(dev)
-        # Built on demand, so that it does not delay transactions.
+        # The index is built on demand, so that it does not delay transactions.
         self.index = Index(dev.chain, dev.ledger, dev.store, on_demand=True)
 
     # Transactions
@@ -91,11 +91,13 @@ class DevBackend:
 
     async def submit_decoded(self, transaction: Transaction) -> bytes:
         """Submit a decoded transaction. Raises Refused."""
-        self.dev.dropped.clear()
+        self.dev.dropped.clear()  # by hash: why mining has dropped a transaction as invalid
+        # A transaction with gas price 0 sets the next base fee to 0. `restoring_fee` undoes that after a failure.
         with self.dev.restoring_fee():
             await self.run_fetching(lambda: self.dev.add_transaction(transaction))
             self._hub.publish(Accepted(transaction))
             try:
+                # Mine one block per transaction. Filling a nonce gap can make several transactions executable.
                 while self.automine and self.dev.pool.stats()["pending"]:
                     if not await self.mine(transactions_max=1, may_be_empty=False):
                         break
@@ -111,7 +113,7 @@ class DevBackend:
     # Blocks
 
     async def mine(self, *, transactions_max: int = 0, may_be_empty: bool = True) -> bool:
-        """Call `DevChain.mine` and notify subscribers; return whether a block was made."""
+        """Mine a block and notify subscribers; return whether one was made. `transactions_max` 0 means no limit."""
         mined = await self.run_fetching(
             lambda: self.dev.mine(transactions_max=transactions_max, may_be_empty=may_be_empty)
         )
@@ -134,22 +136,23 @@ class DevBackend:
         made = 0
         while made < count:
             if interval and made:
-                self.dev.clock.fixed = self.dev.head.timestamp + interval
+                self.dev.clock.fixed = self.dev.head.timestamp + interval  # the next block's timestamp
             await self.mine()
             made += 1
             # Leave the last block to `mine`, so that `on_block` is called for it.
             bulk_count = min(count - made - 1, IDLE_BLOCKS_PER_TURN)
+            # `mine_idle` appends nothing if the blocks need execution, for example with pending transactions.
             idle_headers = self.dev.mine_idle(bulk_count, interval) if bulk_count >= IDLE_BLOCKS_MIN else ()
             made += len(idle_headers)
             if idle_headers and self._hub.has_subscriber(NewHead):  # decode only if there is a subscriber
                 self._hub.publish(NewHead((), tuple(Header.decode(each.encoded) for each in idle_headers)))
-            if idle_headers or made % BLOCKS_PER_TURN == 1:
+            if idle_headers or made % BLOCKS_PER_TURN == 1:  # let other requests run
                 await asyncio.sleep(0)
 
     def mine_every(self, seconds: float) -> None:
         """Turn automine off and mine a block every `seconds` (0: only on request)."""
         self.automine, self.interval = False, seconds
-        self.dev.clock.shares_seconds = 0 < seconds < 1
+        self.dev.clock.shares_seconds = 0 < seconds < 1  # allow equal timestamps, or blocks would outrun the clock
         if self._mining_task is not None:
             self._mining_task.cancel()
         self._mining_task = (
@@ -176,19 +179,19 @@ class DevBackend:
                 await self.mine()
 
     async def replace_chain(self, dev: DevChain) -> None:
-        """Replace the chain with `dev`."""
-        origin = self.dev.origin
+        """Replace the chain with `dev`, and close the old chain's access to remote state."""
+        old_origin = self.dev.origin
         dev.clock.shares_seconds = self.dev.clock.shares_seconds
         self._attach(dev)
         self.on_chain_replaced()
         self._hub.publish(NewHead((), (dev.head,)))
-        if origin is not None:
-            await origin.close()
+        if old_origin is not None:
+            await old_origin.close()
 
     def publish_reverted(self, blocks: Sequence[Header]) -> None:
         """Notify subscribers that these blocks were reverted."""
         if blocks:
-            self._hub.publish(NewHead(tuple(blocks), ()))
+            self._hub.publish(NewHead(tuple(blocks), ()))  # (removed, added)
 
     def close(self) -> None:
         """Stop timed mining and close subscriptions. Idempotent."""

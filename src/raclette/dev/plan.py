@@ -58,7 +58,7 @@ def make_genesis(plan: Plan, saved: Saved | None = None) -> Genesis:
     """
     saved_accounts = {} if saved is None else {_checksummed(text): entry for text, entry in saved.accounts.items()}
     parameters = {
-        **evm.traits.recommended,
+        **evm.traits.recommended,  # the ledger parameters that every new genesis gets
         "fork": plan.hardfork or NEWEST.name.lower(),
         "movingBaseFee": plan.base_fee != 0,
         "burnBaseFee": True,
@@ -76,6 +76,7 @@ def make_genesis(plan: Plan, saved: Saved | None = None) -> Genesis:
     return Genesis(
         PROTOCOL,
         "evm",
+        # `quantity` checks the range; its second argument names the value in the error.
         quantity(plan.chain_id or (saved and saved.chain_id) or CHAIN_ID, "the chain id", low=1, high=CHAIN_ID_MAX),
         ledger_parameters=parameters,
         alloc=alloc | saved_accounts,

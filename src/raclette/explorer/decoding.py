@@ -96,11 +96,14 @@ async def read_calls(reader: Reader, tree: Mapping[str, Any]) -> tuple[list[Call
         to = bytes.fromhex(call["to"][2:]) if "to" in call else None
         data = bytes.fromhex(call["input"][2:])
         contract = await reader.contract(to) if to else None
+        # `asked` decodes call data, and returns None if no function matches.
         decoded = (contract.interface if contract else STANDARD_TOKEN_ABI).asked(data) if data else None
         error = call.get("error", "")
         reason = call.get("revertReason") or (
             contract.interface.reason(bytes.fromhex(call.get("output", "0x")[2:])) if contract and error else None
         )
+        # Without an ABI, show the 4-byte selector. A creation's input is code, which has no selector.
+        selector = f"0x{data[:4].hex()}" if data and "CREATE" not in call["type"] else ""
         calls.append(
             Call(
                 depth,
@@ -109,12 +112,7 @@ async def read_calls(reader: Reader, tree: Mapping[str, Any]) -> tuple[list[Call
                 to,
                 int(call.get("value", "0x0"), 16),
                 int(call["gasUsed"], 16),
-                # Without an ABI, show the 4-byte selector. A creation's input is code, which has no selector.
-                decoded.entry.name
-                if decoded
-                else f"0x{data[:4].hex()}"
-                if data and "CREATE" not in call["type"]
-                else "",
+                decoded.entry.name if decoded else selector,
                 values_of(decoded) if decoded else [],
                 f"{error}: {reason}" if reason else error,
                 is_undone,
@@ -139,6 +137,7 @@ def read_changes(trace: Mapping[str, Any]) -> list[Change]:
 
 
 def _change(address: str, before: Mapping[str, Any] | None, after: Mapping[str, Any]) -> Change:
+    """Compare an account's two states. `after` omits unchanged fields, and slots that became zero."""
     old = before or {}
     slots = [*{**old.get("storage", {}), **after.get("storage", {})}]
     return Change(

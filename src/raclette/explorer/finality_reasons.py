@@ -2,6 +2,9 @@
 
 The block page shows it. A *term* is the period of one validator set, on protocols whose set can be changed. A
 validator's *seats* are its voting weight. In an *election*, voters choose among rival blocks of one height.
+
+The `Reader` gives a page its data: `view` is the node's chain, `consensus` the consensus engine's status, `voters` the
+ids of the current validators, and `declared` the protocol's hooks for interpreting blocks.
 """
 
 from collections.abc import Mapping, Sequence, Set
@@ -13,8 +16,8 @@ from raclette.explorer.reader import Reader
 from raclette.explorer.validator_changes import term_of
 from raclette.rpc.block_votes import Election, election_of
 
-# Most descendants searched for signers on a protocol without terms. There, the certificates of earlier committees
-# yield no signers, so the search could otherwise run on for long.
+# Most descendants searched for signers on a protocol without terms. Such a protocol cannot name the signers in the
+# certificates of earlier committees, so the search from an old block could otherwise be long.
 ABOVE_MAX = 64
 # Most blocks whose work is added up for a page: about 20 milliseconds.
 WORK_BLOCKS_MAX = 2_000
@@ -63,9 +66,10 @@ def find_finality_evidence(reader: Reader, header: Header) -> Signed | Confirmat
 
     For a block that is not canonical, return the election at its height, if there is one.
     """
-    if reader.declared.election is not None:
-        chosen = reader.view.canonical(header.number)
-        return None if chosen is None else election_of(reader.view, reader.declared, chosen, reader.view.beside())
+    if reader.declared.election is not None:  # the protocol decides by elections
+        winner = reader.view.canonical(header.number)
+        # `beside` returns the headers of side branches, among which the rivals are.
+        return None if winner is None else election_of(reader.view, reader.declared, winner, reader.view.beside())
     if not header.number or not reader.is_canonical(header):
         return None
     if reader.voters:
@@ -75,6 +79,7 @@ def find_finality_evidence(reader: Reader, header: Header) -> Signed | Confirmat
 
 def weights_of(consensus: Mapping[str, Any]) -> dict[bytes, int]:
     """Return the current voting weights by node id, if the engine reports them."""
+    # "seats" maps node ids to weights under the protocol `senate`; other engines report a total there.
     weights = consensus["seats"] if isinstance(consensus.get("seats"), dict) else consensus.get("weights")
     return {bytes.fromhex(node[2:]): weight for node, weight in weights.items()} if weights else {}
 
@@ -89,6 +94,7 @@ def _find_signatures(reader: Reader, header: Header) -> Signed | None:
     last = min(header.number + ABOVE_MAX, head) if reader.view.terms() is None else head
     for number in range(header.number, last + 1):
         block = reader.view.canonical(number)
+        # With signers, `block` is not None.
         signers = set(reader.view.signers(block.hash)) if block is not None else set()
         if signers:
             if (term := term_of(reader, header)) is not None:
@@ -99,11 +105,11 @@ def _find_signatures(reader: Reader, header: Header) -> Signed | None:
                 seats = {bytes.fromhex(member["id"][2:]): member["seats"] for member in committee["members"]}
                 voters = name_voters(reader, list(seats), signers, seats)
             else:
-                needed = reader.declared.votes_needed(reader.consensus, header)
+                needed = reader.declared.votes_needed(reader.consensus, header)  # 0 if the block's committee is unknown
                 voters = name_voters(reader, reader.voters if needed else [], signers)
             weight = sum(voter.weight for voter in voters if voter.has_signed)
             total = sum(voter.weight for voter in voters)
-            return Signed(voters, weight, total, needed, None if block == header else block)
+            return Signed(voters, weight, total, needed, above=None if block == header else block)
     return None
 
 
@@ -130,10 +136,12 @@ def catch_up_probability(share: float, confirmations: int) -> float:
     `confirmations` includes the block itself. Source: Nakamoto, "Bitcoin: A Peer-to-Peer Electronic Cash System"
     (2008), section 11.
     """
+    # The attacker has meanwhile mined a Poisson-distributed number of blocks, and makes up a deficit of d blocks with
+    # probability ratio**d. Subtract from 1 each case in which the attacker never catches up.
     ratio = share / (1 - share)
-    expected = confirmations * ratio
-    chance, poisson = 1.0, exp(-expected)
+    expected_blocks = confirmations * ratio
+    chance, poisson = 1.0, exp(-expected_blocks)
     for attacker_blocks in range(confirmations + 1):
         chance -= poisson * (1 - ratio ** (confirmations - attacker_blocks))
-        poisson *= expected / (attacker_blocks + 1)
+        poisson *= expected_blocks / (attacker_blocks + 1)
     return max(0.0, chance)

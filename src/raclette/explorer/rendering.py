@@ -179,7 +179,7 @@ def count(number: float) -> str:
 
 
 def abbreviate(data: bytes) -> str:
-    """Abbreviate a hash or address to its first and last digits."""
+    """Abbreviate a hash, or an address (20 bytes), to its first six and last four digits."""
     text = checksum_address(data)[2:] if len(data) == 20 else data.hex()
     return f"0x{text[:_LEADING_HEX_DIGITS]}…{text[-_LEADING_HEX_DIGITS // 2 - 1 :]}"
 

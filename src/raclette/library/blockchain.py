@@ -2,7 +2,10 @@
 
 The node is a state machine that takes events and returns *effects*, such as "set a timer" or "search for a nonce"
 (`Seal`). This class is its host: it records the effects, and performs them only inside `mine_block`. The *engine* is
-the node's consensus protocol, and the *rule* is the program's validation function `valid`.
+the node's consensus protocol, and the *rule* is the program's validation function `valid`. The *ledger* defines the
+transactions and the state; if its `model` is "entries", each transaction (an *entry*) is a signed value.
+
+The base class `WithoutDataCrit` only tells programs that use the attribute `data_crit` to pass `valid` instead.
 """
 
 import time
@@ -68,13 +71,14 @@ class Blockchain(WithoutDataCrit):
         self.identity = identity or Identity()
         self.valid = valid
         if not members and genesis is None:
-            members = (self.identity.node_id,)
+            members = (self.identity.node_id,)  # the validators' node ids: by default only this node
         self.genesis = genesis or make_genesis(valid, protocol, parameters, members)
         if genesis is None and store is not None:
-            # The store may hold a chain that an earlier release began with other defaults.
+            # The store may hold a chain of an earlier release, whose genesis left out recommended parameters. Choose
+            # the variant of the genesis that has the hash of the stored block 0.
             former = make_genesis(valid, protocol, parameters, members, written_out=False)
-            stored = store.get(Table.CANONICAL, number_key(0))
-            self.genesis = find_genesis(stored, self.genesis, former, make_ledger(self.genesis, valid))
+            stored_hash = store.get(Table.CANONICAL, number_key(0))
+            self.genesis = find_genesis(stored_hash, self.genesis, former, make_ledger(self.genesis, valid))
         config = node_config(
             self.genesis,
             self.identity.signer,
@@ -88,17 +92,19 @@ class Blockchain(WithoutDataCrit):
         )
         # Guards the node. `mine_block(data)` releases it during the nonce search.
         self._lock = RLock()
-        # Blocks of `mine_block(data)` that were not added yet.
+        # Hashes of the blocks that `mine_block(data)` has returned and that were not added yet.
         self._mined: set[bytes] = set()
-        self._now = 0
-        self._is_interrupted = False
+        self._now = 0  # the last result of `_clock`
+        self._is_interrupted = False  # true during a change, and after one that did not finish; see `_turn`
         self._open(config, store or MemoryStore())
 
     def _open(self, config: NodeConfig, store: Store) -> None:
-        self._seal: Seal | None = None
+        """Create the node on `store`, and start it."""
+        self._seal: Seal | None = None  # the nonce search that the engine has requested
         # Each timer's due time in nanoseconds, by name.
         self._timers: dict[str, int] = {}
-        with explaining_edited_rule():
+        with explaining_edited_rule():  # raises StoreRefused if the rule now rejects a stored value
+            # `Fates` tracks what becomes of each value that this account adds.
             self._node = open_library_node(config, store, Fates("this chain", self.identity.account.address, store))
             self._carry(self._node.handle(NodeStarted(self._clock())))
 
@@ -111,7 +117,7 @@ class Blockchain(WithoutDataCrit):
             self._is_interrupted = True
             try:
                 yield
-            except RacletteError:
+            except RacletteError:  # an expected error does not count as an interruption
                 self._is_interrupted = False
                 raise
             self._is_interrupted = False
@@ -120,7 +126,7 @@ class Blockchain(WithoutDataCrit):
         """Open the node again from its store. Raises Misuse if the interruption has torn a write."""
         try:
             self._open(self._node.config, self._node.store)
-            problem = next(iter(self._node.chain.verify()), "")
+            problem = next(iter(self._node.chain.verify()), "")  # the first inconsistency, if any
         except StoreDamaged as damage:
             problem = damage.what
         if problem:
@@ -201,9 +207,10 @@ class Blockchain(WithoutDataCrit):
     def submit(self, raw: bytes) -> Answer:
         """Add a raw transaction of the ledger to the mempool."""
         with self._turn():
-            objection = validation.objection_to(self._node, raw)
-            if objection is not None:
-                return objection
+            # A transaction that is malformed, already pending, or in conflict with a pending one is answered here.
+            early_answer = validation.objection_to(self._node, raw)
+            if early_answer is not None:
+                return early_answer
             transaction = self._node.decode(raw)
             try:
                 self._carry(self._node.submit(self._clock(), transaction))
@@ -227,7 +234,7 @@ class Blockchain(WithoutDataCrit):
         if data is not _NO_DATA:
             return self._mine_on(data, read_hash(prev_hash or self.head.hash, "prev_hash"))
         with self._turn():
-            return self._mine_waiting()
+            return self._mine_pending()
 
     def _mine_on(self, data: Any, parent_hash: bytes) -> Block:
         """Mine a block with one value on the given parent, without adding it to the chain."""
@@ -243,7 +250,7 @@ class Blockchain(WithoutDataCrit):
                     raise
                 # A chain without a rule allows repeats, so pad the value to make it a distinct transaction.
                 draft = self._draft(as_repeat(encoded, parent.number + 1), parent_hash)
-        block = miner.seal(draft)
+        block = miner.seal(draft)  # the nonce search, which runs without the lock
         while not self._claim(block.hash):
             block = miner.seal(block)
         return self._known(block)
@@ -260,10 +267,11 @@ class Blockchain(WithoutDataCrit):
             return True
 
     def _draft(self, data: bytes, parent_hash: bytes) -> chain_block.Block:
+        """Build a block with `data` as its only entry, still without proof of work. Raises Refused."""
         entry = sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=data)
         return miner.draft(self._node, self.genesis, parent_hash, entry, self._clock())
 
-    def _mine_waiting(self) -> Block | None:
+    def _mine_pending(self) -> Block | None:
         """Run the engine's nonce searches and timers until the head changes; return the new block, or None."""
         before = self.head.hash
         for _ in range(TURNS_MAX):
@@ -272,9 +280,10 @@ class Blockchain(WithoutDataCrit):
                 return None if block is None else self._known(block)
             if self._seal is not None:
                 self._search(self._seal)
-            elif not self._fire_next():
+            elif not self._fire_next_timer():
                 break
-        self._carry(check_again(self._node, self._clock()))  # an impure rule may refuse what it has accepted
+        # No block was made. Validate the pending values again: an impure rule may now refuse one that it had accepted.
+        self._carry(check_again(self._node, self._clock()))
         return None
 
     def add_block(self, block: chain_block.Block | None, certificate: bytes = b"") -> Answer:
@@ -285,7 +294,7 @@ class Blockchain(WithoutDataCrit):
         """
         if block is None:
             return Answer(Status.INVALID, "no-block: there is no block to add")
-        plain = chain_block.Block(block.header, block.transactions)
+        plain = chain_block.Block(block.header, block.transactions)  # without the additions of the library's `Block`
         with self._turn():
             answer = validation.offer(self._node, plain, certificate, self._clock(), self._carry)
             if answer:
@@ -355,7 +364,7 @@ class Blockchain(WithoutDataCrit):
         return self._now
 
     def _carry(self, effects: tuple[HostEffect, ...]) -> None:
-        """Record timers and seals for `mine_block`. Other effects are ignored: there is no network."""
+        """Record the node's requests for timers and nonce searches. Other effects are ignored: there is no network."""
         for effect in effects:
             match effect:
                 case Seal():
@@ -367,7 +376,7 @@ class Blockchain(WithoutDataCrit):
                 case CancelTimer(name):
                     self._timers.pop(name, None)
 
-    def _fire_next(self) -> bool:
+    def _fire_next_timer(self) -> bool:
         """Fire the engine's next timer at once; return False if there is none."""
         due = [(at, name) for name, at in self._timers.items() if name.startswith(_ENGINE_TIMER_PREFIX)]
         if not due:
@@ -378,6 +387,7 @@ class Blockchain(WithoutDataCrit):
         return True
 
     def _search(self, seal: Seal) -> None:
+        """Find the requested nonce in this thread, and report it to the node."""
         sealed = miner.search(seal.header, seal.target)
         self._seal = None
         self._carry(self._node.handle(NonceFound(self._clock(), sealed)))

@@ -72,6 +72,7 @@ def movements_of(
     if isinstance(event, Earning):
         paid = (("fee-income", event.fees), ("reward", event.reward))
         return (Movement(kind, None, address, amount) for kind, amount in paid if amount)
+    # Index 0 also stands for the transaction's coin movements, so it is needed even without logs.
     log_indexes = range(len(event.receipt.logs) or 1) if all_logs else (event.place.log,)
     movements = (
         movement
@@ -121,7 +122,7 @@ def notes_of(context: Context) -> Iterator[dict[str, Any]]:
         if CONTRACTS in capabilities_of(context.view.ledger):  # snapshots do not record transfers by contracts
             note += " Transfers by contracts in that block may be missing."
         yield note_entry(note, first_kept, header.timestamp)
-    if (horizon := context.horizon()).note:
+    if (horizon := context.horizon()).note:  # the node may lack later blocks
         yield note_entry(horizon.note, horizon.head, context.view.head.timestamp) | {"horizon": horizon.to_json()}
 
 

@@ -42,7 +42,8 @@ class Filter(Protocol):
 class _Position:
     """A filter's position in the chain, from which the next poll finds the removed and the added blocks.
 
-    It keeps the latest reported headers itself, since the node may delete them after a reorganisation.
+    It keeps the latest reported headers itself, since the node may delete them after a reorganisation. `MOVABLE_MAX`,
+    the depth of reorganisation that RPC lookups allow for, bounds their number.
     """
 
     def __init__(self, view: NodeView) -> None:
@@ -137,7 +138,7 @@ class PendingFilter:
         self.hashes: deque[bytes] = deque(maxlen=PENDING_KEPT_MAX)
 
     async def changes(self, context: Context) -> list[Any]:
-        hashes = list(map(orjson.Fragment, self.hashes))
+        hashes = list(map(orjson.Fragment, self.hashes))  # the feed delivers them as encoded JSON
         self.hashes.clear()
         return hashes
 
@@ -155,6 +156,7 @@ class Filters:
     def add(self, new: Filter, client: str = "") -> str:
         """Install a filter and return its id. Raises RpcError if the client's or the total limit is reached."""
         if isinstance(new, LogFilter):
+            # `check_room` limits the addresses and topics in all log filters together, and in those of one client.
             log_filters = (
                 (self._clients[filter_id], installed)
                 for filter_id, installed in self._filters.items()
@@ -180,7 +182,7 @@ class Filters:
             raise server_error("filter not found")
         self._timers[filter_id].cancel()
         self._start_idle_timer(filter_id)
-        self._clients[filter_id] = self._clients.pop(filter_id)
+        self._clients[filter_id] = self._clients.pop(filter_id)  # move to the end: most recently polled
         return self._filters[filter_id]
 
     def remove(self, filter_id: str) -> bool:

@@ -88,7 +88,7 @@ def block_json(block: Block, transactions: Any, *, whole: bool = False) -> dict[
         "uncles": [],
         "transactions": transactions,
     }
-    if block.header.later:
+    if block.header.later:  # the header has fields of later forks, of which `withdrawalsRoot` is the first
         out["withdrawals"] = []
     return out
 
@@ -115,7 +115,8 @@ def transaction_json(transaction: Transaction, header: Header | None = None, ind
 def transaction_text(transaction: Transaction, header: Header | None = None, index: int = 0) -> bytes:
     """Render the transaction at `index` of a block, or a pending one. All values are hex, so none needs escaping.
 
-    Non-Ethereum transactions have the common fields, their bytes in `raw` and their exclusive claims in `conflicts`.
+    Non-Ethereum transactions have the common fields, their bytes in `raw`, and in `conflicts` the resources that only
+    one transaction can consume.
     """
     position = (
         _PENDING
@@ -123,9 +124,10 @@ def transaction_text(transaction: Transaction, header: Header | None = None, ind
         else f'{_position_prefix(header.hash, header.number, header.timestamp)}"{hex(index)}"'
     )
     start = f'{{{position},"hash":"0x{transaction.hash.hex()}","from":"0x{transaction.sender.hex()}"'
-    detail = transaction.detail
+    detail = transaction.detail  # the decoded fields, whose type depends on the ledger
     if not isinstance(detail, EthereumTransaction):
         return (start + _append_fields(_non_ethereum_fields(transaction)) + "}").encode()
+    # `_blob_or_set_code_fields` renders the last three fields.
     kind, chain_id, nonce, tip, max_fee, gas, to, value, data, access_list, parity, r, s, _, _, _ = detail
     price = max_fee if header is None else detail.price(header.base_fee)
     extra_fields = "" if chain_id is None else f',"chainId":"{hex(chain_id)}"'
@@ -275,7 +277,7 @@ def plain(value: Any) -> Any:
     if isinstance(value, bytes):
         return hex_data(value)
     if isinstance(value, str):
-        return sendable(value)
+        return sendable(value)  # replaces lone surrogates, which UTF-8 cannot encode
     if isinstance(value, int) and not isinstance(value, bool) and abs(value) > EXACT_INTEGER_MAX:
         return hex(value)
     return value

@@ -61,6 +61,7 @@ class Suite:
                 self.send(token.functions.mint(holder, INITIAL_TOKENS), self.owner)
             self.send(token.functions.approve(self.exchange.address, INITIAL_TOKENS), self.owner)
             self.send(token.functions.approve(self.exchange.address, INITIAL_TOKENS), self.alice)
+        # The arguments are the pool shares to get, and the most cheese and bread to pay for them.
         self.send(self.exchange.functions.deposit(SHARES, SHARES, 2 * SHARES), self.owner)
 
     def deploy(self, name: str, *values: Any) -> Any:
@@ -101,12 +102,12 @@ class Suite:
                 yield partial(self.swap, token, amount + 1)
                 yield partial(self.refuse_swap, token, amount + 1)
                 yield partial(self.read_balances, token)
-        for days in range(1, 13):
+        for size in range(1, 13):  # coins in `save` and `pay`, hours in `travel`
             for holder in (self.alice, self.bob, self.carol):
-                yield partial(self.save, holder, days)
-                yield partial(self.pay, holder, days)
+                yield partial(self.save, holder, size)
+                yield partial(self.pay, holder, size)
                 yield partial(self.refused, self.vault.functions.withdraw(), holder)
-                yield partial(self.travel, days * HOUR_S)
+                yield partial(self.travel, size * HOUR_S)
 
     def transfer(self, token: Any, amount: int) -> None:
         """Test a token transfer and its event."""

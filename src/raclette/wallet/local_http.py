@@ -58,7 +58,8 @@ class LocalConnections:
     async def close(self) -> None:
         """Close the idle connections."""
         while self._idle:
-            self._idle.pop()[1].close()
+            _, writer, _ = self._idle.pop()
+            writer.close()
         await asyncio.sleep(0)  # transports close their sockets in the loop's next turn
 
     async def post(self, content: bytes) -> tuple[int, bytes]:

@@ -31,7 +31,7 @@ def may_repeat(requests: Sequence[dict[str, Any]]) -> bool:
 
 def is_refusal(error: RpcError) -> bool:
     """Return whether this error proves that the node did not accept the transaction. A timeout does not prove that."""
-    if error.is_of_repetition:
+    if error.is_of_repetition:  # the node refused a second copy, and may have accepted the first
         return False
     reason = error.data.get("reason") if isinstance(error.data, dict) else None
     return error.code in _NOT_PROCESSED_CODES or (
@@ -80,7 +80,7 @@ def _refusals(request: dict[str, Any], answer: dict[str, Any]) -> Iterator[tuple
     if request["method"] == SEND and "error" in answer:
         yield request["params"][0], (answer, "error")
     elif request["method"] == SEND_MANY and isinstance(answer.get("result"), list):
-        outcomes = answer["result"]
+        outcomes = answer["result"]  # for each transaction, its hash or an error object
         for index, raw in enumerate(request["params"][0]):
             if not isinstance(outcomes[index], str):
                 yield raw, (outcomes, index)

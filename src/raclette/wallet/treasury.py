@@ -40,7 +40,7 @@ RECOVERIES_MAX = 100
 
 
 class Treasury(NamedTuple):
-    """A community's settings and totals after `block`. Amounts are in wei; `answer` is the query's result."""
+    """A community's settings and totals after `block`. Amounts are in wei; `answer` is the raw query result."""
 
     block: int
     name: str
@@ -81,7 +81,7 @@ async def query_each(client: RpcClient, query: str, arguments: Sequence[Any], bl
 
 
 async def read_member(client: RpcClient, account: bytes) -> dict[str, Any]:
-    """Return the result of the query `member`. Raises FalseAnswer for another address, since commands sign that."""
+    """Query a member. Raises FalseAnswer if the answer has another address, which a command might then sign."""
     address = checksum_address(account)
     member = await client.call("raclette_query", "member", [address])
     if not isinstance(member, dict) or member.get("address") != address:
@@ -90,7 +90,7 @@ async def read_member(client: RpcClient, account: bytes) -> dict[str, Any]:
 
 
 async def successors_of(client: RpcClient, account: bytes) -> list[bytes]:
-    """Return the keys to which recoveries have moved an account, in order."""
+    """Return the addresses to which recoveries have moved an account, in order."""
     lineage = [account]
     while len(lineage) <= RECOVERIES_MAX and (successor := (await read_member(client, lineage[-1]))["successor"]):
         lineage.append(parse_address(successor))
@@ -100,15 +100,11 @@ async def successors_of(client: RpcClient, account: bytes) -> list[bytes]:
 async def present_names(client: RpcClient, accounts: Collection[str]) -> dict[str, str | None]:
     """Return each account's name. An account that was recovered gets the name of its last successor."""
     names: dict[str, str | None] = dict.fromkeys(accounts)
+    # Each pass follows one recovery of every account that has moved. Once none is left, the passes send no requests.
     latest_address = {account: account for account in accounts}
     for _ in range(RECOVERIES_MAX):
-        members = dict(
-            zip(
-                latest_address,
-                await query_each(client, "member", [[one] for one in latest_address.values()]),
-                strict=True,
-            )
-        )
+        answers = await query_each(client, "member", [[address] for address in latest_address.values()])
+        members = dict(zip(latest_address, answers, strict=True))
         names |= {account: member["name"] for account, member in members.items()}
         latest_address = {account: member["successor"] for account, member in members.items() if member["successor"]}
     return names
@@ -120,41 +116,47 @@ async def predecessor_in(client: RpcClient, entries: Sequence[dict[str, Any]]) -
     `entries` is the account's history, newest first. A recovered account's first action is the `Claim`.
     """
     outgoing = (one for one in reversed(entries) if one["succeeded"] and one["direction"] == "out")
+    # An action carries no money, unlike a payment to the reserve.
     first_action = next(
         (one for one in outgoing if one["to"] == checksum_address(RESERVE) and not int(one["amount"])), None
     )
-    signed = first_action and await client.call("eth_getTransactionByHash", first_action["transaction"])
-    data = bytes.fromhex(signed["input"].removeprefix("0x")) if signed else b""
+    transaction = first_action and await client.call("eth_getTransactionByHash", first_action["transaction"])
+    data = bytes.fromhex(transaction["input"].removeprefix("0x")) if transaction else b""
     return action.old if data and isinstance(action := parse_action(data), Claim) else None
 
 
 async def read_members(client: RpcClient, treasury: Treasury) -> list[dict[str, Any]]:
     """Return all listed accounts at the treasury's block, so that their balances add up to its circulation."""
-    starts = [[start] for start in range(0, treasury.answer["members"], PAGE)]
+    starts = [[start] for start in range(0, treasury.answer["members"], PAGE)]  # "members" is a count
     pages = await query_each(client, "members", starts, hex(treasury.block))
     return [member for page in pages for member in page["members"]]
 
 
 async def submit_action(client: RpcClient, key: AccountKey, action: Action, keep: StepRecorder) -> Sent:
-    """Sign and submit an action. Raises as `operations.send_next`."""
-    data, chain = encode_action(*words_of(action)), await operations.chain_id(client)
+    """Sign and submit an action. Raises as `operations.send_next`.
+
+    `keep` records the signed transaction, so that an interrupted command can continue. With `keep.again`, the action
+    is sent even if an equal one is pending.
+    """
+    data, chain = encode_action(*words_of(action)), await operations.chain_id(client)  # `words_of`: verb and arguments
     # Omit `from`: a node refuses the estimate for an account without the permission `send`, such as an invitation's
     # key, a new key or a suspended account.
     gas = int(await client.call("eth_estimateGas", {"to": checksum_address(RESERVE), "data": "0x" + data.hex()}), 16)
 
     def sign(nonce: int) -> bytes:
+        # `UniqueSigner` randomises the signature, so that two equal actions never share a transaction hash.
         return sign_transaction(UniqueSigner(key), chain_id=chain, nonce=nonce, to=RESERVE, data=data, gas=gas)
 
     # Check for a pending duplicate only when issuing money: no other action has a second effect if it is repeated.
-    equal = equal_request(RESERVE, 0, data) if isinstance(action, Issue) and not keep.again else None
-    return await operations.send_next(client, key.address, sign, equal, keep)
+    is_duplicate = equal_request(RESERVE, value=0, data=data) if isinstance(action, Issue) and not keep.again else None
+    return await operations.send_next(client, key.address, sign, is_duplicate, keep)
 
 
 async def why_failed(client: RpcClient, transaction_hash: str) -> str:
     """Return why an action failed in its block (TRE-9).
 
-    Receipts have no reason, so the node gets the same bytes again. Their nonce is used, so they can have no effect, and
-    the refusal's message names the broken rule (REP-8).
+    Receipts have no reason, so this sends the same transaction again. Its nonce is used, so it can have no effect, and
+    the node's refusal names the treasury rule that it breaks (REP-8). If it breaks none now, the result is a guess.
     """
     fallback = "another transaction of that block has changed its conditions, or it came too early or too late"
     try:

@@ -53,6 +53,7 @@ def show_depth(depth: int | None) -> str:
 
 async def explain(client: RpcClient, removal: Mapping[str, Any]) -> str:
     """Say what became of a removed transaction, and whether it can still be executed."""
+    # `gap_before` describes a missing earlier nonce that keeps the transaction waiting.
     return explain_removal(removal, await gap_before(client, removal["transaction"]) if removal["pending"] else None)
 
 
@@ -68,6 +69,7 @@ async def notices_of(client: RpcClient, wallet: Wallet, address: bytes) -> list[
         return []
     if omitted := answer["total"] - len(answer["removals"]):
         print_notes([f"Earlier removed transactions of this account that are not shown: {omitted:,}."])
+    # `is_bulk` saves queries to the tracker, a name server that limits their rate.
     names, currency = names_at(client, wallet, is_bulk=True), await currency_of(client)
 
     async def label(account: bytes) -> str:

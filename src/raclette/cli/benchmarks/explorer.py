@@ -139,7 +139,7 @@ async def _measure_viewers(backend: "DevBackend", viewers: int) -> float:
     )
     try:
         if viewer_process.stdout is not None:
-            await viewer_process.stdout.readline()
+            await viewer_process.stdout.readline()  # wait until all viewers have sent their requests
         await asyncio.sleep(1)  # the first update costs more, and is not counted
         began = time.process_time()
         for _ in range(LIVE_S):

@@ -75,6 +75,7 @@ def reference_seconds_per_event(events: int = LOOP_EVENTS) -> float:
         number += 1
         kernel.schedule(kernel.now + (mix64(number) >> 34), where, number, 0, handle, number)
 
+    # `schedule` takes the time, two tie-breakers, a value for the digest, the handler and its argument.
     for pending in range(PENDING_EVENTS):
         kernel.schedule(mix64(pending) >> 34, where, pending, 0, handle, pending)
     start = process_time()
@@ -139,7 +140,7 @@ def measure(
         "p50_ms": p50,
         "p90_ms": p90,
         "events": run.events,
-        "pruned": run.skipped,
+        "pruned": run.skipped,  # redundant announcements, which count as events but were never queued
         **engine_counts,
         "digest": run.digest,
         "cpu_s": round(cpu_s, 3),
@@ -169,8 +170,8 @@ def _timed_run(
     heard: Callable[[int], object] | None,
 ) -> tuple[PowRun, float, dict[str, int]]:
     """Return the run, its CPU seconds and engine call counts; generating the network is not timed."""
-    wiring = make_wiring(nodes, seed=seed, block_bytes=BLOCK_BYTES)
-    power = draw_power(nodes, seed)
+    wiring = make_wiring(nodes, seed=seed, block_bytes=BLOCK_BYTES)  # the network's topology and delays
+    power = draw_power(nodes, seed)  # each node's hash power
     if fidelity == "model":
         start = process_time()
         run = run_model(wiring, power, INTERVAL_MS, blocks, heard)

@@ -104,6 +104,7 @@ class TracePrinter:
         """Format a call, with its arguments and result decoded by the callee's ABI, or else by any known ABI."""
         prefix = f"{self._name(call['from'])} → " if call["type"] != "DELEGATECALL" else "by the code of "
         interfaces = [self._interface(call["to"]), *(each.interface for each in self._contracts)]
+        # `asked` decodes call data, and returns None if no function matches.
         decoded = next((found for each in interfaces if each and (found := each.asked(data))), None) if data else None
         if decoded is None:
             return f"{prefix}{to}" + (f": {_truncate(call['input'])}" if data else "")
@@ -123,6 +124,7 @@ class TracePrinter:
         return self._known.get(address or "", _Account("")).interface
 
     def _name(self, address: str | None) -> str:
+        """Return the text for an address. A known name is also added to the legend."""
         if address is None:
             return "nowhere"
         if address not in self._known:

@@ -5,7 +5,9 @@ So an exception belongs to the question yielded last, and the next question mean
 question's `asks` describes the check, and its `helps` is the hint for a failure.
 
 A protocol's `own` is set if it is the user's custom module. Such a protocol gets further checks: determinism across
-processes, progress with slow messages and, if it uses the base classes of the *kit*, attempts to cause a fork.
+processes, progress with slow messages and, if it uses Raclette's base classes (the *kit*), attempts to cause a fork.
+A *mining rule* is a protocol that only varies rules of Bitcoin, such as fork choice or rewards, on a built-in engine.
+A *lemma* is a step of a protocol's safety proof, written as a run-time check.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -36,9 +38,9 @@ if TYPE_CHECKING:
     from raclette.sim.harness.recording import Recorded
 
 
-# Latency measurement of a custom protocol: message delay in ms, and payments.
+# The latency of a custom protocol is measured at each of these message delays, with this many payments.
 PROGRESS_DELAYS_MS, PROGRESS_PAYMENTS = (5, 300, 1_000), 6
-FORK_SEEDS = 30
+FORK_SEEDS = 30  # runs that try to cause a fork
 
 
 class Part(NamedTuple):
@@ -48,7 +50,7 @@ class Part(NamedTuple):
     parameters: Mapping[str, Any]
     questions: Iterator[Question]
     home: ModuleType | None
-    # Whether a failure skips the remaining parts. If a mining rule hangs, they would hang too.
+    # Whether a failure skips the remaining parts. Set for mining rules: one that hangs would hang in every part.
     is_decisive: bool = False
 
     @property
@@ -81,7 +83,7 @@ def exam(
     from raclette.lab.hunt.checked_lemmas import recording_lemmas
     from raclette.sim.harness.recording import recording
 
-    rows: list[dict[str, Any]] = []
+    part_results: list[dict[str, Any]] = []
     lemmas_run: set[str] = set()
     overrides = read_values(put or [])
     for part in _parts(name, overrides, seed, without or ()):
@@ -92,16 +94,20 @@ def exam(
                 markup=False,
                 soft_wrap=True,
             )
+        # Collect the simulated events for a failure's transcript, and the names of the lemmas that were checked.
         with recording() as events, recording_lemmas() as ran_in_part:
-            rows.append({"kind": part.kind, "parameters": part.parameters, **_run_part(name, part, events, quiet=json)})
+            part_results.append(
+                {"kind": part.kind, "parameters": part.parameters, **_run_part(name, part, events, quiet=json)}
+            )
         lemmas_run |= ran_in_part
-        if rows[-1]["wrong"] and part.is_decisive:
+        if part_results[-1]["wrong"] and part.is_decisive:  # "wrong" holds the failure, if any
             break
-    passed = all(row["wrong"] is None for row in rows)
+    passed = all(result["wrong"] is None for result in part_results)
+    # A latency's `median_ms` is None if a payment did not become final.
     latencies = _measure_progress(name, overrides) if passed and _is_own_protocol(name) else []
     passed = passed and all(latency.median_ms is not None for latency in latencies)
     if json:
-        document = {"name": name, "seed": seed, "passed": passed, "exams": rows}
+        document = {"name": name, "seed": seed, "passed": passed, "exams": part_results}
         if _is_own_protocol(name):
             document.update(lemmas_to_json(name, without or (), lemmas_run))
         print_json(document | {"progress": [latency.to_json() for latency in latencies]} if latencies else document)
@@ -117,7 +123,7 @@ def exam(
 
 
 def _is_own_protocol(name: str) -> bool:
-    """Return whether it is a custom protocol with an engine of its own."""
+    """Return whether `name` is a custom protocol with a consensus engine of its own, unlike a mining rule."""
     protocol = None if unknown_protocol(name) else find_protocol(name)
     return protocol is not None and protocol.own is not None and not protocol.has_mining_rule
 
@@ -154,6 +160,7 @@ def _print_progress(name: str, latencies: Sequence["Latency"]) -> None:
 
 def _parts(name: str, overrides: Mapping[str, Any], seed: int, without: Sequence[str]) -> Iterator[Part]:
     """Yield the exams for this name. Raises ConfigError if it is unknown."""
+    # `unknown_*` return an error text, or "" for a known name. One name can be both a protocol and a ledger.
     is_protocol, is_ledger = not unknown_protocol(name), not unknown_ledger(name)
     if (overrides or without) and not is_protocol:
         option = "--set" if overrides else "--without"
@@ -161,14 +168,16 @@ def _parts(name: str, overrides: Mapping[str, Any], seed: int, without: Sequence
     if without:
         from raclette.lab.hunt.invariant_names import check_invariants, invariant_names
 
-        check_invariants(without, invariant_names(name))
+        check_invariants(without, invariant_names(name))  # rejects unknown names
     if is_protocol:
         from raclette.exams.protocols import exam_runs
 
         protocol = find_protocol(name)
+        # All parts share these two iterators, so each of their checks runs only once.
         determinism = iter(() if protocol.own is None else questions("protocol", name))
         forks = _fork_questions(name, overrides, seed, without) if protocol.own and protocol.is_of_kit else ()
         for exam_run in exam_runs(name, overrides, seed=seed, without=without):
+            # A mining rule gets the determinism check after its other checks; any other protocol gets it first.
             order = (exam_run.questions, determinism) if protocol.has_mining_rule else (determinism, exam_run.questions)
             yield Part("protocol", exam_run.parameters, chain(*order, forks), protocol.module, protocol.has_mining_rule)
     if is_ledger:
@@ -192,7 +201,7 @@ def _fork_questions(name: str, overrides: Mapping[str, Any], seed: int, without:
     if overrides or "agreement" in without:
         yield Skipped(asks, "it needs the default parameters and the invariant `agreement`")
         return
-    yield Question(asks, "")
+    yield Question(asks, helps="")  # the hint names the failing seed, so it comes with the exception
     for number in range(seed * FORK_SEEDS, (seed + 1) * FORK_SEEDS):
         outcome = run_seed(name, number, tactics=["forks"], without=[*without, "liveness"])
         if outcome.failed:
@@ -220,7 +229,7 @@ def _run_part(name: str, part: Part, events: "Recorded", *, quiet: bool) -> dict
     """
     asked: list[Question] = []
     skipped: list[str] = []
-    failure = running = None
+    failure = running = None  # `running` is the question whose check runs when the generator resumes
     try:
         for question in part.questions:
             events.clear()
@@ -230,7 +239,7 @@ def _run_part(name: str, part: Part, events: "Recorded", *, quiet: bool) -> dict
                 asked.append(running)
             else:
                 skipped.append(question.asks)
-        _print_question(running, None, quiet)
+        _print_question(running, following=None, quiet=quiet)
     except ConfigError:
         raise
     except Exception as error:
@@ -238,10 +247,10 @@ def _run_part(name: str, part: Part, events: "Recorded", *, quiet: bool) -> dict
         if isinstance(error, FailedWithHint):
             helps = error.helps
         where = _error_location(error, part.home)
-        # The question's hint does not apply to an exception from the examined module.
+        # The question's hint explains a failed check, so omit it if the examined module has crashed instead.
         hint = helps if isinstance(error, InvariantBroken) or not where else ""
         failure = {"question": asks, "what": _describe_error(error), "where": where, "look": hint}
-        if events and part.location_suffix:
+        if events and part.location_suffix:  # only custom modules get a transcript
             failure["transcript"] = _write_transcript(name, failure, events)
         if not quiet:
             remark("failed:", asks, "red")
@@ -254,6 +263,7 @@ def _run_part(name: str, part: Part, events: "Recorded", *, quiet: bool) -> dict
 def _print_question(finished: Question | None, following: Question | None, quiet: bool) -> None:
     """Print the finished question as passed, and a skipped one with its reason: with `quiet`, on standard error."""
     skipped = following if isinstance(following, Skipped) else None
+    # A `Skipped` with the text of the preceding question means that this check was left out, and has not passed.
     if finished and not quiet and not (skipped and skipped.asks == finished.asks):
         remark("ok:", finished.asks, "green")
     if skipped and quiet:
@@ -264,7 +274,7 @@ def _print_question(finished: Question | None, following: Question | None, quiet
 
 def _describe_error(error: Exception) -> str:
     if isinstance(error, InvariantBroken):
-        return str(error).partition(" exam: ")[2] or str(error)
+        return str(error).partition(" exam: ")[2] or str(error)  # drop a prefix such as "ledger exam: "
     return str(error) if isinstance(error, RacletteError) else f"{type(error).__name__}: {error}"
 
 
@@ -274,8 +284,8 @@ def _error_location(error: Exception, home: ModuleType | None) -> str:
         return ""
     file = Path(home.__file__)
     inside = file.parent if file.name == "__init__.py" else file
-    lines = [frame for frame in extract_tb((error.__cause__ or error).__traceback__) if _is_in(frame.filename, inside)]
-    return f"{lines[-1].filename}:{lines[-1].lineno} in {lines[-1].name}" if lines else ""
+    frames = [frame for frame in extract_tb((error.__cause__ or error).__traceback__) if _is_in(frame.filename, inside)]
+    return f"{frames[-1].filename}:{frames[-1].lineno} in {frames[-1].name}" if frames else ""
 
 
 def _is_in(file: str, root: Path) -> bool:

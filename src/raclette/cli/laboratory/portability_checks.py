@@ -46,7 +46,7 @@ def questions(kind: str, name: str) -> Iterator[Question]:
 
 def _collect_steps(kind: str, name: str) -> list[list[tuple[str, str]]]:
     """Return the steps that each process reports."""
-    command = python_command("-m", __name__, kind, name, may_use_folder=False)
+    command = python_command("-m", __name__, kind, name, may_use_folder=False)  # no imports from the current folder
     processes = [
         subprocess.Popen(
             [*command, str(index)],
@@ -62,14 +62,14 @@ def _collect_steps(kind: str, name: str) -> list[list[tuple[str, str]]]:
 
 
 def _protocol_steps(name: str) -> Iterator[tuple[str, str]]:
-    """Yield the encoded messages that the engines exchange, after the results of a mining rule."""
+    """Yield the messages that the engines exchange. For a variant of Bitcoin's rules, its results come first."""
     from raclette.exams.mining import results
     from raclette.exams.protocols import world_of
     from raclette.protocols import find_protocol
 
     if (protocol := find_protocol(name)).has_mining_rule:
         yield from results(protocol)
-    world = world_of(name)
+    world = world_of(name)  # a small simulated network; `world[0]` is its first node
     with suppress(Exception):  # the rest of the exam reports such errors in more detail
         world.run(EVENTS)
     for number, (_, message) in enumerate(world.sent):
@@ -81,9 +81,9 @@ def _ledger_steps(name: str) -> Iterator[tuple[str, str]]:
     from raclette.exams.ledger.samples import begin, run
     from raclette.exams.ledgers import exam_of
 
-    make, samples = exam_of(name)
-    ledger, state, valid = begin(make, samples)
-    for number, transaction in enumerate(valid):
+    make_ledger, samples = exam_of(name)
+    ledger, state, valid_transactions = begin(make_ledger, samples)
+    for number, transaction in enumerate(valid_transactions):
         data_preview = getattr(transaction.detail, "data", b"")[:60].decode(errors="replace")
         _, state = run(ledger, samples.context, [transaction], state, strict=False)
         yield f"transaction {number}, {data_preview}", keccak256(repr(sorted(state.items())).encode()).hex()

@@ -55,7 +55,7 @@ class TraceFile:
         self._flush()
         for line in trace_record(record) if record is not None and record.fidelity != "full" else ():
             self._write(line)
-        # A run that raised an exception has no digest, and its trace gets no closing line.
+        # A run that raised an exception has no digest (the hash of its events), and its trace gets no closing line.
         if report["digest"]:
             self._write(last_line(report))
         with self._opened() as file:

@@ -100,6 +100,7 @@ def print_block_committees(block_committees: Sequence[Mapping[str, Any]]) -> Non
 def print_committee(committee: Mapping[str, Any]) -> None:
     """Print the members, and how they got their seats."""
     title = texts.title(committee)
+    # An elected committee serves many blocks, so say whose signers are shown.
     if "signers" in committee and not texts.is_drawn(committee):
         title += f", at block {committee['block']:,}"
     console.print(Text(readable(title), style="bold"))

@@ -96,13 +96,14 @@ def node(
         console.print(Ed25519Signer(load_or_create_key(settings.key_path)).public_key.hex())
         return
     _check_genesis(settings.node.genesis, config, "node.toml")
-    profile = file_for(profile, "--profile")
+    profile = file_for(profile, "--profile")  # fail now if the file cannot be written
     is_quiet = check and settings.log.level in ("debug", "info")  # a check shows warnings, but no events of a node
     set_up_logs("warning" if is_quiet else settings.log.level, settings.log.format)
     # Raise the limit of open files, and lower the connection limits if they still do not fit into it.
     settings = fit_to_file_limit(settings, raise_limit())
+    # `restartable` turns a temporary failure into the exit code that means "try again later".
     with restartable(), profiled(None if check else profile):
-        check_threads()
+        check_threads()  # fail now if the process may not start enough threads
         if check:
             _print_check(settings)
         else:
@@ -221,12 +222,13 @@ def _rpc_server(process: "NodeProcess") -> "RpcServer":
     if _has_explorer(section):
         name_address_pairs = (one.rpartition("=") for one in section.names)
         names = {parse_address(address): name for name, _, address in name_address_pairs}
+        # The explorer saves uploaded contracts in `keep_in`.
         explorer = Explorer(_EXPLORER_PATH, keep_in=process.config.node.data_dir / "contracts", names=names)
     return RpcServer(process.host, _rpc_config(section), method_table(section.methods), explorer)
 
 
 def _has_explorer(section: "RpcSection") -> bool:
-    return section.explorer and "read" in section.methods
+    return section.explorer and "read" in section.methods  # `methods` lists the enabled groups of RPC methods
 
 
 def _announce(line: str, settings: "NodeConfigFile | TrackerConfigFile") -> None:
@@ -252,7 +254,7 @@ def _rpc_config(section: "RpcSection") -> "RpcConfig":
         limits=limits_of(section),
         files=files,
         proxies=section.trusted_proxies,
-        awaits_address=True,
+        awaits_address=True,  # bind even if the machine does not have the address yet
         extra_data=section.extra_data,
     )
 

@@ -65,6 +65,7 @@ async def create_fork(
         [("eth_chainId", ()), ("eth_getBlockByNumber", (hex(block) if isinstance(block, int) else block, False))]
     )
 
+    # `node.field`, `node.quantity` and `node.data` only parse answers, and raise ForkError for a bad one.
     def quantity(name: str) -> int:
         return node.quantity(node.field(remote_block, name))
 
@@ -76,12 +77,12 @@ async def create_fork(
         quantity("gasUsed"),
     )
     cache = DiskCache(cache_file or shared_file(fork_block.chain_id, fork_block.number, fork_block.hash), warn)
-    origin = Origin(fork_block, cache, node, warn, is_checked=True)
+    origin = Origin(fork_block, cache, node, warn, is_checked=True)  # `node` is known to have this chain
     timestamp = quantity("timestamp")
     rules = _MAINNET.at(fork_block.number + 1, timestamp) if fork_block.chain_id == _MAINNET_CHAIN_ID else NEWEST
     plan = replace(plan, chain_id=plan.chain_id or fork_block.chain_id, hardfork=plan.hardfork or rules.name.lower())
     genesis = make_genesis(replace(plan, timestamp=timestamp))
-    chosen_fork = timetable_of(plan.hardfork).forks[0]
+    chosen_fork = timetable_of(plan.hardfork).forks[0]  # parses the name: its timetable has only that fork
     if any(remote_block.get(name) is not None for name in _AMSTERDAM_FIELDS):
         warn(
             f"Block {fork_block.number} has the header of the hard fork Amsterdam, which Raclette does not support. "
@@ -109,7 +110,7 @@ async def _adapt_alloc(alloc: Mapping[str, Any], origin: Origin, coinbase: bytes
     standard contract is predeployed only if the remote chain lacks it.
     """
     # Never predeploy the contract of block hashes (EIP-2935): it would answer zero for all remote blocks.
-    alloc = {text: entry for text, entry in alloc.items() if text != HISTORY}
+    alloc = {text: entry for text, entry in alloc.items() if text != HISTORY}  # `HISTORY` is that contract's address
     addresses = {text: parse_address(text) for text in alloc}
     await origin.fetch((*addresses.values(), coinbase, HISTORY_ADDRESS))
     adapted: dict[str, Any] = {}

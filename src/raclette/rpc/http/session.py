@@ -3,6 +3,9 @@
 `app.RpcApp` creates one `Session` for each WebSocket. Requests go to the dispatcher, and notifications of
 `eth_subscribe` come from the server's `Feed`. Input arrives through ASGI, but output is framed here and written
 directly to the connection (`Wire`).
+
+All sessions share the server's limits: `MemoryBudget` for unsent bytes, `Slots` for subscriptions, and `LoopTimeBudget`
+for the event loop's time. The first two can evict a client that exceeds its share, through a callback.
 """
 
 import asyncio
@@ -40,7 +43,7 @@ _FINAL, _TEXT, _CONTINUATION = 0x80, 0x1, 0x0
 class Wire(Protocol):
     """A WebSocket below ASGI: frames go out as they are, at once."""
 
-    writable: asyncio.Event
+    writable: asyncio.Event  # clear while the connection's send buffer is full
 
     def write(self, frames: bytes) -> None:
         """Send; never waits. Raises OSError if the connection is over."""
@@ -62,15 +65,17 @@ class Session(Subscriber):
         """Count unsent bytes in `memory`, and subscriptions in the server's `subscriptions`."""
         self._receive, self._send, self._wire, self._feed, self._limits = receive, send, wire, feed, context.limits
         self._context = replace(context, subscriber=self)
-        # Frames that wait until the client reads, or until a long answer is out.
+        # Notification frames that wait until the client reads, or until a response has been sent completely.
         self._backlog: deque[bytes] = deque()
-        self._wake = asyncio.Event()
-        self._is_answering = False
+        self._wake = asyncio.Event()  # tells `_send_backlog` to look at the backlog again
+        self._is_answering = False  # true while a response's frames are being written
         # Set to end the session, when a limit is exceeded or the client is evicted.
         self._overrun = asyncio.Event()
-        self._memory, self._queued_bytes = memory, memory.hold(context.client, self._overrun.set)
+        self._memory = memory
+        # Counts the bytes of `_backlog` and `_held`. Its `add` returns False if they do not fit into the budget.
+        self._queued_bytes = memory.hold(context.client, self._overrun.set)
         self._slots = subscriptions
-        self._subscriptions: dict[str, Slot] = {}
+        self._subscriptions: dict[str, Slot] = {}  # by subscription id
         self._close_reason = "too slow"
         # A notification must not overtake the response that tells the client its subscription id. These are the ids
         # that have not been sent yet, and the notifications that are held back for them.
@@ -122,19 +127,22 @@ class Session(Subscriber):
                 continue
             text = message.get("text")
             body = text.encode() if text is not None else message.get("bytes") or b""
+            # The reservation counts the response's bytes until they are written.
             with self._memory.hold(self._context.client, self._overrun.set) as reservation:
                 work = dispatcher.respond(body, self._context, reservation)
-                answer, _ = await loop_budget.run(self._context.client, work, is_large=len(body) > SMALL_BODY_BYTES)
-                if answer:
+                answer, _admitted = await loop_budget.run(
+                    self._context.client, work, is_large=len(body) > SMALL_BODY_BYTES
+                )
+                if answer:  # empty if the request expects no response
                     await self._write(answer)
             self._unannounced.clear()
             held, self._held = self._held, []
             for frame in held:
-                self._queued_bytes.add(-len(frame))
+                self._queued_bytes.add(-len(frame))  # `_offer` counts the frame again if it has to queue it
                 self._offer(frame)
 
     async def _write(self, answer: Pieces) -> None:
-        """Send a response at the client's pace. No notification may come between its fragments."""
+        """Send a response's byte strings at the client's pace. No notification may come between its fragments."""
         self._is_answering = True
         try:
             for frame in text_fragments(answer):
@@ -204,9 +212,10 @@ class Session(Subscriber):
 
         if kind == LOGS:
             self._feed.add_logs(criteria, subscription, deliver, client)
-        elif kind == NEW_HEADS and self._context.whole_extra_data:
+        elif kind == NEW_HEADS and self._context.whole_extra_data:  # this client gets `extraData` untruncated
             self._feed.add(WHOLE_HEADS, subscription, deliver)
         else:
+            # For pending transactions, the option `true` asks for whole transactions instead of hashes.
             self._feed.add(PENDING_FULL if kind == PENDING_HASHES and options else kind, subscription, deliver)
         self._subscriptions[subscription] = self._slots.add(client, self.give_way)
         self._unannounced.add(subscription)
@@ -247,6 +256,7 @@ def text_frame(payload: bytes) -> bytes:
 def text_fragments(pieces: Iterable[bytes]) -> Iterator[bytes]:
     """Encode a message as several frames. Only control frames may be sent between them."""
     parts = in_parts(pieces)
+    # Stay one part behind, since the last frame needs the flag `_FINAL`.
     opcode, part = _TEXT, next(parts)
     for following in parts:
         yield _frame_header(opcode, len(part)) + part

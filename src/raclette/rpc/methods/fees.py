@@ -41,6 +41,7 @@ def suggested_tip(view: NodeView) -> int:
     if not best:
         return view.usual_tip
     base_fee = terms_after(view.ledger, view.head).base_fee
+    # With Ethereum transactions (`has_accounts`), the price depends on the base fee.
     price = best[-1].detail.price(base_fee) if has_accounts(view.ledger) else best[-1].fee
     return int(max(0, price - base_fee)) + 1
 
@@ -115,11 +116,11 @@ class FeeHistory:
             block = context.view.block(header.hash)
             return [] if block is None else await _read_tips(context, block)
 
-        return await self._tips.recall(header.hash, make)
+        return await self._tips.recall(header.hash, make)  # calls `make` unless the result is cached
 
 
 async def _last_headers(view: NodeView, last: Header, count: int) -> list[Header]:
-    """Return up to `count` headers ending with `last`, oldest first."""
+    """Return up to `count` headers ending with `last`, oldest first. Blocks below `view.first` are pruned."""
     headers = [last]
     while len(headers) < count and headers[-1].number > view.first:
         await asyncio.sleep(0)
@@ -174,7 +175,7 @@ def register(table: MethodTable) -> None:
     ) -> dict[str, Any]:
         return await history.answer(context, count, newest, percentiles)
 
-    fee_history.__doc__ = FeeHistory.answer.__doc__
+    fee_history.__doc__ = FeeHistory.answer.__doc__  # a handler's docstring is the RPC method's documentation
     table.add("eth_gasPrice", Reads.NODE, returns="quantity", example="0x0")(gas_price)
     table.add("eth_baseFee", Reads.NODE, returns="quantity", example="0x7")(base_fee)
     table.add("eth_blobBaseFee", Reads.NODE, returns="quantity", example="0x1")(blob_base_fee)

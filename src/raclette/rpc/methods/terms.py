@@ -43,9 +43,9 @@ def no_terms(name: str) -> Refused:
     protocol = known_protocol(name)
     if protocol is None:
         advice = "one process makes every block; `raclette up` starts a network with validators"
-    elif protocol.enrolls:
+    elif protocol.enrolls:  # votes are weighted by stake
         advice = "nodes vote with stake: `raclette node enroll` gives a node an account's vote, and --leave ends it"
-    elif protocol.seals:
+    elif protocol.seals:  # blocks are mined
         advice = "any node takes part by mining: `raclette join` adds one, and stopping it removes it"
     else:
         advice = "a custom protocol must use the protocol kit for this: see `raclette docs write-a-protocol`"
@@ -111,7 +111,7 @@ def summarise_term(view: NodeView) -> dict[str, Any] | None:
     if (history := view.terms()) is None:
         return None
     term, proposals = history.current, view.proposals()
-    facts = view.facts()
+    facts = view.facts()  # the inputs of the node's health checks
     figures = describe_record(term, term.record, _silent_nodes(view, facts))
     return {
         "number": term.number,
@@ -145,6 +145,7 @@ def _last_certified(view: NodeView, base: Header) -> Header:
             break
         if view.certificate(header.hash):
             return header
+        # Blocks below `view.first` are pruned.
         header = view.header(header.parent_hash) if header.number > view.first else None
     return base
 
@@ -186,6 +187,7 @@ def terms(context: Context) -> dict[str, Any]:
         "version": software(),
         "rules": RULES_KNOWN,
     }
+    # `links` are the open connections, not all of which lead to nodes.
     nodes = [this_node, *(link for link in host.get("links", ()) if link["role"] == "node")]
     facts = view.facts()
     return describe_term(history, proposals, certified, _silent_nodes(view, facts)) | {

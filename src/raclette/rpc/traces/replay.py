@@ -2,9 +2,10 @@
 
 The node stores states only at block boundaries. So to trace a transaction, this module takes the state after the parent
 block, puts a writable overlay on it, runs the block's earlier transactions untraced (`ledger.advance`), and
-then calls the tracer. The work runs in a thread, within a `Budget` of time, steps and bytes.
+then calls the tracer. The work runs in a thread, within a `Budget` of time, steps and bytes; `budget.each` checks it
+before each item.
 
-A `Message` is a transaction in the form that the EVM executes. A `free` message pays no fees.
+A `Message` is a transaction in the form that the EVM executes (`Transaction.prepared`). A `free` message pays no fees.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -54,6 +55,7 @@ class ReplayedTransaction:
         A `watcher` needs the slow Python EVM. `state` is an optional wrapper of `self.state` to execute on.
         """
         message, state = self.message, state or self.state
+        # `strict` enforces the fee and the nonce.
         result = self.ledger.call_and_write(message, self.context, state, strict=not message.free, watcher=watcher)
         self.logs_before += len(result.logs)
         return result
@@ -163,7 +165,7 @@ async def trace_read_only_call(context: Context, call: ReadOnlyCall, tracer: Tra
 
 
 async def _run_in_trace_thread(context: Context, work: Callable[[], T]) -> T:
-    """Run `work` in the trace thread. Raises RpcError."""
+    """Run `work` in the trace thread. Raises RpcError, also for a transaction that the ledger refuses."""
     try:
         return await context.lookup.trace(context.client, work)
     except Refused as refused:

@@ -1,10 +1,14 @@
 """The actions of a *trustee*, who holds a share of a secret election's key.
 
 The trustees generate the key in the rounds of the *ceremony*. After voting, each decrypts the sum of the ballots
-partially, and `threshold` such decryptions give the result. A trustee sends round 1 from the account of the organiser's
-`link`, and everything later from an account derived from the trustee's own `secret`.
+partially, and `threshold` such decryptions give the result. The organiser invites each trustee with a `link`, a URL
+that holds an account's key. The trustee sends round 1 from that account, and everything later from an account derived
+from the trustee's own `secret`. The organiser can restart an unfinished ceremony, which begins a new *attempt*.
 
 Trustees and rounds are numbered from 1. `ceremony.round` is the current round, or 0 when the ceremony is complete.
+`ceremony.messages[round - 1][trustee - 1]` is empty until that message is sent. A `status` is the answer to the query
+`secret_election`, at the head or in the last `FINAL` block. Its "election" is None until the key exists.
+Its "phase" goes from CEREMONY through voting to CLOSED and COUNTED; a VOID election has ended without a count.
 """
 
 import asyncio
@@ -35,20 +39,21 @@ def account_key(secret: str) -> AccountKey:
 
 
 async def advance(session: Session, link: Link, secret: str) -> dict[str, Any]:
-    """Send the trustee's next message if all earlier rounds are final, and return the status before it.
+    """Send the trustee's next message if all earlier rounds are final; return the status from before sending.
 
     Raises Refused if the link was used with another secret, or if another trustee sent a false message.
     """
     secret, status = read_secret(secret, "the trustee's secret"), await session.status(FINAL)
     refuse_cancelled(status)
-    links = [one["link"] for one in status["trustees"]]
-    if checksum_address(link.key.address) not in links:
+    link_accounts = [one["link"] for one in status["trustees"]]
+    if checksum_address(link.key.address) not in link_accounts:
         raise Refused(
             "no-trustee", f"this link is not a trustee's link in attempt {status['attempt']} of {session.name}"
         )
-    trustee = links.index(checksum_address(link.key.address)) + 1
-    ceremony, own_key = await read_setup(session, status), account_key(secret)
-    # The organiser knows the link, and could send a copy of the trustee's message with another account.
+    trustee = link_accounts.index(checksum_address(link.key.address)) + 1
+    ceremony, own_key = await read_setup(session, status), account_key(secret)  # reads and verifies the messages
+    # If round 1 was already sent for this trustee, both its message and its account must stem from `secret`. The
+    # organiser knows the link, and could send a copy of the trustee's message with another account.
     has_account = status["trustees"][trustee - 1]["account"] == checksum_address(own_key.address)
     if ceremony.messages[0][trustee - 1] and not (has_account and keys.trustee_with(ceremony, secret) == trustee):
         remedy = "a restart" if ceremony.round else "a new election"
@@ -69,7 +74,7 @@ async def hold_ceremony(
     while (status := await advance(session, link, secret))["election"] is None:
         progress(status)
         last_state = status["attempt"], status["phase"], status["trustees"]
-        # `advance` verifies all messages, so it runs only after a change.
+        # `advance` verifies all messages, so poll the status alone until something changes.
         while last_state == ((status := await session.status(FINAL))["attempt"], status["phase"], status["trustees"]):
             await asyncio.sleep(session.interval)
     return status
@@ -98,7 +103,7 @@ async def decrypt(
     Without it, the caller must ensure that the secret decrypts only one sum (SEC-24).
     """
     secret = read_secret(secret, "the trustee's secret")
-    board = (audit or await review(session)).board
+    board = (audit or await review(session)).board  # the election's verified public data
     if board.status["phase"] not in (CLOSED, COUNTED):
         raise Refused("not-closed", f"{session.name} was not closed in the verified block")
     trustee = keys.trustee_with(board.ceremony, secret)
@@ -122,8 +127,10 @@ async def publish(session: Session, key: AccountKey) -> dict[str, Any]:
     threshold = status["threshold"]
     if status["phase"] != CLOSED or len(decryptions) < threshold:
         return status
-    if status["voted_weight"] > WEIGHT_MAX:
+    if status["voted_weight"] > WEIGHT_MAX:  # the weight bounds the search in `find_counts`
         raise mismatch(f"the node states the weight {status['voted_weight']}; accepted: at most {WEIGHT_MAX}")
+    # Combine `threshold` partial decryptions (`factors`) into the curve points count * G, then search for each count.
+    # The key is Shamir-shared (`is_shared`) unless all trustees are needed.
     factors = {trustee: one.factors for trustee, one in list(decryptions.items())[:threshold]}
     points = tally.plain_points(ciphertexts, factors, is_shared=threshold < len(status["trustees"]))
     counts = tally.find_counts(points, status["voted_weight"])
@@ -132,7 +139,7 @@ async def publish(session: Session, key: AccountKey) -> dict[str, Any]:
 
 
 async def _send_unless_counted(session: Session, key: AccountKey, action: Decrypt | Publish) -> None:
-    """Send an action; it may fail if another trustee has published the result meanwhile."""
+    """Send an action. Ignore its failure if the result has been published meanwhile."""
     try:
         await session.send(key, action)
     except (Refused, RpcError):

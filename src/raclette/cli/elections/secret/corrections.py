@@ -69,7 +69,7 @@ def remove(
 ) -> None:
     """Remove voters who have not voted from an election with secret ballots. The chain records how many."""
     options = OrganiserOptions(election, links, sender, rpc, wallet)
-    files = options.files(VOTER)
+    files = options.files(VOTER)  # the voters' links, as the organiser has saved them
     # One history for each person, even if the arguments name a person twice.
     people = {invitations[0].link: invitations for invitations in (find_person(files, who) for who in voters)}.values()
 
@@ -81,17 +81,18 @@ def remove(
                 raise Refused(
                     "not-enrolled", f"{history[0].member} has no valid link in {election}, or is removed already"
                 )
-            if roll.pop(account_of(current))["ballots"]:
+            if roll.pop(account_of(current))["ballots"]:  # `roll` keeps only the voters who remain
                 raise Refused("link-used", f"the link of {current.member} has voted, so it cannot be removed")
             leaving.append(current)
         lines = [f"remove {one.member}" for one in leaving]
-        lines.append(f"{len(roll)} voters remain, below the minimum of {minimum} ballots" * (len(roll) < minimum))
+        if len(roll) < minimum:
+            lines.append(f"{len(roll)} voters remain, below the minimum of {minimum} ballots")
         # `exposure_of` warns if the remaining weights would let the result reveal someone's choice.
         _confirm([*lines, exposure_of([voter["weight"] for voter in roll.values()])], yes=yes)
         await organiser.remove(session, key, [one.link for one in leaving])
         return await session.status()
 
-    status = options.run(work)
+    status = options.run(work)  # connects to the node, and passes the organiser's key
     report(status, [f"voters removed from {election}: {len(people)}; {describe_turnout(status)}"], json)
 
 

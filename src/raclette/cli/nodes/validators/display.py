@@ -2,7 +2,9 @@
 
 A *term* is the period of one validator set, and its last block is the *border*. Its *record* has the validators, their
 weights (*seats*), the parameters, and the version of the consensus *rules*. A *proposal* is a record for the next term
-that collects approvals. A *silent* validator does not sign; a *renewal* lets it sign again (`renewals.py`).
+that collects approvals. A *silent* validator does not sign, for example after losing its stored votes; a *renewal* in a
+record lets it sign again. The *tolerance* is the number of validators that may be offline. A *reset* begins a term
+without approvals, after the quorum was lost. A *withdrawal* takes an approval back. A *link* is a connection to a peer.
 
 A `Standing` is what one node reports about terms, proposals and peers. `terms_json` is its JSON form, which
 `rpc.methods.terms` defines. That form also has all keys of the current term's record.
@@ -49,7 +51,7 @@ SYNCING = "the node is still syncing, so later terms may exist; repeat the comma
 
 
 def say(*lines: str, to: Console = console) -> None:
-    """Print lines as plain text, unwrapped, so that ids can be copied."""
+    """Print lines as plain text, unwrapped, so that ids can be copied. Control characters are escaped."""
     for line in lines:
         to.print(readable(line), markup=False, soft_wrap=True)
 
@@ -75,11 +77,12 @@ def validator_set_lines(record: Json, names: Mapping[str, str], before: Json | N
         {validator["id"]: validator["weight"] for validator in source["validators"]}
         for source in (record, before or record)
     )
-    renewed, silent = _renewal_codes(record) - _renewal_codes(before or record), record.get("silent", ())
+    new_codes = _renewal_codes(record) - _renewal_codes(before or record)
+    silent = record.get("silent", ())
     for node_id, weight in (old_seats | seats).items():
         change = "added" if node_id not in old_seats else "removed" if node_id not in seats else ""
         change = change or (f"was {old_seats[node_id]}" if weight != old_seats[node_id] else "")
-        is_renewed = any(code.names(parse_node_id(node_id)) for code in renewed)
+        is_renewed = any(code.names(parse_node_id(node_id)) for code in new_codes)
         state = "renewed" if is_renewed else "does not sign" if node_id in silent else ""
         yield "  ".join(filter(None, (f"  {node_id}", f"weight {weight}", change, state, names.get(node_id, ""))))
     if before is not None:
@@ -98,6 +101,7 @@ def validator_set_lines(record: Json, names: Mapping[str, str], before: Json | N
 
 
 def _renewal_codes(record: Json) -> set[Code]:
+    """Return the record's renewals. `code.names(node_id)` tells whether a code renews that validator."""
     return set(codes_in(str(record["parameters"].get("renewal", ""))))
 
 
@@ -116,6 +120,7 @@ def term_lines(terms_json: Json) -> Iterator[str]:
         yield f"  {progress_text(proposal['lacks'])}"
     if not terms_json["proposals"]:
         yield "No proposal is open."
+    # A node's "rules" is the highest version that it knows, or 0 if its release cannot change validators.
     if old := [KnownNode(**node) for node in terms_json["nodes"] if not node["rules"]]:
         yield f"Too old for validator changes: {format_nodes(old)}"
     for reset in terms_json["resets"]:
@@ -132,6 +137,7 @@ def proposal_lines(terms_json: Json, record: Json, proposal_id: str) -> Iterator
     names = names_of(terms_json)
     yield f"Proposal {short_id(proposal_id)} for term {record['term']}:"
     yield from validator_set_lines(record, names, terms_json)
+    # A record that has not been submitted yet matches no open proposal, so no approvals are shown.
     for signers in (one["approved_by"] for one in terms_json["proposals"] if one["id"] == proposal_id):
         yield "  Approved by: " + ", ".join(f"{one[:10]}… {names.get(one, '')}".rstrip() for one in signers)
 
@@ -169,21 +175,24 @@ def _without_alternate(record: TermRecord) -> TermRecord:
 
 
 def warnings_about(standing: Standing, record: TermRecord) -> Iterator[str]:
-    """Yield the risks of a change."""
-    term, nodes = standing.terms.current, standing.nodes
+    """Yield the risks of replacing the current term's record with `record`."""
+    term, nodes = standing.terms.current, standing.nodes  # `nodes`: the queried node and its connected peers, by id
     tolerance_now, tolerance_after = (
         describe_record(term, one, standing.silent)["may_be_offline"] for one in (term.record, record)
     )
     committee = term.committee_of(record)
-    if committee.seats - seats_of(committee, {*standing.silent, *term.renewed(record)}) < committee.quorum:
+    non_signing_seats = seats_of(committee, {*standing.silent, *term.renewed(record)})
+    if committee.seats - non_signing_seats < committee.quorum:
         yield NEEDS_SILENT
     if standing.is_syncing:
         yield SYNCING
     if tolerance_after < tolerance_now:
         yield f"the change lowers the tolerance: {tolerance_now} may be offline now, {tolerance_after} afterwards"
-    remaining = set(record.validators)
-    if not remaining.issuperset(term.record.validators) and remaining.isdisjoint(standing.keep_history):
+    # Warn if a validator leaves, and none of the new set claims to have all blocks (`keep_history`).
+    new_set = set(record.validators)
+    if not new_set.issuperset(term.record.validators) and new_set.isdisjoint(standing.keep_history):
         yield NO_HISTORY
+    # Of the protocol's warnings about risky parameters, show only those that the change adds.
     current_cautions = set(term.protocol.cautions(term.record.parameters))
     yield from (caution for caution in term.protocol.cautions(record.parameters) if caution not in current_cautions)
     for other in (proposal.record for proposal in standing.proposals):

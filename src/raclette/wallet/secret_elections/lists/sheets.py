@@ -1,7 +1,8 @@
 """Reads a file with a list of voters into rows of cells.
 
 A spreadsheet workbook can have several sheets. A text file, such as CSV, becomes one sheet, and its encoding and
-separator are guessed. A *title* is a known column heading, such as "Name".
+separator are guessed. A *title* is a known column heading, such as "Name", and an *address* is a mail address. A row's
+`cells` omit the empty cells at its end, but in a text file its `width` counts them.
 """
 
 import codecs
@@ -16,7 +17,7 @@ COLUMNS_MAX = 100
 
 
 def read_sheets(data: bytes) -> tuple[list[Sheet], list[str]]:
-    """Return the sheets with values, and notes on the file. Raises TextError."""
+    """Return the sheets with values, and notes for the user on how the file was read. Raises TextError."""
     notes = []
     if is_workbook(data):
         sheets = read_workbook(data)
@@ -24,13 +25,15 @@ def read_sheets(data: bytes) -> tuple[list[Sheet], list[str]]:
         if converted := _from_windows_1252(data):
             data, notes = converted, ["read as Windows-1252; if a name looks wrong, save the file as UTF-8"]
         sheets = [Sheet("", rows)] if (rows := parse_rows(decode(data))) else []
-    for row in (row for sheet in sheets for row in sheet.rows if len(row.cells) > COLUMNS_MAX):
-        raise TextError(f"has {len(row.cells)} columns; accepted: at most {COLUMNS_MAX}", row.line)
+    for row in (row for sheet in sheets for row in sheet.rows):
+        if len(row.cells) > COLUMNS_MAX:
+            raise TextError(f"has {len(row.cells)} columns; accepted: at most {COLUMNS_MAX}", row.line)
     return sheets, notes
 
 
 def _from_windows_1252(data: bytes) -> bytes | None:
     """Return the text in UTF-8; None if the data is binary or Unicode, or has bytes that Windows-1252 lacks."""
+    # Only valid UTF-8 survives the round trip through `decode` and `encode`.
     if b"\0" in data or data.startswith(codecs.BOM_UTF8) or data.decode(errors="ignore").encode() == data:
         return None
     try:
@@ -45,45 +48,50 @@ def parse_rows(text: str) -> list[SheetRow]:
     if declared := re.match(r'"?sep=([;,|\t])"?[;,\t]*(?=\n)', text, re.IGNORECASE):
         text = text[declared.end() :]
     splits = [_split(text, separator) for separator in (declared[1] if declared else _separators(text))]
-    # Each split is (rows, lines with an unclosed quote). Take the one with the most well-formed rows of several cells.
-    rows, unclosed = max(splits, key=lambda one: sum(len(row.cells) > 1 and row.line not in one[1] for row in one[0]))
+    rows, unclosed = max(splits, key=lambda split: _count_split_rows(*split))
     if unclosed:
         raise TextError(
             'a quotation mark is not closed; accepted: quotes around a whole cell, as "a, b"', min(unclosed)
         )
     if len(rows) == 1 and all(map(is_address, rows[0].cells)):  # a pasted "To:" line: one voter for each cell
         return [SheetRow(line, (cell,), width=1) for line, cell in enumerate(rows[0].cells, 1)]
-    titled = [row for row in rows if any(map(is_title, row.cells))]
-    if titled and "@" not in text and all(row.width == 1 for row in titled):
+    header_rows = [row for row in rows if any(map(is_title, row.cells))]
+    if header_rows and "@" not in text and all(row.width == 1 for row in header_rows):
         # The header has one column, so the commas belong to names such as "Meier, Ann".
         return [SheetRow(row.line, (", ".join(row.cells),), width=1) for row in rows]
     return rows
 
 
+def _count_split_rows(rows: list[SheetRow], unclosed: set[int]) -> int:
+    """Count the rows that have several cells and do not start on a line with an `unclosed` quotation mark."""
+    return sum(len(row.cells) > 1 and row.line not in unclosed for row in rows)
+
+
 def _separators(text: str) -> str:
-    """Return the possible separators. Spaces count only between titles, or between one word and an address."""
+    """Return the candidate separators, one character each. A space counts only if no usual separator occurs."""
     if present := "".join(separator for separator in "\t;," if separator in text):
         return present
-    first = text.strip().partition("\n")[0]
-    has_titles = not is_title(first) and all(map(is_title, first.split()))
-    return " " if has_titles or re.fullmatch(r"[^\s@]+ +[^\s@<]+@\S+( +[0-9]+)? *", first) else ","
+    first_line = text.strip().partition("\n")[0]
+    # Split at spaces if the line has several titles, or is like "Ann ann@example.org" with an optional number.
+    has_titles = not is_title(first_line) and all(map(is_title, first_line.split()))
+    return " " if has_titles or re.fullmatch(r"[^\s@]+ +[^\s@<]+@\S+( +[0-9]+)? *", first_line) else ","
 
 
 def _split(text: str, separator: str) -> tuple[list[SheetRow], set[int]]:
     """Return the rows that are not empty, and the lines with a quotation mark that is not closed."""
-    # A quoted field, else anything up to the separator; then what ends it.
+    # A field is either quoted, with "" for a quotation mark, or unquoted. A separator, newline or end of text follows.
     field = re.compile(rf' *(?:"([^"]*(?:""[^"]*)*)" *?|([^{separator}\n]*))([{separator}\n]|\Z)')
     rows, unclosed, cells = [], set(), list[str]()
-    line = row_line = 1
+    line = row_line = 1  # `row_line` is where the current row began: a quoted cell can span lines
     for match in field.finditer(text):
         in_quotes, unquoted, ending = match.groups()
         if unquoted and re.fullmatch(r'"[^"]*', unquoted):
             unclosed.add(row_line)
-        if unquoted and not cells and ending != separator:  # a single column may have comments
-            unquoted = re.sub(r"\s#(\D.*)?$", "", unquoted)
+        if unquoted and not cells and ending != separator:  # the row's only cell
+            unquoted = re.sub(r"\s#(\D.*)?$", "", unquoted)  # drop " # comment", but keep a number such as " #2"
         cells.append(_cleaned(unquoted if in_quotes is None else in_quotes.replace('""', '"')))
         line += match[0].count("\n")
-        if ending != separator:
+        if ending != separator:  # the row is complete
             width = len(cells)
             while cells and not cells[-1]:
                 cells.pop()
@@ -95,4 +103,5 @@ def _split(text: str, separator: str) -> tuple[list[SheetRow], set[int]]:
 
 def _cleaned(cell: str) -> str:
     """Return a cell on one line, without a stray separator at its end or single quotes around it."""
-    return re.sub(r"^'(.*)'$", r"\1", re.sub(r" ?[,;]$", "", " ".join(bare(cell).split())))
+    one_line = " ".join(bare(cell).split())  # `bare` also strips invisible characters
+    return re.sub(r"^'(.*)'$", r"\1", re.sub(r" ?[,;]$", "", one_line))
