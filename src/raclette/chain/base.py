@@ -1,11 +1,19 @@
 """The base: the block whose state and trie are persisted, and the operations that move it forward or back.
 
-Each move is one atomic batch of flat state, trie nodes, undo records and the base's hash.
+The store holds the full state of just one block, the *base*, in two forms: a *flat* key-value table for reads, and a
+Merkle trie for the state root. The states of other blocks are derived from it:
 
-The *flat* state is a plain key-value table; the trie is its Merkle tree. Newer blocks are in the block *tree*, with
-their states as in-memory *layers* of changes over the base. Older states are rebuilt from *undo records*, the values
-that each block overwrote, or read from the per-key `history`. *Idle* blocks are the empty blocks without reward that a
-development chain appends in bulk.
+- Newer blocks are in the chain's block *tree*. Their states are in-memory *layers* of changes over the base.
+- Up to `limits.undo_depth` blocks below the base, a state is rebuilt from *undo records*. If block 8 changes a key
+  from A to B, its undo record holds A, and so leads back to the state after block 7.
+- Deeper states are read from the *history*, which holds the same old values by key instead of by block.
+  `limits.history_depth` bounds how far back any state is served.
+
+The chain decides when the base moves: up as blocks accumulate, and down for a reorganisation. Each move is one atomic
+write. It returns the *overwritten* values, which the changed keys had before the move, since layers that were built on
+the old base still need them. `Changes` maps state keys to values; None means that the key is absent.
+
+*Idle* blocks are empty blocks without reward that a development chain appends in bulk, bypassing the tree.
 """
 
 from collections.abc import Sequence
@@ -26,7 +34,7 @@ from raclette.chain.undo import encode_undo
 from raclette.primitives.errors import InvariantBroken
 from raclette.store.contract import Batch, Table
 
-# Most blocks reverted in one batch, so that deep reorganisations are written in bounded pieces.
+# The most blocks that the chain passes to one `retreat`, so that a deep reorganisation is written in bounded pieces.
 RETREAT_BLOCKS_MAX = 256
 
 
@@ -39,18 +47,18 @@ class HistoricalState:
 
 
 class Base:
-    """The base block's `header` and its state as `flat` and `trie`."""
+    """The base block's `header` and its state as `flat` and `trie`. `_write_move` changes the three together."""
 
     def __init__(self, archive: Archive, header: Header, executor: Executor, limits: ChainLimits) -> None:
         """Open the stored state. Raises StoreDamaged if the trie does not match the header."""
-        self._archive = archive
-        self._executor = executor
+        self._archive = archive  # the stored headers and undo records
+        self._executor = executor  # used only for `update(trie, changes)`, which returns a new trie
         self._limits = limits
         self._trie_table = TrieTable(archive.store)
         self.flat = FlatState(archive.store)
         self.header = header
         self.trie = self._trie_table.open(header.state_root, EMPTY_ROOT)
-        # Number of the lowest block whose undo record is kept.
+        # Number of the lowest block whose undo record is kept. It starts at 1, since genesis cannot be undone.
         self.undo_from = int.from_bytes(archive.store.get(Table.META, UNDO_FROM_KEY) or b"\x01", "big")
         self.history = History(archive, header, limits)
 
@@ -66,12 +74,10 @@ class Base:
     @property
     def oldest_state(self) -> int:
         """The number of the lowest block whose state is available."""
-        # States are served up to `history_depth` blocks below the base, the nearest `undo_depth` of them from undo
-        # records. `first` is the lowest block of the per-key history, or None if there is no such history.
-        limits, first = self._limits, self.history.first
+        limits, first_row = self._limits, self.history.first  # the history's lowest block; None without a history
         # The undo record or history rows of block N give the state after block N - 1.
-        lowest = max(self.undo_from - 1, self.number - min(limits.undo_depth, limits.history_depth), 0)
-        return lowest if first is None else min(lowest, max(first - 1, self.number - limits.history_depth))
+        by_undo = max(self.undo_from - 1, self.number - min(limits.undo_depth, limits.history_depth), 0)
+        return by_undo if first_row is None else min(by_undo, max(first_row - 1, self.number - limits.history_depth))
 
     def state_from_history(self, header: Header) -> OldState | None:
         """Return an ancestor's state from the per-key history, or None if it is recent enough for undo records."""
@@ -89,7 +95,7 @@ class Base:
         return StateLayer(self.flat, (), preserved=changed_since(self._archive.store, header.number))
 
     def begin_history(self) -> None:
-        """Initialise the per-key history. Call once, before the base moves."""
+        """Initialise the history, giving it the undo records' old values. Call once, before the base moves."""
         self.history.begin(self.header, self.undo_from, lambda header: self.need_undo(header)[1])
 
     def advance(self, path: Sequence[TreeNode], trie: StateTrie, expired: Sequence[bytes], undo_from: int) -> Changes:
@@ -107,7 +113,7 @@ class Base:
             undo = {key: latest[key] for key in changes}
             batch.put(Table.UNDO, node.header.hash, encode_undo(node.reward, undo))
             self.history.add(batch, node.header.number, undo)
-            batch.delete(Table.META, tree_key(node.header))
+            batch.delete(Table.META, tree_key(node.header))  # the block leaves the stored list of the tree's blocks
             latest.update(changes)
             merged.update(changes)
         for block_hash in expired:
@@ -123,29 +129,29 @@ class Base:
         batch, merged, nodes = Batch(), Changes(), list[TreeNode]()
         for header in blocks:
             reward, undo = self.need_undo(header)
-            merged.update(undo)
+            merged.update(undo)  # older blocks come later, so the oldest value of each key remains
             nodes.append(TreeNode(header, reward))
             batch.delete(Table.UNDO, header.hash)
             self.history.revert_block(batch, header.number, undo)
             put_tree(batch, header, reward)  # lists the block in the stored tree again
-        last = blocks[-1]
-        parent = self._archive.need_header(last.parent_hash)
+        oldest = blocks[-1]
+        parent = self._archive.need_header(oldest.parent_hash)
         overwritten = self.flat.get_many(merged)
         trie = self._executor.update(self.trie, merged)
         if trie.root_hash != parent.state_root:
-            raise damaged(Table.UNDO, last.hash, "does not lead back to the parent's state root")
+            raise damaged(Table.UNDO, oldest.hash, "does not lead back to the parent's state root")
         self._write_move(batch, parent, merged, trie)
         return overwritten, nodes
 
     def advance_idle(self, batch: Batch, hashes: Sequence[bytes], changes: Sequence[Changes], last: Header) -> Changes:
         """Move the base up to `last` along the idle blocks `hashes`, oldest first. Return the overwritten values.
 
-        `batch` is written atomically with the move. `changes` has each block's changes, or is empty if no block has
-        any.
+        `batch` has the blocks' own records, and is written atomically with the move. `changes[i]` is what block
+        `hashes[i]` writes to the state; `changes` may be empty if no block writes anything.
         """
         overwritten = self.flat.get_many(dict.fromkeys(key for written in changes for key in written))
         latest = overwritten.copy()
-        if not changes:
+        if not changes:  # every block needs an undo record, even an empty one
             batch.put_all(Table.UNDO, zip(hashes, repeat(encode_undo(reward=0, before={}))))
         for index, written in enumerate(changes):
             undo = {key: latest[key] for key in written}
@@ -158,12 +164,12 @@ class Base:
     def retreat_idle(self, batch: Batch, hashes: Sequence[bytes], parent: Header) -> Changes:
         """Revert the idle blocks `hashes`, oldest first, so that `parent` is the base. Return the overwritten values.
 
-        `batch` must delete the blocks' records; it is written atomically with the move.
+        `batch` must already delete the blocks and their undo records; it is written atomically with the move.
         """
         merged = Changes()
         # Lower the start of the history even if the blocks have no rows in it.
         self.history.revert_block(batch, parent.number + 1, {})
-        if parent.state_root != self.header.state_root:
+        if parent.state_root != self.header.state_root:  # with equal roots there is nothing to restore
             for number, block_hash in enumerate(hashes, parent.number + 1):
                 _, undo = self._need_undo(block_hash)
                 self.history.revert_block(batch, number, undo)
@@ -196,7 +202,10 @@ class Base:
         return self._executor.update(trie, overwritten)
 
     def need_undo(self, header: Header) -> tuple[Reward, Changes]:
-        """Return the reward and the overwritten values of a block at or below the base. Raises StoreDamaged."""
+        """Return the reward and the overwritten values of a block at or below the base.
+
+        The record includes the reward so that a reverted block can be executed again. Raises StoreDamaged if missing.
+        """
         return self._need_undo(header.hash)
 
     def _need_undo(self, block_hash: bytes) -> tuple[Reward, Changes]:
@@ -206,7 +215,7 @@ class Base:
         return record
 
     def state_from_undo(self, header: Header) -> HistoricalState | None:
-        """Return the state after an ancestor of the base, or None if its undo records are pruned."""
+        """Return the state after `header`; None if it is not on the base's branch, or an undo record is pruned."""
         merged: Changes = {}
         cursor = self.header
         while cursor.number > header.number:

@@ -1,18 +1,22 @@
 """Scheduling of received frames through the node's gate, without blocking the event loop.
 
-The *gate* *opens* a frame: it decodes it and verifies its signatures. The result is a `Parcel`, which is delivered to
-the node, or a `PeerFault`. A frame is *heavy* if opening takes more than about 0.1 ms. Each frame arrives in a *lane*,
-its priority class: consensus, blocks or transactions.
+Decoding peers' messages (*frames*) and verifying their signatures takes CPU time, yet no flood may delay the votes. The
+node's *gate* does that work: it *opens* a frame into a `Parcel` for the node, or raises `PeerFault`. This module
+decides when, and on which thread.
 
-Order is kept per peer and lane only, so votes do not wait behind the same peer's transactions; a peer that misuses
-lanes delays only itself. Light frames of an idle lane are opened at once. Heavy ones go to threads in batches (*jobs*),
-by lane priority and round-robin among peers. A peer with a full backlog is not read from until that has shrunk. A lane
-also waits for its transactions' *slow checks*, such as ballot proofs (`slow_checks`), and, without threads, while
-`signature_process` verifies the certificates of a long run of headers.
+Each frame arrives in a *lane*, its priority class: consensus, blocks or transactions. Order is kept per peer and lane
+only, so votes do not wait behind the same peer's transactions. A frame takes one of three routes:
 
-A frame's CPU time, less a credit for useful content, is charged to the sender's IP *network*
-(`peer_budget`). Validators are *exempt*. Frames of a network over its budget wait in the *background*, a throttled
-queue that the loop serves one frame at a time, round-robin among networks.
+1. At once, in `receive`, if its lane is idle and the gate does not call it *heavy* (over about 0.1 ms of work).
+2. In a *job*, a batch from one lane of one peer: `_schedule_lane`, `_dispatch`, `_finish_job`. Jobs run by lane
+   priority and round-robin among peers, on worker threads if there are any.
+3. In the *background*, if the sender's IP network (*network* below) has spent its CPU budget. The event loop gives
+   such frames a fixed share of its time, round-robin among networks. Validators are *exempt* from budgets.
+
+Two things can hold up an opened frame, and with it its lane: the *slow checks* of its transactions, such as
+zero-knowledge proofs, and the *signature process*, which verifies the certificates of a long run of headers.
+
+Worker threads run only `_open_all`. All of the scheduler's state belongs to the event loop.
 """
 
 import asyncio
@@ -73,8 +77,8 @@ class _Backlog:
     count: int = 0  # frames in `lanes` or being processed
     paused: bool = False  # the transport does not read from the peer
     gone: bool = False  # the peer has disconnected
-    in_background: bool = False
-    # When `network` was last looked up (s).
+    in_background: bool = False  # the background serves all its lanes, and no job is started for it
+    # When `receive` last looked up `network`, by `time.monotonic`. Before the first look-up, `network` is empty too.
     looked_up: float = -math.inf
 
 
@@ -91,7 +95,8 @@ class PeerView(Protocol):
 class FrameScheduler:
     """Scheduler of all peers' frames. Its callbacks run on the event loop.
 
-    `deliver(peer, parcel)` returns the frame's credit in CPU seconds. `report_fault(peer, reason)` reports a bad frame.
+    `deliver(peer, parcel)` hands a parcel to the node. It returns a *credit*: the CPU seconds that the sender is not
+    charged, because the content was useful. `report_fault(peer, reason)` reports a bad frame.
     """
 
     def __init__(
@@ -108,7 +113,10 @@ class FrameScheduler:
         slow: SlowChecks | None = None,
         signatures: SignatureProcess | None = None,
     ) -> None:
-        """Use `threads` worker threads; with 0, the event loop opens one queued frame per iteration."""
+        """Use `threads` worker threads; with 0, the event loop opens one queued frame per iteration.
+
+        `signatures` is used only without threads. If `slow` is None, parcels are delivered without slow checks.
+        """
         self._gate = gate
         self._slow = slow
         self._signatures = signatures
@@ -126,11 +134,12 @@ class FrameScheduler:
         self._threads = threads
         self._executor = ThreadPoolExecutor(threads, "gate") if threads else None
         self._running_jobs = 0
-        self._open_scheduled = False
+        self._open_scheduled = False  # a call of `_open_next_on_loop` is pending
         self._suspended = False  # see `hold`
         self._backlogs: dict[bytes, _Backlog] = {}
-        # For each lane, the backlogs that wait for a job, next first.
-        self._ready: tuple[deque[_Backlog], ...] = tuple(deque() for _ in Lane)
+        # For each lane, the backlogs that wait for a job, next first. An entry stays if its lane becomes empty or
+        # busy, or its peer moves to the background; `_next_job` skips it then.
+        self._awaiting_job: tuple[deque[_Backlog], ...] = tuple(deque() for _ in Lane)
         # Yields the order in which to try the lanes: mostly consensus first, but sometimes another, so none starves.
         self._lane_orders = cycle(TURNS)
         # Called with the CPU time of each job, for metrics.
@@ -189,7 +198,7 @@ class FrameScheduler:
                 waiting.remove(backlog)
 
     def hold(self, held: bool) -> None:
-        """Suspend or resume delivery, as back-pressure from the queue of the node's pending output (effects)."""
+        """Stop or resume opening frames, as back-pressure from the node's output. Work under way is still delivered."""
         self._suspended = held
         if not held:
             self._dispatch()
@@ -219,7 +228,7 @@ class FrameScheduler:
     def _dispatch(self) -> None:
         """Start a job on each free thread; without threads, schedule the next frame on the loop."""
         if self._executor is None:
-            if not self._open_scheduled and not self._suspended and any(self._ready):
+            if not self._open_scheduled and not self._suspended and any(self._awaiting_job):
                 self._open_scheduled = True
                 asyncio.get_running_loop().call_soon(self._open_next_on_loop)
             return
@@ -236,7 +245,7 @@ class FrameScheduler:
     def _next_job(self, frames_max: int) -> tuple[_Backlog, int, list[bytes]] | None:
         """Take the next job as (backlog, lane, frames); None if no lane is ready."""
         for lane in next(self._lane_orders):
-            ready = self._ready[lane]
+            ready = self._awaiting_job[lane]
             while ready:
                 backlog = ready.popleft()
                 if backlog.in_background or backlog.busy[lane]:
@@ -246,7 +255,7 @@ class FrameScheduler:
                     continue
                 queue = backlog.lanes[lane]
                 frames: list[bytes] = []
-                size, size_max = 0, NON_VALIDATOR_JOB_BYTES if backlog.network else JOB_BYTES
+                size, size_max = 0, (NON_VALIDATOR_JOB_BYTES if backlog.network else JOB_BYTES)
                 while queue and len(frames) < frames_max and size < size_max:
                     frames.append(self._pop_frame(backlog, lane))
                     size += len(frames[-1])
@@ -255,7 +264,7 @@ class FrameScheduler:
         return None
 
     def _pop_frame(self, backlog: _Backlog, lane: int) -> bytes:
-        """Take the next frame out of a lane. Split a heavy one unless its peer is exempt, and requeue the rest."""
+        """Take a lane's next frame. Of a non-validator's heavy frame, take the first piece and requeue the others."""
         queue = backlog.lanes[lane]
         frame = queue.popleft()
         backlog.size -= len(frame)
@@ -293,7 +302,10 @@ class FrameScheduler:
     def _on_verified(
         self, backlog: _Backlog, lane: int, parcel: Parcel, seconds: float, done: "asyncio.Task[tuple[bool, float]]"
     ) -> None:
-        """Finish a frame whose deferred signatures are now checked. `seconds` is the CPU time of opening it."""
+        """Finish a frame whose deferred signatures are now checked. `seconds` is the CPU time of opening it.
+
+        The result of `done` is whether all signatures are valid, and the CPU seconds of verifying them.
+        """
         backlog.busy[lane] = False
         if done.cancelled():
             return
@@ -307,6 +319,7 @@ class FrameScheduler:
             self._finish_job(backlog, lane, [parcel if is_valid else PeerFault("bad-signature")], seconds + verify_s)
 
     def _on_opened(self, backlog: _Backlog, lane: int, done: "asyncio.Future[tuple[list[Opened], float]]") -> None:
+        """Finish a worker thread's job. The result of `done` is that of `_open_all`."""
         self._running_jobs -= 1
         backlog.busy[lane] = False
         if not done.cancelled():
@@ -328,11 +341,12 @@ class FrameScheduler:
         slow, task = self._slow, None
         if slow is not None and not backlog.gone:
             task = slow.start(tx for item in opened if isinstance(item, Parcel) for tx in slow.txs_in(item))
-        if task is None:
+        if task is None:  # nothing needs a slow check
             self._deliver_and_charge(backlog, opened, seconds)
             return
         backlog.busy[lane] = True
-        backlog.count += len(opened)  # `_on_slow_checks_done` deducts them again
+        # To the caller these frames are finished, so count them anew until `_on_slow_checks_done`.
+        backlog.count += len(opened)
         task.add_done_callback(partial(self._on_slow_checks_done, backlog, lane, opened, seconds))
 
     def _on_slow_checks_done(
@@ -393,7 +407,7 @@ class FrameScheduler:
     # The background
 
     def _is_over_budget(self, backlog: _Backlog) -> bool:
-        """Return whether the peer's frames belong in the background. May update `backlog.network`."""
+        """Return whether the peer's frames belong in the background. A new validator becomes exempt here instead."""
         if backlog.in_background:
             return True
         if not backlog.network or not self._budget.is_spent(backlog.network):
@@ -404,7 +418,7 @@ class FrameScheduler:
     def _schedule_lane(self, backlog: _Backlog, lane: int) -> None:
         """Schedule the lane's next frame, in the background if its network is over budget."""
         if not self._is_over_budget(backlog):
-            self._ready[lane].append(backlog)
+            self._awaiting_job[lane].append(backlog)
         elif not backlog.in_background:
             backlog.in_background = True
             self._background.setdefault(backlog.network, deque()).append(backlog)
@@ -421,11 +435,12 @@ class FrameScheduler:
         seconds = 0.0
         while self._background and not self._suspended and seconds < BACKGROUND_SECONDS:
             network, waiting = self._background.popitem(last=False)
-            if waiting:
+            if waiting:  # a network without peers drops out here
                 self._background[network] = waiting  # moves the network to the end of the round
                 self._serve_next_peer(waiting)
             seconds = time.perf_counter() - started
         share = self._budget.limits.background_share  # the fraction of wall time that the background may take
+        # With a share of 0.1, for example, 1 ms of work is followed by a pause of 9 ms.
         self._schedule_background(min(seconds, BACKGROUND_SECONDS_MAX) * (1 - share) / share)
         self._dispatch()
 
@@ -435,9 +450,9 @@ class FrameScheduler:
         The peer leaves the background if it has no more frames, its network is within budget again, or it is exempt.
         """
         backlog = waiting.popleft()
-        ready = [lane for lane in next(self._lane_orders) if backlog.lanes[lane] and not backlog.busy[lane]]
-        if ready:
-            self._open_and_deliver(backlog, ready[0], [self._pop_frame(backlog, ready[0])])
+        due_lanes = [lane for lane in next(self._lane_orders) if backlog.lanes[lane] and not backlog.busy[lane]]
+        if due_lanes:
+            self._open_and_deliver(backlog, due_lanes[0], [self._pop_frame(backlog, due_lanes[0])])
             self._deduct_finished(backlog, 1)
         if backlog.gone:
             return
@@ -449,4 +464,4 @@ class FrameScheduler:
         backlog.in_background = False
         for lane in Lane:
             if backlog.lanes[lane] and not backlog.busy[lane]:
-                self._ready[lane].append(backlog)
+                self._awaiting_job[lane].append(backlog)

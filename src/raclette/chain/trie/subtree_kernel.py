@@ -1,16 +1,26 @@
 """Compiled routines that read, update and hash small trie subtrees, each stored as one byte string.
 
-This is the kernel language (`primitives.kernel`): it is compiled to machine code and never runs as Python. `subtrees`
-has the Python equivalents.
+A block changes a few values in each of many subtrees of Ethereum's Merkle-Patricia trie. Copying and patching a byte
+string is cheaper than following node objects. `subtrees` declares these operations, and has Python fallbacks.
 
-A packed subtree is the RLP encodings of its Merkle-Patricia nodes in pre-order, so a node's first child follows
-it directly. A *ref* is the item that stands for a child in its parent: EMPTY, HASH and 32 bytes, or a short node's own
-encoding. Even such an *embedded* child also follows as a node. A *path* has one byte per nibble and ends with the
-terminator 16, which its length (`nibbles`) includes. A leaf is [path, value], and an extension [path, ref].
+A packed subtree is the RLP encodings of its nodes in pre-order. A branch with two leaves is `branch | leaf | leaf`.
+There is no index, so a child is found by skipping the subtrees of its earlier siblings.
 
-Nodes, items and paths are passed as memory addresses. An exported function gets each byte string as two arguments,
-address and length, even if it ignores the length. The function writes its result to the address `out` and returns the
-result's size. Even a small argument such as `slot` is a byte string, so it is read with `load8`.
+- A branch is the RLP list [16 refs, value], a leaf is [path, value], and an extension is [path, ref].
+- A *ref* stands for a child in its parent: the byte EMPTY, the byte HASH and a hash, or the child's own encoding if
+  that has fewer than 32 bytes. Even such an *embedded* child also follows as a node.
+- A path in a node has *hex-prefix* form: a flag byte, then two nibbles per byte. Flag 0x20 marks a leaf. Flag 0x10
+  marks an odd length, and the flag byte's low half is then the first nibble.
+- A path passed as `path, nibbles` has one byte per nibble, and then the terminator 16, which `nibbles` counts too.
+  So the argument (1, 2, 3, 16) becomes 0x31 0x23 in a leaf.
+
+This file is in the kernel language (`primitives.kernel`): it is compiled to machine code and never runs as Python.
+
+- Nodes, items and paths are memory addresses. An *end* is the address after the last byte. `loadN` and `storeN` access
+  N bits. `copy(to, source, size)` allows overlap, whereas `keccak(source, size, to)` takes its destination last.
+- Python passes only byte strings to an `@exported` function, each as address and length, even a one-byte `slot`.
+  The function writes its result at `out` and returns the size; "nothing" means size 0.
+- No bounds are checked: the input must be well-formed, and `out` must have enough room.
 """
 
 from __future__ import annotations
@@ -21,16 +31,16 @@ from raclette.primitives.kernel.keccak import keccak
 # The lowest RLP prefixes of strings and lists. Up to 55 bytes, the length is added to the prefix; a longer length
 # follows in bytes of its own.
 _STRING, LIST = 0x80, 0xC0
-LEAF, EXTENSION, BRANCH = 0, 1, 2
+LEAF, EXTENSION, BRANCH = 0, 1, 2  # the results of `kind_of`; they must match those in `subtrees`
 # The first byte of a ref: an absent child, or a 32-byte hash.
 EMPTY, HASH = 0x80, 0xA0
 # Most nodes above a leaf that `put_value` tracks; it gives up on a deeper leaf.
 DEPTH_MAX = 16
-# Size of the path buffer of `renewed`, in nibbles.
+# Size of the path buffer of `renewed`: the nibbles of a 32-byte key.
 STEPS_MAX = 64
 
 
-def _size_bytes(count: u64) -> u64:
+def _length_of_length(count: u64) -> u64:
     """Return the bytes needed to encode a length of 56 or more."""
     size: u64 = 1
     while count >> (8 * size) > 0:
@@ -43,7 +53,7 @@ def put_prefix(out: u64, count: u64, base: u64) -> u64:
     if count < 56:
         store8(out, base + count)
         return out + 1
-    size = _size_bytes(count)
+    size = _length_of_length(count)
     store8(out, base + 55 + size)
     for index in range(size):
         store8(out + size - index, count >> (8 * index))
@@ -59,7 +69,7 @@ def _put_string(out: u64, source: u64, count: u64) -> u64:
 
 
 def _put_path(out: u64, path: u64, nibbles: u64) -> None:
-    """Write a leaf's path in hex-prefix form: the flag 0x20, or 0x30 and an odd nibble, then the pairs of nibbles."""
+    """Write a leaf's path in hex-prefix form, without an RLP prefix."""
     if nibbles == 0:  # not even a terminator, so there is no leaf flag
         store8(out, 0)
         return
@@ -75,9 +85,9 @@ def _put_path(out: u64, path: u64, nibbles: u64) -> None:
 @exported
 def encode_leaf(path: u64, nibbles: u64, value: u64, value_size: u64, out: u64) -> u64:
     """Write the RLP of [hex-prefixed path, value]. The payload is written first, since the prefix needs its size."""
-    # Leave room for the longest list prefix.
+    # Leave room for the list prefix, which has at most 9 bytes.
     payload = out + 10
-    path_size = (nibbles + 1) // 2
+    path_size = (nibbles + 1) // 2  # the flag byte, and the whole pairs before the terminator
     if nibbles == 0:
         path_size = 1
     end = payload
@@ -105,7 +115,7 @@ def ref_of(subtree: u64, subtree_size: u64, out: u64) -> u64:
     if size < 32:
         copy(out, subtree, size)
         return size
-    store8(out, 0xA0)  # HASH
+    store8(out, 0xA0)  # the byte HASH: RLP's prefix of a 32-byte string
     keccak(subtree, size, out + 1)
     return 33
 
@@ -191,7 +201,7 @@ def _subtree_end(node: u64) -> u64:
 
 @exported
 def kid_at(subtree: u64, subtree_size: u64, slot: u64, slot_size: u64, out: u64) -> u64:
-    """Write the subtree below a branch at nibble `slot`; nothing if there is none."""
+    """Write the subtree of the child at nibble `slot` of the top node, a branch; nothing if there is none."""
     item = _first_item(subtree)
     child = _item_end(subtree)
     # Skip the earlier slots: `item` moves over their refs, and `child` over their subtrees.
@@ -213,13 +223,13 @@ def _match_extension(node: u64, path: u64, nibbles: u64) -> u64:
     # In hex-prefix form, the bit 0x10 of the first byte says that its low half is already the first nibble.
     odd = load8(start) >> 4 & 1
     covered = 2 * (_item_end(item) - start - 1) + odd
-    if covered >= nibbles:
+    if covered >= nibbles:  # the path, less its terminator, is shorter than the extension
         return 0
     if odd and load8(start) & 15 != load8(path):
         return 0
     for index in range(odd, covered):
         pair = load8(start + 1 + (index - odd) // 2)
-        if (index - odd) & 1 == 0:
+        if (index - odd) & 1 == 0:  # the first nibble of a pair is the high half
             pair >>= 4
         if pair & 15 != load8(path + index):
             return 0
@@ -230,9 +240,11 @@ def _match_extension(node: u64, path: u64, nibbles: u64) -> u64:
 def put_value(
     subtree: u64, size: u64, path: u64, nibbles: u64, value: u64, value_size: u64, defer: u64, defer_size: u64, out: u64
 ) -> u64:
-    """Write the subtree with the value at `path` replaced; nothing if its shape would change.
+    """Write the subtree with the value at `path` replaced; nothing if the caller must unpack the subtree instead.
 
-    If the byte at `defer` is 1, the hashes along the path are zeroed for `settle` to compute.
+    Only an existing leaf that is reached through hashes is replaced. Its ancestors then keep their sizes and offsets,
+    so their hashes can be overwritten in place. If the byte at `defer` is 1, those hashes are zeroed for `settle` to
+    compute, so that several updates hash a shared ancestor only once.
     """
     # Descend to the leaf. For each level, record the offsets of the child's hash and of the child itself.
     hash_offsets = scratch(8 * DEPTH_MAX)  # temporary memory for one 8-byte offset per level
@@ -263,34 +275,34 @@ def put_value(
         nibbles -= consumed
         node = child
     # Copy everything before the leaf, and write the new leaf. If its path differs from the old one's, the key is new.
-    leaf_at = node - subtree
-    copy(out, subtree, leaf_at)
-    leaf_size = encode_leaf(path, nibbles, value, value_size, out + leaf_at)
-    old = _first_item(node)
-    new = _first_item(out + leaf_at)
-    for index in range(_item_end(new) - new):
-        if load8(old + index) != load8(new + index):
+    leaf_offset = node - subtree
+    copy(out, subtree, leaf_offset)
+    leaf_size = encode_leaf(path, nibbles, value, value_size, out + leaf_offset)
+    old_path = _first_item(node)
+    new_path = _first_item(out + leaf_offset)
+    for index in range(_item_end(new_path) - new_path):
+        if load8(old_path + index) != load8(new_path + index):
             return 0
     # So short a leaf would be embedded in its parent instead of hashed.
     if depth > 0 and leaf_size < 32:
         return 0
     tail = _item_end(node)
-    copy(out + leaf_at + leaf_size, tail, subtree + size - tail)
+    copy(out + leaf_offset + leaf_size, tail, subtree + size - tail)
     # Update the hashes from the leaf upwards.
     while depth > 0:
         depth -= 1
-        ref = out + load64(hash_offsets + 8 * depth)
+        hash_address = out + load64(hash_offsets + 8 * depth)
         if load8(defer) != 0:
-            fill(ref, 0, 32)
+            fill(hash_address, 0, 32)
         else:
             child = out + load64(child_offsets + 8 * depth)
-            keccak(child, _item_end(child) - child, ref)
-    return leaf_at + leaf_size + subtree + size - tail
+            keccak(child, _item_end(child) - child, hash_address)
+    return leaf_offset + leaf_size + subtree + size - tail
 
 
 def _hash_child(ref: u64, child: u64) -> u64:
     """Compute a child's hash if its ref is zeroed. Return the end of the child's subtree."""
-    # The four 64-bit words are the ref's 32-byte hash.
+    # The four 64-bit words are the hash. `put_value` zeroes whole paths, so nothing is deferred below a nonzero hash.
     if load8(ref) != HASH or load64(ref + 1) | load64(ref + 9) | load64(ref + 17) | load64(ref + 25) != 0:
         return _subtree_end(child)
     end = _hash_deferred(child)
@@ -356,7 +368,8 @@ def _are_equal(item: u64, other: u64) -> bool:
 def _put_changed(old: u64, new: u64, path: u64, depth: u64, out: u64) -> u64:
     """Write the records of `renewed` for `new`, whose `path` has `depth` nibbles, and for its changed descendants.
 
-    Return the end of the records, or 0 if the subtrees cannot be compared in this way.
+    `old` is the node at the same place in the old subtree. `path` is a buffer that the recursion shares, and has no
+    terminator. Return the end of the records, or 0 to give up, which discards all records.
     """
     size = _item_end(new) - new
     store8(out, depth)
@@ -390,9 +403,10 @@ def _put_changed(old: u64, new: u64, path: u64, depth: u64, out: u64) -> u64:
 
 @exported
 def renewed(old: u64, old_size: u64, new: u64, new_size: u64, out: u64) -> u64:
-    """Write a record per node that differs from `old`; nothing if the shapes differ or include an extension.
+    """List the nodes of `new` that differ from `old`, in pre-order. The top node is always listed.
 
-    A record is the path length (one byte), the path, the node's size (four bytes) and the node.
+    Each record is: path length (1 byte), nibbles from the top to the node, node size (4 bytes), node.
+    Write nothing if the shapes differ, or a changed node is an extension or embedded; the caller then compares them.
     """
     end = _put_changed(old, new, scratch(STEPS_MAX), 0, out)
     if end == 0:

@@ -1,18 +1,25 @@
 """The `data` ledger: an append-only list of signed entries, validated by a user's rule. `raclette.library` uses it.
 
-The rule is a function of the entry and the earlier entries. Every peer runs it at admission, proposal and validation,
-so it is a consensus rule: a peer whose rule differs on one entry forks off. Genesis holds the rule's name (`rule`), so
-peers with different names reject each other at the handshake; rename a rule when you change it. It must be pure: no
-clock, randomness, files or decisions by floats. A rule that raises, or needs too many steps, too much stack or memory
-(`user_code`), rejects the entry. A *step* is an executed line, and the rule's attribute `steps_max` limits them.
-Without a rule, every new signed entry is valid. `Past` is the sequence of the entries in a state, and a transaction's
-`detail` is its decoded `Entry`.
+Each transaction carries one `Entry` (author and data) as its `detail`. The user's function `rule(entry, past)` decides
+whether it may be appended; `Past(state)` is the sequence of earlier entries. Without a rule, every new entry is valid.
 
-`maxDepth` bounds the JSON nesting of an entry before the rule runs. Without it, a recursive rule may exhaust the stack
-under some Python versions only.
+A peer whose rule differs on one entry forks off. So the rule must be pure: no clock, randomness, files or decisions by
+floats. Genesis holds the rule's name, and peers with different names reject each other at the handshake; rename a rule
+when you change it.
 
-There are no fees or transfers, so the ledger suits groups whose members are known. Balances exist only for rewards and
-genesis stakes: `alloc` is {address: {"balance", "node"}}.
+A rule that raises, or needs too much stack, memory or too many *steps* (executed lines), rejects the entry. The limit
+on steps is the function's optional attribute `steps_max`, and applies as follows:
+
+- Mempool admission and this node's own proposals are *local* decisions. An entry gets `steps_max`, or fewer once the
+  node's `StepBudget` is used up; an entry that is cut short in this way waits in the mempool.
+- If all replicas build the block from entries that consensus has ordered, each entry gets exactly `steps_max`.
+- In validation, the limit is a multiple of `steps_max` if genesis sets `stepLimit`; otherwise there is none.
+
+The genesis parameter `maxDepth` bounds the JSON nesting of an entry before the rule runs. Without it, a recursive rule
+may exhaust the stack under one Python version but not under another.
+
+There are no fees or transfers, so the ledger suits groups whose members are known. Gas only limits a block's size.
+Balances come from genesis and block rewards, and serve as stake.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -84,7 +91,7 @@ class Data:
         parameters: Mapping[str, Any] | None = None,
         rule: Rule | None = None,
     ) -> None:
-        """Take the function `rule` and the parameters `rule` (its name), `maxDepth`, `stepLimit` and `permissions`.
+        """Take the function `rule`, and the `parameters` of `config.ledger` in genesis, where "rule" is its name.
 
         Raises ConfigError if only one of the function and its name is given.
         """
@@ -92,14 +99,14 @@ class Data:
         for key in parameters:
             if key not in _PARAMETERS:
                 raise ConfigError(f"config.ledger.{key} is unknown; accepted: {', '.join(_PARAMETERS)}")
-        name = parameters.get("rule")
-        if name is not None and not (isinstance(name, str) and name):
-            raise ConfigError(f"config.ledger.rule is {name!r}; accepted: the name of a rule")
-        if name is not None and rule is None:
+        rule_name = parameters.get("rule")
+        if rule_name is not None and not (isinstance(rule_name, str) and rule_name):
+            raise ConfigError(f"config.ledger.rule is {rule_name!r}; accepted: the name of a rule")
+        if rule_name is not None and rule is None:
             raise ConfigError(
-                f"config.ledger.rule is {name!r}: only the program that has this rule can run such a node"
+                f"config.ledger.rule is {rule_name!r}: only the program that has this rule can run such a node"
             )
-        if name is None and rule is not None:
+        if rule_name is None and rule is not None:
             raise ConfigError("config.ledger.rule is missing: genesis must name the rule that all peers run")
         if base_fee:
             raise ConfigError(f"baseFeePerGas is {base_fee}; set it to 0, since the ledger data has no fees")
@@ -110,7 +117,6 @@ class Data:
         # `PERMISSIONS_ADDRESS` changes the permissions, and `change_data` extracts that change.
         self.permission_rules = read_permissions(parameters, data_of=change_data)
         self._steps_max = check_steps_max(getattr(rule, "steps_max", STEPS_MAX))
-        # With `stepLimit`, steps are limited in the validation of blocks too, not only in admission and proposals.
         self._limits_steps_in_validation = read_flag(parameters, STEP_LIMIT)
         # Bounds the steps that this node spends on all admissions and proposals in a *turn*: one event or submission.
         self._step_budget = StepBudget()
@@ -121,7 +127,10 @@ class Data:
         )
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
-        """Build the state from {address: {"balance", "node"}}. Raises ConfigError with the path."""
+        """Build the state from {address: {"balance", "node"}}. Raises ConfigError.
+
+        The optional "node" is the id of the node that votes with the account's stake.
+        """
         state: dict[bytes, bytes] = {}
         for address_text, account in sorted(alloc.items()):
             path = f"alloc.{address_text}"
@@ -161,11 +170,11 @@ class Data:
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         """Check an entry against the state and the rule. Raises Refused ("duplicate", "too-deep", "rule")."""
+        # `_find_rejection` checks this too, but here a duplicate is reported before a missing permission.
         if transaction.detail in Past(state):
             raise Refused(*DUPLICATE)
         if self.permission_rules is not None:
             self.permission_rules.check(transaction, state)  # raises Refused if the author lacks a permission
-        # `is_local`: the result decides only admission to this node's mempool, so the node's step budget applies.
         rejection = self._find_rejection(transaction, state, Steps(self._steps_max, is_local=True))
         if rejection is not None and rejection is not _UNDECIDED:
             raise Refused(*rejection)
@@ -175,10 +184,13 @@ class Data:
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Append in order, then pay the reward. A proposer stops once the included entries have used `steps_max`."""
-        result, steps_used = Execution(), 0
-        # `strict` means validating a block, and `is_ordered` that all replicas build it from the same ordered entries.
-        # Otherwise (`is_local`) this node proposes the block and may leave entries out.
+        """Append the entries in order, then pay the block reward.
+
+        `strict` validates a block: a bad entry raises InvalidBlock. Otherwise a block is being built, and a bad or
+        undecided entry goes into the result's `refused`. The decorator checks and updates the permissions.
+        """
+        result = Execution()
+        steps_used = 0  # by the included entries; our own proposal ends once they have together used `steps_max`
         is_local = not strict and not context.is_ordered
         for transaction in transactions:
             if steps_used >= self._steps_max and is_local:
@@ -187,16 +199,16 @@ class Data:
                 if strict:
                     raise InvalidBlock("gas-limit", f"entry {len(result.included)} exceeds {context.gas_limit} gas")
                 break
-            # A new step counter for this entry. In validation its limit is higher, or absent without `stepLimit`.
             steps = steps_for(
                 self._steps_max, strict=strict, has_step_limit=self._limits_steps_in_validation, is_local=is_local
             )
             rejection = self._find_rejection(transaction, state, steps)
             if rejection is None:
                 steps_used += steps.used
-                # A change of permissions is only marked here, to prevent replays. `enforces_permissions` applies it.
-                write = mark_used if self._changes_permissions(transaction.detail) else append
-                write(state, transaction.detail)
+                if self._changes_permissions(transaction.detail):
+                    mark_used(state, transaction.detail)  # prevents a replay; the change does not join the list
+                else:
+                    append(state, transaction.detail)
                 result.gas_used += transaction.gas
                 result.included.append(transaction)
                 result.receipts.append(Receipt(succeeded=True, cumulative_gas=result.gas_used))
@@ -212,7 +224,8 @@ class Data:
         return result
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
-        """Return the sum of all balances in the state's (key, value) pairs. A balance's key is its owner's address."""
+        """Return the sum of all balances. Here `entries` are the state's (key, value) pairs, not signed entries."""
+        # A balance's key is its owner's address, and is recognised by its length.
         return sum(int.from_bytes(value) for key, value in entries if len(key) == ADDRESS_BYTES)
 
     def stake(self, account: bytes, state: StateReader) -> int:
@@ -222,8 +235,11 @@ class Data:
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
         """Answer a query. Raises Misuse.
 
-        "count" -> number of entries; "entries" (first index, count) -> [{"author", "data"}], data as 0x text; "by"
-        (address) -> the author's entries, newest first; "balance" (address); "nonce" (address) -> always 0.
+        - "count": the number of entries.
+        - "entries" (first index, count): [{"author", "data"}], with the data as 0x text.
+        - "by" (address): the author's entries, newest first.
+        - "balance" (address), and "nonce" (address), which is always 0.
+        - "permissions": passed on to `permission_rules`, if the chain has them.
         """
         if path == PERMISSIONS and self.permission_rules is not None:
             return self.permission_rules.query(arguments, state)
@@ -246,7 +262,7 @@ class Data:
         return self.permission_rules is not None and entry.data.startswith(PERMISSIONS_ADDRESS)
 
     def _find_rejection(self, transaction: Transaction, state: StateReader, steps: Steps) -> tuple[str, str] | None:
-        """Return (reason code, message) if the entry is invalid, else None. `steps` limits the rule."""
+        """Return (reason code, message) if invalid, `_UNDECIDED`, or None if valid. `steps` counts the rule's steps."""
         entry: Entry = transaction.detail
         if entry in Past(state):
             return DUPLICATE
@@ -257,12 +273,13 @@ class Data:
         if self._rule is None:
             return None
         # `GuardedState` charges steps for the rule's reads, and remembers failures of the store.
-        guarded, cause = GuardedState(state), ""
+        guarded = GuardedState(state)
+        cause = ""  # ends the message if the rule did not return
         try:
             with self._step_budget.run(transaction.hash, steps):
                 is_valid = call_user_code(self._rule, entry, Past(guarded), steps=steps)
         except (MachineRefuses, MemoryError, RecursionError, StoreDamaged, StoreRefused):
-            raise  # a local failure must not decide validity
+            raise  # a failure of this computer or its store must not decide validity
         except Undecided:
             return _UNDECIDED
         except TooLarge as excess:
@@ -290,7 +307,7 @@ def cautions(parameters: Mapping[str, Any]) -> Iterator[str]:
 
 def is_nested_deeper(data: bytes, levels: int) -> bool:
     """Return whether the JSON text `data` nests lists and objects more than `levels` deep."""
-    if data.count(b"[") + data.count(b"{") <= levels:
+    if data.count(b"[") + data.count(b"{") <= levels:  # too few brackets to need a scan
         return False
     try:
         # Latin-1 decodes any bytes, and keeps the ASCII brackets and quotes that determine the depth.

@@ -1,14 +1,25 @@
 """Execution outside of consensus for `Evm`: read-only calls, simulations and replays of old transactions.
 
-`Evm` is the ledger that executes contracts, and these methods serve its RPC. `call` discards a message's changes.
-`call_and_write` (for traces) and `simulate_transaction` (for `eth_simulateV1`) write them to the given state, and
-`advance` replays the start of a block.
+RPC clients ask what a transaction would do, or what an old one did. `Evm`, the ledger that executes contracts, inherits
+the methods that answer them. Each takes unsigned transactions (`Message`), the block to run in (`context`) and a state.
+
+    method                  used for         writes the state   charges the fee
+    call, call_if_brief     eth_call         no                 no
+    call_and_write          traces           yes                if `strict`
+    simulate_transaction    eth_simulateV1   yes                if `strict`, or if the message offers one
+    advance                 replays          yes                yes
+
+An invalid message raises Refused. A valid one that reverts or runs out of gas returns a `Result` with an `error`.
 
 A *machine* is an EVM interpreter for one block: either the compiled one, or the *plain* one in Python, which can report
 each step to a *watcher*. A machine buffers its writes; `write_changes(machine.changes(), state)` applies them.
 
-For a `free` message, the machine charges no fee and does not check the sender's nonce, code or funds; the methods here
-check the funds themselves. An `unlocked` message may come from a contract. `authorizations` are those of EIP-7702.
+These fields of a message matter here:
+
+- `max_fee`: the highest price per gas that it offers; 0 if it names none.
+- `free`: the machine charges no fee and does not check the sender's nonce, code or funds. It raises the sender's nonce
+  only if the message has EIP-7702 `authorizations`. So the methods here check the funds and raise the nonce.
+- `unlocked`: the sender may be a contract, and the gas may exceed the fork's cap per transaction.
 """
 
 from abc import ABC, abstractmethod
@@ -68,12 +79,13 @@ def ignores_gas(code: bytes) -> bool:
             return False
         elif opcode in _NO_FALL_THROUGH:
             is_reachable = False
-        offset += 1 + (opcode - PUSHES[0] + 1 if opcode in PUSHES else 0)  # also skip the operand of a PUSH
+        operand_bytes = opcode - PUSHES[0] + 1 if opcode in PUSHES else 0  # PUSHES is PUSH1 to PUSH32
+        offset += 1 + operand_bytes
     return True
 
 
 class BlockReader(StateView):
-    """State view that also provides the hashes of earlier blocks."""
+    """What a machine reads: accounts, code and storage from `StateView`, and `block_hash(number)`."""
 
     def __init__(self, state: StateReader, block_hash: Callable[[int], bytes]) -> None:
         super().__init__(state)
@@ -93,6 +105,7 @@ def delegate_slow_precompiles(fork: Fork, make: Callable[[], Machine]) -> Mappin
     get_machine = cache(make)
 
     def run(address: bytes, data: bytes) -> bytes | None:
+        """Return the precompile's output, or None if it fails."""
         result = get_machine().transact(
             Message(sender=bytes(20), nonce=0, to=address, value=0, data=data, gas=_PRECOMPILE_GAS, free=True)
         )
@@ -105,7 +118,7 @@ def delegate_slow_precompiles(fork: Fork, make: Callable[[], Machine]) -> Mappin
 
 
 class SimulatedCalls(ABC):
-    """Base of `Evm` with its call, simulation and replay methods."""
+    """Base of `Evm` with its call, simulation and replay methods. The subclass supplies `permission_rules`."""
 
     permission_rules: Permissions | None  # may restrict who deploys contracts; None on a chain without permissions
     # Unless 0, this replaces the fork's limit on a contract's size in bytes.
@@ -145,10 +158,16 @@ class SimulatedCalls(ABC):
         return result
 
     def call_if_brief(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
-        """Execute like `call` if that surely takes only milliseconds; return None otherwise, or on a refusal."""
-        # The gas limit is lowered to BRIEF_GAS, which must not change the result. A creation's code is not analysed.
-        # With a gas price, the funds that the sender needs depend on the gas limit, so the limit cannot be lowered.
-        if message.to is None or message.max_fee or not self.is_quick or not ignores_gas(self.code(message.to, state)):
+        """Execute like `call` if that surely takes only milliseconds, so that RPC can do it on the event loop.
+
+        The gas is capped at BRIEF_GAS. None means that the cap might change the result, or that the message was
+        refused; the caller then uses `call`.
+        """
+        if message.to is None:  # a creation, whose code is not analysed
+            return None
+        if message.max_fee:  # the funds that the sender needs would depend on the cap
+            return None
+        if not self.is_quick or not ignores_gas(self.code(message.to, state)):
             return None
         try:
             result = self.call(message._replace(gas=min(message.gas, BRIEF_GAS)), context, state)
@@ -168,7 +187,7 @@ class SimulatedCalls(ABC):
     ) -> Result:
         """Execute like `call` and write the changes. Raises Refused before writing.
 
-        With `strict`, fee and nonce are enforced. A `watcher` traces the execution.
+        With `strict`, it runs as a real transaction instead: the fee is charged and the nonce must match.
         """
         if strict:
             machine = self._watched_machine(context, state, watcher)
@@ -177,7 +196,8 @@ class SimulatedCalls(ABC):
             result, machine = self._call_free(message, context, state, watcher)
         write_changes(machine.changes(), state)
         if not strict:
-            # Consume the nonce here: for a free message, the machine does so only if there are authorizations.
+            # Move the account's nonce past the message's. It may be there already: the message's nonce is unchecked,
+            # and authorizations raise the account's. Empty `storage` and `codes` leave those unchanged.
             sender = read_account(state, message.sender)
             after = AccountChange(sender._replace(nonce=max(sender.nonce, message.nonce + 1)), storage={})
             write_changes(Changes({message.sender: after}, codes={}), state)
@@ -194,7 +214,8 @@ class SimulatedCalls(ABC):
     ) -> Result:
         """Execute a simulated transaction of any sender, charge the fee that it offers and write the changes.
 
-        With `strict`, base fee and nonce are enforced. Raises Refused before writing.
+        Without `strict`, the message's nonce is ignored, and a message that offers no fee runs free whatever the base
+        fee is. Raises Refused before writing.
         """
         sender = read_account(state, message.sender)
         is_free = not strict and not message.max_fee
@@ -205,9 +226,8 @@ class SimulatedCalls(ABC):
         if is_free and sender.balance < message.value:
             raise Refused("insufficient-funds")
         machine = self._watched_machine(context, state, watcher)
-        result = _transact_or_raise(
-            machine, message._replace(free=is_free, unlocked=True), self.fork_of(context, state)
-        )
+        message = message._replace(free=is_free, unlocked=True)
+        result = _transact_or_raise(machine, message, self.fork_of(context, state))
         write_changes(machine.changes(), state)
         if is_free and not message.authorizations:  # with authorizations, the machine has raised the nonce
             sender = read_account(state, message.sender)
@@ -216,14 +236,14 @@ class SimulatedCalls(ABC):
         return result
 
     def open_block(self, context: BlockContext, state: StateWriter) -> tuple[Fork, Machine]:
-        """Return a block's fork and interpreter, after recording the parent hash (EIP-2935)."""
+        """Return a block's fork and a machine, whose buffered writes record the parent hash from Prague on."""
         fork, machine = self.fork_of(context, state), self.machine(context, state)
         if fork >= Fork.PRAGUE:
-            machine.system_call(HISTORY_ADDRESS, context.parent_hash)
+            machine.system_call(HISTORY_ADDRESS, context.parent_hash)  # EIP-2935
         return fork, machine
 
     def advance(self, messages: Iterable[Message], context: BlockContext, state: StateWriter) -> list[Result]:
-        """Replay the first transactions of a block on its parent's state. Raises Refused."""
+        """Replay a block's first `messages`, turning its parent's `state` into the one after them. Raises Refused."""
         fork, machine = self.open_block(context, state)
         results = [_transact_or_raise(machine, message, fork) for message in messages]
         write_changes(machine.changes(), state)
@@ -239,7 +259,8 @@ class SimulatedCalls(ABC):
 
         fork, reader = self.fork_of(context, state), BlockReader(state, context.block_hash)
         precompiles = delegate_slow_precompiles(fork, lambda: self.machine(context, state))
-        # The client has moved or removed precompiles: `context.precompiles` maps each address to its standard address.
+        # A simulation may move or remove precompiles. `context.precompiles` then lists all that remain, as
+        # address in this simulation -> standard address.
         if isinstance(context, SimulatedContext) and context.precompiles is not None:
             precompiles = {address: precompiles[original] for address, original in context.precompiles.items()}
         machine = PlainMachine(fork, self.environment(context), reader, watcher, precompiles)
@@ -251,7 +272,7 @@ class SimulatedCalls(ABC):
         """Check and execute a message as `call` describes. Return the result and the machine that holds the changes."""
         message = message._replace(free=True)
         fork = self.fork_of(context, state)
-        reason = flaw(message, fork, self.code_max)  # the checks that need no state
+        reason = flaw(message, fork, self.code_max)  # a reason code if a check that needs no state fails
         if reason is not None:
             raise Refused(reason, explain(reason, message, fork, self.code_max))
         if not message.max_fee:

@@ -1,14 +1,20 @@
 """Relay of consensus messages: sends blocks in compact form and reconstructs received ones for the engine.
 
-It sits between the network and the engine, the state machine of the consensus protocol. A compact block is a header and
-short transaction ids; `block_reassembly` completes it, and this module sends the requests that this takes.
+Peers already have most of a block's transactions, so a block travels as its header and *short ids* (prefixes of the
+transactions' hashes). The *engine*, the consensus protocol's state machine, needs whole blocks. On the way to it:
 
-A message is either direct (`straight`) or *public*: spread to all nodes by Plumtree gossip, in which a GRAFT requests
-an announced item. A *statement* is a public message without a block, such as a vote. A block is gossiped on only after
-the engine has accepted it, and a statement only if the engine publishes it again. *Sync* is the separate download of
+1. `received` looks the short ids up in the mempool, and hands the block to `Assemblies`.
+2. `Assemblies` tracks incomplete blocks, but does no I/O. It answers each event with a `Step` for `_execute_step`:
+   wait for gossip, ask a peer (whose `asked` replies to our `answered` or `refused`), or deliver the block.
+3. `_deliver` queues the messages that waited for the block.
+4. Once the engine has run, `gossip_accepted` forwards the gossiped blocks that it has accepted.
+
+A message is either *direct* (`straight` in the engine's queue) or *public*: spread to all nodes by Plumtree gossip, in
+which a GRAFT requests an announced item. A *statement* is a public message without a block, such as a vote; it is
+forwarded only if the engine publishes it again. Blocks and statements share the gossip topic BLOCKS.
+
+A *frame* is an encoded message, and its *kind* a label for traffic statistics. *Sync* is the separate download of
 missed blocks. REP-n are rules of spec/repetition.md.
-
-`port` holds the engine and its event queue. `out` sends frames (encoded messages), sets timers and has the time.
 """
 
 from collections import OrderedDict
@@ -79,7 +85,11 @@ class ConsensusRelay:
         gossip: GossipHandler,
         fetch: Callable[[bytes, bytes], None],
     ) -> None:
-        """Register with gossip. `fetch(peer, block_hash)` asks sync for a block and its missing ancestors."""
+        """Register with gossip.
+
+        `port` holds the engine and its event queue. `out` sends frames, sets timers and has the time. `links` holds the
+        connected peers. `fetch(peer, block_hash)` asks sync for a block and its missing ancestors.
+        """
         self._port, self._chain, self._mempool, self._out, self._links = port, chain, mempool, out, links
         self._penalties, self._gossip, self._fetch = penalties, gossip, fetch
         # `gossip.pulls` requests the transactions that peers have only announced. `hurry` moves those that a block
@@ -93,7 +103,7 @@ class ConsensusRelay:
         self._statement_senders: OrderedDict[bytes, bytes] = OrderedDict()
         # Hashes of the statements published since the head last moved, as an ordered set.
         self._statements_to_repeat: OrderedDict[bytes, None] = OrderedDict()
-        # Public messages that the engine is validating: block hash -> sender, frame, kind.
+        # Public blocks between steps 3 and 4: block hash -> (sender, frame, message kind).
         self.judging: dict[bytes, tuple[bytes, bytes, str]] = {}
         # Peer -> number of our requests for transactions that it may still answer, however late or after reconnecting.
         self._owed: OrderedDict[bytes, int] = OrderedDict()
@@ -103,7 +113,7 @@ class ConsensusRelay:
         # The last completed blocks. The engine may not take one, if its view is over or its parent is missing. Sync
         # then takes the body from here instead of downloading it.
         self.assembled: OrderedDict[bytes, Block] = OrderedDict()
-        # Whether a block was completed since sync last looked at `assembled`.
+        # Whether a block was completed since sync last looked at `assembled`. Sync's handler resets it.
         self.has_assembled = False
         # Gossip deals only in ids. These callbacks give it their frames, and say which ids need not be requested.
         gossip.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._block_frames or item in self._statements)
@@ -121,7 +131,7 @@ class ConsensusRelay:
         """Keep a new head's transactions for late requests and later blocks, if they are large or a link is busy."""
         # `moving` holds the peers whose link is busy with a transfer.
         threshold_bytes = 0 if self._links.moving else LARGE_BYTES
-        for transaction in [one for one in included if len(one.raw) > threshold_bytes]:
+        for transaction in [tx for tx in included if len(tx.raw) > threshold_bytes]:
             if (short_id := transaction.hash[:SHORT_ID_BYTES]) not in self._included:
                 self._included[short_id] = transaction
                 self._included_bytes += len(transaction.raw)
@@ -151,6 +161,7 @@ class ConsensusRelay:
             item = keccak256(payload)
             _cache(self._statements, item, (encode_engine(payload, None, public=True), message.kind), STATEMENTS_MAX)
             _cache(self._statements_to_repeat, item, None, STATEMENTS_MAX)
+            # `origin` is the peer that the statement came from; None if it is our own.
             self._gossip.publish(Topic.BLOCKS, (item,), origin=self._statement_senders.pop(item, None))
             return
         block_hash = message.header.hash
@@ -171,8 +182,9 @@ class ConsensusRelay:
             self._block_frames.popitem(last=False)
 
     def _payloads(self, ids: Sequence[bytes]) -> list[tuple[bytes, str]]:
-        held = (self._block_frames.get(item) or self._statements.get(item) for item in ids)
-        return [frame for frame in held if frame is not None]
+        """Return (frame, message kind) for each of these block or statement hashes that is still cached."""
+        entries = (self._block_frames.get(item) or self._statements.get(item) for item in ids)
+        return [entry for entry in entries if entry is not None]
 
     # Receiving
 
@@ -205,20 +217,21 @@ class ConsensusRelay:
         if block is not None:
             self._deliver(block, (waiting,))
             return
-        # Only a direct message under a protocol with certificates skips the check of its header here.
+        # With certificates, a direct message is part of the voting, and its header is left to the engine.
         must_check_header = parsed.public or not self._port.engine.needs_certificate
         if must_check_header and not self._should_reassemble(peer, message.header):
             return
         if parsed.short_ids is None:  # a header without a body
             self._port.enqueue(Received(self._out.now, peer, message), straight=not parsed.public)
             return
+        # Both look-ups give the same result while `_included` is empty; the mempool's saves a call per transaction.
         lookup = self._by_short_id if self._included else self._mempool.by_short_id
         reassembly = Reassembly(message.header, parsed.short_ids, lookup)
         self._execute_step(self._assemblies.add(waiting, reassembly))
 
     def skip_far_block(self, peer: bytes, parsed: FarAhead) -> None:
         """Mark a block far above the head as seen by gossip; sync will fetch it."""
-        if parsed.block_hash:
+        if parsed.block_hash:  # empty unless the skipped message was a gossiped block
             self._gossip.fresh(peer, Topic.BLOCKS, (parsed.block_hash,))
 
     def _is_new_statement(self, peer: bytes, statement: Message) -> bool:
@@ -230,7 +243,7 @@ class ConsensusRelay:
         return True
 
     def _is_stale(self, header: Header) -> bool:
-        """Return whether the block is old and known, so that a replay is not gossiped again."""
+        """Return whether the block is known and PUBLIC_FRAMES_MAX or more below the head: a replay, not news."""
         return header.number + PUBLIC_FRAMES_MAX <= self._chain.head.number and (
             self._chain.header(header.hash) is not None
         )
@@ -262,7 +275,8 @@ class ConsensusRelay:
         A block there may be cheap to make, but executing it needs an old state, which may cost a walk through the whole
         chain. If the branch is heavier, its peers claim more weight and sync follows it.
         """
-        # The deepest fork that is followed without being heavier; None if the protocol sets no limit.
+        # How many blocks below the head a branch may fork; None if the protocol sets no limit. The loop walks back to
+        # the fork point, the first ancestor on our chain. No limit, or a missing ancestor, counts as not far.
         max_depth = optional_members(self._port.engine).light_fork_max
         cursor: Header | None = parent
         for _ in range((max_depth or 0) + 1):
@@ -307,7 +321,7 @@ class ConsensusRelay:
 
     def _set_answers_owed(self, peer: bytes, answers: int) -> None:
         """Set the number of answers that the peer may still send."""
-        self._owed.pop(peer, None)
+        self._owed.pop(peer, None)  # reinserting moves the peer to the end, so it is evicted last
         if answers:
             self._owed[peer] = answers
             if len(self._owed) > OWING_MAX:
@@ -344,8 +358,8 @@ class ConsensusRelay:
 
     def _block_from_engine(self, block_hash: bytes) -> Block | None:
         """Return a block that the engine's messages carry but the chain never stores."""
-        carried = optional_members(self._port.engine).carried
-        return carried(block_hash) if carried is not None else None
+        find_block = optional_members(self._port.engine).carried  # None if the engine lacks this method
+        return find_block(block_hash) if find_block is not None else None
 
     def gossip_accepted(self) -> None:
         """Gossip the public blocks that the engine accepted. Call after it has handled all queued events."""
@@ -365,7 +379,10 @@ class ConsensusRelay:
             self._execute_step(step)
 
     def _execute_step(self, step: Step) -> None:
-        """Do what `Assemblies` has decided for a block: wait, ask a peer for transactions, or deliver it."""
+        """Do what `Assemblies` has decided for a block: wait, ask a peer for transactions, or deliver it.
+
+        Each block has one timer. The node passes timers of the owner ASSEMBLY to `fired`.
+        """
         if isinstance(step, Wait):
             self._out.set_timer(ASSEMBLY, step.block_hash.hex(), step.delay)
         elif isinstance(step, Ask):
@@ -373,6 +390,7 @@ class ConsensusRelay:
             if step.peer in self._links:
                 self._set_answers_owed(step.peer, self._owed.get(step.peer, 0) + 1)
                 self._out.transmit((step.peer,), Lane.BLOCKS, frame, "get-block-transactions")
+            # Set the timer even if the peer has disconnected, so that its expiry moves the reassembly on.
             self._out.set_timer(ASSEMBLY, step.request.block_hash.hex(), step.timeout)
         elif isinstance(step, Ready):
             self._out.cancel_timer(ASSEMBLY, step.block.hash.hex())
@@ -390,6 +408,7 @@ class ConsensusRelay:
 
 
 def _cache(cache: OrderedDict[bytes, T], key: bytes, value: T, max_entries: int) -> None:
+    """Store an entry, and evict the oldest if there are too many."""
     cache[key] = value
     if len(cache) > max_entries:
         cache.popitem(last=False)

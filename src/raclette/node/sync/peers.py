@@ -1,9 +1,18 @@
 """Block synchronisation's state for each peer: its claimed head, open requests, batch sizes and back-off.
 
-A *claim* is the head that a peer announces in its status message. The *main download* follows the headers of one peer
-that claims a better head than ours. A claim that the peer fails to back with blocks is *doubted*: ignored for a while.
-There are two back-offs: `backoff_end` applies to all new work, and `main_download_from` only to main downloads.
-The *engine* is the consensus protocol, which accepts or declines the blocks. Times are in nanoseconds.
+A node that is behind downloads blocks from peers that may be slow, or lie about what they have. Sync reports each
+peer's behaviour to its `SyncPeer`, and reads the fields to choose whom to ask, when, and for how much.
+
+A peer's status message *claims* a head. The *main download* follows the headers of one peer whose claim is better than
+our head; other requests fetch bodies or single blocks. A peer can lose standing in five separate ways:
+
+- Backed off (`backoff_end`): after a timeout or a bad answer, it gets no new work for a while.
+- Postponed (`main_download_from`): after a fruitless main download, it gets no new one for a while.
+- Slow (`slow_until`): after a request has waited long, other peers are preferred.
+- Doubted (`doubted`): its claim is set aside for a while, as if it had sent no status.
+- Refuted (`is_refuted`): it may still be asked, but its claim is not believed until it sends new headers.
+
+Times are in nanoseconds on the clock of `now`; a time of 0 means no wait.
 """
 
 from typing import TypeAlias
@@ -16,20 +25,20 @@ BATCH_FIRST = 8
 # The initial and the smallest batch of headers. Verifying one header's certificate takes about half a millisecond.
 HEADERS_FIRST = 128
 HEADERS_MIN = 16
-# After more than this many failures in a row, a peer counts as *silent* instead of slow, and loses its longer deadline.
+# After more than this many failures in a row, a peer counts as *silent*, and a timeout resets its `patience`.
 FAILURES_BEFORE_SILENT = 2
 
-# What a status claims: head hash, height, weight, final height.
+# What a status claims: head hash, height, the chain's weight for fork choice, height of the last final block.
 Claim: TypeAlias = tuple[bytes, int, int, int]
 
 
-def _back_off(failures: int, limits: SyncLimits) -> int:
+def _backoff_ns(failures: int, limits: SyncLimits) -> int:
     # Double the wait with each failure. The cap of 20 keeps the shifted number small.
     return min(limits.backoff_first << min(failures, 20), limits.backoff_max)
 
 
 class SyncPeer:
-    """A sync peer. `height`, `head_hash`, `weight` and `final` (a height) are unverified claims."""
+    """One linked peer. Sync itself writes `first`, `requests` and `slow_until`, and raises `owed`."""
 
     __slots__ = (
         "backoff_end",
@@ -57,13 +66,15 @@ class SyncPeer:
     )
 
     def __init__(self, owed: int = 0) -> None:
+        # The effective claim, which is unverified. It is empty and zero before a status, and if forgotten or doubted.
         self.head_hash = b""
         self.height = 0
         self.weight = 0
         self.final = 0
         # The peer has pruned the blocks below this number.
         self.first = 0
-        # The claim of its last status, and the number of main downloads that have not fulfilled it.
+        # The claim of its last status, kept even while doubted, to recognise a repetition; and the number of main
+        # downloads that have ended short of it.
         self.last_claim: Claim | None = None
         self.unfulfilled_downloads = 0
         # No main download uses this peer before `main_download_from`. A changed claim shortens that wait, but only
@@ -76,13 +87,12 @@ class SyncPeer:
         self.is_refuted = False
         # The height that it claimed at its last answer, if that had at least HEADERS_MIN new headers; otherwise 0.
         self.delivering_towards = 0
-        self.requests = 0  # open requests
+        self.requests = 0  # requests that sync still waits for; unlike `owed`, without those that timed out
         # Answers that it may still send: one for each request, however late.
         # The count starts with the requests that were unanswered when its previous link ended.
         self.owed = owed
         self.failures = 0  # consecutive timeouts and bad answers
-        self.backoff_end = 0  # end of the general back-off
-        # Until then it is asked only if no faster peer can be.
+        self.backoff_end = 0
         self.slow_until = 0
         # A useful answer shortens `backoff_end`, but not below this time; see `back_off_briefly`.
         self.held_until = 0
@@ -98,7 +108,7 @@ class SyncPeer:
         return min(self.delivering_towards, self.height) if self.failures <= FAILURES_BEFORE_SILENT else 0
 
     def note_new_headers(self, count: int) -> None:
-        """Note an answer with `count` new headers of a better chain."""
+        """Note an answer with `count` new headers of a better chain. Even one ends a refutation."""
         self.is_refuted = self.is_refuted and not count
         self.delivering_towards = self.height if count >= HEADERS_MIN else 0
 
@@ -107,7 +117,7 @@ class SyncPeer:
         self.is_refuted, self.delivering_towards = True, 0
 
     def is_busy(self, limits: SyncLimits) -> bool:
-        """Return whether the peer has its limit of open requests, which is one for a slow peer."""
+        """Return whether the peer has its limit of open requests, which is one while its deadline is extended."""
         return self.requests >= (limits.requests_per_peer if self.patience == 1 else 1)
 
     def may_have(self, number: int) -> bool:
@@ -115,7 +125,7 @@ class SyncPeer:
         return self.first <= number <= self.height
 
     def count_answer(self) -> bool:
-        """Count an answer; return False if none was requested."""
+        """Deduct an answer from `owed`; return False if the peer owed none."""
         if not self.owed:
             return False
         self.owed -= 1
@@ -153,16 +163,16 @@ class SyncPeer:
 
     def failed(self, now: int, limits: SyncLimits) -> None:
         """Back off from the peer, twice as long with each consecutive failure."""
-        self.backoff_end = now + _back_off(self.failures, limits)
+        self.backoff_end = now + _backoff_ns(self.failures, limits)
         self.failures += 1
 
     def pause(self, now: int, answers: int, limits: SyncLimits) -> None:
-        """Postpone the next main download by one back-off for each of the `answers` that brought nothing."""
+        """Postpone the next main download by `backoff_first` for each of `answers` fruitless answers."""
         self.main_download_from = self.paused_until = max(self.paused_until, now + answers * limits.backoff_first)
 
     def note_unfulfilled_claim(self, now: int, limits: SyncLimits) -> None:
-        """Postpone the next main download, twice as long each time that the same claim is not fulfilled."""
-        self.main_download_from = max(self.main_download_from, now + _back_off(self.unfulfilled_downloads, limits))
+        """Refute the peer and postpone its main download, twice as long each time that the same claim falls short."""
+        self.main_download_from = max(self.main_download_from, now + _backoff_ns(self.unfulfilled_downloads, limits))
         self.unfulfilled_downloads += 1
         self.refute()
 
@@ -180,7 +190,7 @@ class SyncPeer:
             self.patience = 1
 
     def back_off_briefly(self, now: int, limits: SyncLimits) -> None:
-        """Back off briefly after the engine has declined a block of this peer. Useful answers do not shorten this."""
+        """Back off after the consensus protocol has declined a block of this peer, whatever useful answers follow."""
         self.held_until = now + limits.untaken_rest
         self.backoff_end = max(self.backoff_end, self.held_until)
 
@@ -195,12 +205,12 @@ class SyncPeer:
         self.backoff_end = min(self.backoff_end, self.held_until)
 
     def adapt_header_batch(self, count: int, *, quickly: bool) -> None:
-        """Double the header batch after a full, quick answer; cap it after a slow one."""
+        """Double the header batch if a quick answer's `count` filled it; cap it after a slow answer."""
         if not quickly:
             self.header_batch = min(self.header_batch, HEADERS_FIRST)
         elif count >= self.header_batch:
             self.header_batch = min(2 * self.header_batch, HEADERS_PER_REQUEST_MAX)
 
     def adapt_body_batch(self, count: int, *, whole: bool) -> None:
-        """Double the body batch after a whole answer; else set it to the number that fitted."""
+        """Double the body batch if the answer had all requested bodies (`whole`); else use the `count` that came."""
         self.body_batch = min(2 * self.body_batch, BODIES_PER_REQUEST_MAX) if whole else max(1, count)

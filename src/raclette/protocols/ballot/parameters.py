@@ -1,8 +1,21 @@
 """Genesis parameters of a ballot chain (`config.protocol`).
 
-Miners propose *candidate* blocks, each with a *claimed time* of creation, and stakeholders elect one by weighted vote.
-Voters are the nodes with stake on the *roll*, the chain's validator registry. Voting version 1 gives them one of three
-weights by their rank in stake, and measures turnout by their number. BAL-n are rules of spec/ballot.md.
+At each height, miners find several *candidate* blocks by proof of work, and voters elect one of them. Voters are the
+nodes with stake in the chain's validator registry. If a round of voting elects no candidate, another may follow.
+
+`quorum` trades availability for safety. The turnout must always exceed it. From 1/2 on, the winner's own weight must
+exceed it too, and from 2/3 on, an elected block is final. There are two versions of the voting rules:
+
+                      version 1                           version 2 (new chains)
+    a vote's weight   one of three, by rank in stake      proportional to stake
+    turnout           share of the voters                 share of the stake
+    voters prefer     the earliest time of creation       the hardest proof of work
+    phases            one                                 choose, then confirm, if quorum >= 1/2
+
+A candidate's time of creation is only *claimed* by its miner, so several parameters bound it.
+
+`Fraction` is this package's pair (part, whole): `f.is_at_least(a, b)` means f >= a/b, and `f.is_exceeded(a, b)` means
+a/b > f. The standard library's class is `Rational` here. BAL-n are rules of spec/ballot.md.
 """
 
 import re
@@ -25,10 +38,7 @@ _FRACTION = re.compile(r"(0|[1-9]\d{0,8})/([1-9]\d{0,8})")
 
 
 def parse_fraction(text: str) -> Fraction:
-    """Parse a fraction from 0 to below 1, such as "1/3". Raises ValueError.
-
-    The result is this package's `Fraction`, a pair (part, whole). The standard library's class is `Rational` here.
-    """
+    """Parse a fraction from 0 to below 1, such as "1/3". Raises ValueError."""
     match = _FRACTION.fullmatch(text)
     if match is None or int(match[1]) >= int(match[2]):
         raise ValueError(f"{text!r} is not a fraction from 0 to below 1 as in '1/3'")
@@ -63,7 +73,8 @@ class Parameters(ProtocolParameters):
     # The base class warns if this timeout is very short.
     timeout_names = ("round_ms",)
 
-    # Values that a new genesis file gets. The defaults below apply if an existing file omits a parameter.
+    # The base class's `written_out` puts these values into a new genesis file. The defaults below apply if a file
+    # omits a parameter, so changing one would change existing chains.
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType({"voting_version": 2})
 
     initial_difficulty: Annotated[int, Field(ge=1, le=2**200)] = 1 << 20
@@ -87,7 +98,7 @@ class Parameters(ProtocolParameters):
     @classmethod
     def _is_fraction(cls, value: Any) -> Any:
         # Floats are rejected: 0.6667 is not two thirds, and replicas must agree exactly.
-        if value != "":
+        if value != "":  # empty selects the default of `faults`; `_check_consistency` rejects it for `quorum`
             parse_fraction(str(value))
         return value
 
@@ -105,9 +116,10 @@ class Parameters(ProtocolParameters):
                 f"round_cap_ms is below round_ms ({self.round_cap_ms} < {self.round_ms}); raise round_cap_ms"
             )
         part, whole = self.quorum_fraction
-        # Two quorums overlap in 2 * quorum - 1 of the weight, so at most that much may be Byzantine. Two-phase voting
-        # tolerates a third of that.
-        faults_max = Fraction(max(0, 2 * part - whole), whole * (3 if self.two_phase else 1))  # BAL-48
+        # Two quorums q overlap in 2q - 1 of the weight, which bounds the Byzantine share f. With two phases, a choice
+        # needs (1 + f) / 2 of the weight (BAL-48). That is within a quorum's honest part, q - f, if f <= (2q - 1) / 3.
+        overlap = Fraction(max(0, 2 * part - whole), whole)
+        faults_max = Fraction(overlap.part, 3 * overlap.whole) if self.two_phase else overlap
         if self.faults and not faults_max.is_at_least(*self.fault_bound):
             raise ValueError(
                 f"faults is {self.faults}; quorum {self.quorum} tolerates at most {faults_max.part}/{faults_max.whole}"
@@ -115,25 +127,31 @@ class Parameters(ProtocolParameters):
         return self
 
     def outage(self, stakes: Sequence[int], offline: int) -> Rational | None:
-        """Return the probability, 0 or 1, that the chain halts while the `offline` largest stakers are offline."""
+        """Return the probability, 0 or 1, that the chain halts while the `offline` largest stakers are offline.
+
+        `stakes` has one amount per voter. The return type is the base class's; this protocol never returns None.
+        """
         ranked = sorted(stakes, reverse=True)
         # Stand-ins for node ids and accounts. They descend, since version 1 ranks equal stakes by account.
         names = [index.to_bytes(4, "big") for index in range(len(ranked), 0, -1)]
-        members = [Member(name, name, stake) for name, stake in zip(names, ranked, strict=True)]
-        # The register has each voter's weight, and their total.
-        register, online = register_of(members, by_stake=self.voting_version == 2), names[offline:]
-        weight = sum(register.weights.get(name, 0) for name in online)
-        # More than the quorum must vote. If the quorum is at least 1/2 (decisive), the winner needs that weight too.
-        can_elect = register.has_turnout(online, self.quorum_fraction) and (
-            not is_decisive(self.quorum_fraction) or self.quorum_fraction.is_exceeded(weight, register.total)
-        )
-        return Rational(not can_elect)
+        members = [Member(node_id=name, account=name, stake=stake) for name, stake in zip(names, ranked, strict=True)]
+        register = register_of(members, by_stake=self.voting_version == 2)  # each voter's weight, and their total
+        online = names[offline:]
+        online_weight = sum(register.weights.get(name, 0) for name in online)
+        quorum = self.quorum_fraction
+        if not register.has_turnout(online, quorum):
+            return Rational(1)
+        # A quorum of 1/2 or more is decisive: the winner must exceed it, and at best gets all the online weight.
+        if is_decisive(quorum) and not quorum.is_exceeded(online_weight, register.total):
+            return Rational(1)
+        return Rational(0)
 
     @classmethod
     def written_out(cls, chosen: Mapping[str, Any]) -> dict[str, Any]:
         """Return the parameters for a new genesis, from those `chosen` by the user.
 
-        If the user chose `faults` but no voting version, and version 2 rejects the values, version 1 is selected.
+        Version 1 allows a greater `faults` than two-phase voting. So if the user chose `faults` but no version, and
+        version 2 rejects the values for any reason, version 1 is selected. The result is not validated again here.
         """
         values = super().written_out(chosen)
         if chosen.get("faults") and "voting_version" not in chosen:
@@ -164,7 +182,7 @@ class Parameters(ProtocolParameters):
 
     @property
     def difficulty(self) -> int:
-        """Expected hashes of one candidate; in voting version 2 of the easiest one."""
+        """Expected hashes to find one candidate. In voting version 2 this is the minimum: candidates may be harder."""
         return max(1, self.initial_difficulty // self.candidates)
 
     @property
@@ -174,7 +192,7 @@ class Parameters(ProtocolParameters):
 
     @property
     def fault_bound(self) -> Fraction:
-        """The fraction of the weight that may be Byzantine: the parameter `faults`, or its default."""
+        """The fraction of the weight that may be Byzantine: `faults`, or else (2 quorum - 1) / 3, at least 0."""
         if self.faults:
             return parse_fraction(self.faults)
         part, whole = self.quorum_fraction

@@ -1,9 +1,20 @@
 """Genesis parameters of a hybrid chain (HYB-60). Depths are in snail blocks.
 
-The proof-of-work *snail chain* gives the *seats* (votes) of a committee to recent miners, by their blocks or *fruits*
-(easier proofs of work). The committee orders the *log* of transactions for one *day*, its term. A day that does not
-hand over is *cut* (its members stop signing) and later *closed* at the last log block that the snail chain has
-recorded. A member that sees no progress may *complain* on the snail chain, to bring the next election forward.
+Hybrid consensus lets anyone join by mining, yet finalises at the speed of a BFT protocol. It has two chains: the slow
+proof-of-work *snail chain* elects committees, and each committee orders the *log* of transactions for one term, called
+a *day* whatever its length. The parameters follow the course of a day:
+
+1. Every `election_interval` snail blocks, `committee_size` *seats* (votes) go to the miners of recent snail blocks, or
+   of *fruits*, which are easier proofs of work. Without a fixed interval, members that see no progress can bring the
+   election forward by *complaining* on the snail chain.
+2. Once the election is `stable_depth` deep, the old committee hands over.
+3. The new committee runs the protocol `inner`. Signatures of a third of its seats are the *proof* that a log block is
+   final, so an attacker must win fewer. Snail blocks record such proofs.
+4. If a committee has not handed over `patience` blocks after it should, its day is *cut*: the members stop signing.
+   After `patience` more, the day is *closed* at the last log block whose proof is recorded.
+
+The fields' defaults are small and unsafe, but existing chains rely on them. `written_out` gives a new genesis safer
+values, and `cautions` warns of unsafe ones.
 
 HYB-n are rules of spec/hybrid.md; "the paper" is Pass and Shi's Hybrid Consensus.
 """
@@ -27,7 +38,7 @@ from raclette.protocols.probabilities import by_blocks, by_lot, by_reorganisatio
 # that withholds blocks, wins a third of these 128 seats in one election of 10**8. With 8 seats it would do so in 7 of
 # 100. A larger committee would send too many votes per block.
 SEATS = VALIDATORS_MAX
-# Snail blocks between elections. A day has the same length under the fields' defaults (8 seats, no fixed interval).
+# Snail blocks between elections. It equals the length of a day under the fields' defaults.
 ELECTION_INTERVAL = 8
 # A tenth of the hash power replaces a block this deep with a chance of 2e-10; at depth 4 the chance is 1 in 170.
 STABLE_DEPTH = 20
@@ -39,8 +50,8 @@ ATTACKER = Fraction(1, 10)
 CHANCE_MAX = Fraction(1, 1_000_000)
 # The chance of a fork within a year (`failure_chance`) above which we warn.
 YEARLY_CHANCE_MAX = 0.1
-# The parameters that this warning may name. The block interval is in both lists: it must be long compared with network
-# delays, and short compared with `half_life_s`.
+# That warning names the parameters that lie on the unsafe side of a new genesis's values. The block interval is in both
+# lists: it must be long compared with network delays, and short compared with `half_life_s`.
 _SAFER_IF_GREATER = (
     "committee_size",
     "stable_depth",
@@ -50,7 +61,8 @@ _SAFER_IF_GREATER = (
     "block_interval_s",
 )
 _SAFER_IF_LESS = ("block_interval_s", "future_limit_s", "timeout_ms")
-# The time to compute that chance grows with the cube of a depth, and a lower depth still gives an upper bound.
+# `stable_depth` and `patience` are capped at this when that chance is computed, since the time grows with their cube.
+# The cap can only overstate the chance.
 _DEPTH_COMPUTED_MAX = 40
 # Genesis files without `inner` rely on this value, so it does not follow the default protocol of new networks.
 DEFAULT_INNER = "pbft"
@@ -68,7 +80,7 @@ class Parameters(ProtocolParameters):
     # The base class warns if one of these timeouts is very short.
     timeout_names = ("timeout_ms", "complain_ms")
 
-    # The values written into a new genesis. The fields' defaults apply where a genesis omits them, and never change.
+    # The base class's name for the values of a new genesis; unrelated to the fruits' `freshness`.
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType(
         {
             "committee_size": SEATS,
@@ -81,7 +93,7 @@ class Parameters(ProtocolParameters):
         }
     )
 
-    validators: ValidatorList
+    validators: ValidatorList  # the node ids of the first day's committee, which is not elected
     inner: str = Field(
         DEFAULT_INNER,
         description="BFT protocol that a committee runs.",
@@ -102,16 +114,16 @@ class Parameters(ProtocolParameters):
     )
     # The paper's lambda. After a deeper reorganisation, nodes may follow two different committees for the same day.
     stable_depth: int = Field(4, ge=2, le=10_000, description="Depth at which a snail block counts as stable.")
-    # A node also pauses, as if partitioned, if it sees fewer blocks than this in three times as many intervals
-    # (HYB-18). `failure_chance.pause` tells how often that happens without a partition.
+    # This has a second use (HYB-18): a node that sees fewer than `patience` snail blocks in 3 * `patience` block
+    # intervals may have missed a cut, and stops signing. With a small value, bad luck in mining causes such pauses.
     patience: int = Field(
         8,
         ge=1,
         le=10_000,
         description="Snail blocks in which a committee must end its day; miners get as many more to record its blocks.",
     )
-    # All nodes must agree on this. A node without the rule needs a proof of each block, and would never get one, since
-    # members do not sign a block that is already final for them.
+    # Nodes with and without this rule cannot mix. Members do not sign a block that a descendant's proof has finalised,
+    # so a node without the rule would wait forever for that block's own proof.
     ancestor_proofs: bool = Field(
         False, description="Whether a proof that the snail chain records also finalises the unproved blocks below it."
     )
@@ -183,23 +195,24 @@ class Parameters(ProtocolParameters):
     def written_out(cls, chosen: Mapping[str, Any]) -> dict[str, Any]:
         """Return the parameters for a new genesis: the user's `chosen` values, completed from `fresh` (HYB-61).
 
-        Some defaults adapt to the choices. Choosing `complain_ms` drops `election_interval`, which is otherwise capped
-        at `committee_size`. With fruits, `stable_depth` is capped at half of a chosen `freshness`. `patience` is capped
-        at `stable_depth`, but never falls below its field's default.
+        The added values adapt to the choices, so as not to conflict with them. `chosen` is not validated yet: a value
+        of the wrong type is passed on for validation to report.
         """
         defaults = dict(cls.fresh)
         size = chosen.get("committee_size", SEATS)
         if "complain_ms" in chosen:
-            del defaults["election_interval"]
+            del defaults["election_interval"]  # the two exclude each other
         elif isinstance(size, int) and size >= 1:
             defaults["election_interval"] = min(size, ELECTION_INTERVAL)
         if not chosen.get("fruits"):
             del defaults["fruit_lots"]
-        window = chosen.get("freshness")
-        if isinstance(window, int) and chosen.get("fruits"):
-            defaults["stable_depth"] = max(2, min(STABLE_DEPTH, window // 2))
+        freshness = chosen.get("freshness")
+        if isinstance(freshness, int) and chosen.get("fruits"):
+            # Validation requires 2 <= stable_depth <= freshness / 2.
+            defaults["stable_depth"] = max(2, min(STABLE_DEPTH, freshness // 2))
         depth = chosen.get("stable_depth", defaults["stable_depth"])
         if isinstance(depth, int):
+            # `patience` follows a lower depth (see PATIENCE), but not below its field's default.
             defaults["patience"] = max(cls.model_fields["patience"].default, min(PATIENCE, depth))
         return {**defaults, **chosen}
 
@@ -211,17 +224,21 @@ class Parameters(ProtocolParameters):
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:
         """Return 1 if `offline` validators leave the first committee without a quorum, else 0.
 
-        Later committees are elected from the online miners.
+        This is the base class's probability of a halt. Stake plays no part here, and later committees are elected from
+        the online miners.
         """
         # `may_be_offline` is the most validators that a quorum can do without. Nothing is signed, so any chain id does.
-        return Fraction(offline > Committee(self.node_ids, chain_id=0).may_be_offline)
+        halts = offline > Committee(self.node_ids, chain_id=0).may_be_offline
+        return Fraction(1 if halts else 0)
 
     def cautions(self) -> Iterator[str]:
         """Warn of values that do not tolerate an attacker with a tenth of the hash power (HYB-61)."""
         # This warns if one Byzantine validator can break the first committee, in which each has one seat.
         yield from cautions_of([1] * len(self.validators))
-        # The combined risk is reported only if no single size is too small.
-        yield from list(self._cautions_of_sizes()) or self._cautions_of_failure_chance()
+        if size_cautions := list(self._cautions_of_sizes()):
+            yield from size_cautions
+        else:
+            yield from self._cautions_of_failure_chance()
         if not self.ancestor_proofs:
             yield (
                 "ancestor_proofs false: if a committee goes offline before it has signed all its blocks, the chain "
@@ -240,7 +257,7 @@ class Parameters(ProtocolParameters):
         yield from cautions_of_difficulty(self.difficulty_rule)
 
     def _cautions_of_sizes(self) -> Iterator[str]:
-        """Warn of each size that fails too often in a single election."""
+        """Warn if `committee_size`, `stable_depth` or `patience` alone lets an attack succeed too often."""
         if self.committee_size < SEATS and (chance := self.captured(ATTACKER)) > CHANCE_MAX:
             yield (
                 f"committee_size {self.committee_size}: an attacker with a tenth of the hash power wins a third of the "
@@ -263,15 +280,17 @@ class Parameters(ProtocolParameters):
         """Warn of values that together make a fork within a year too likely; name those that may raise the chance."""
         from raclette.protocols.hybrid.failure_chance import of_new_genesis, total_per_year  # it imports this module
 
-        baseline = of_new_genesis()
+        baseline = of_new_genesis()  # the recommended `Parameters`
         names = [name for name in _SAFER_IF_GREATER if getattr(self, name) < getattr(baseline, name)]
         names += [name for name in _SAFER_IF_LESS if getattr(self, name) > getattr(baseline, name)]
-        if not names or not self.election_interval:
+        if not names or not self.election_interval:  # a missing interval has a warning of its own
             return
         capped = {name: min(getattr(self, name), _DEPTH_COMPUTED_MAX) for name in ("stable_depth", "patience")}
-        chance = total_per_year(float(ATTACKER), **self.model_dump(exclude={"validators", "complain_ms"}) | capped)
+        values = self.model_dump(exclude={"validators", "complain_ms"}) | capped
+        chance = total_per_year(float(ATTACKER), **values)
         if chance > YEARLY_CHANCE_MAX:
-            actual, safe = (", ".join(f"{name} {getattr(side, name)}" for name in names) for side in (self, baseline))
+            actual = ", ".join(f"{name} {getattr(self, name)}" for name in names)
+            safe = ", ".join(f"{name} {getattr(baseline, name)}" for name in names)
             yield (
                 f"{actual}: a tenth of the hash power can fork the log within a year with a chance of up to "
                 f"{100 * chance:.0f} %; recommended: {safe}"
@@ -279,11 +298,12 @@ class Parameters(ProtocolParameters):
 
     def captured(self, share: Fraction) -> Fraction:
         """Return the probability that this share of the hash power wins a third of the seats in an election."""
-        third = (self.committee_size + 2) // 3
+        third = (self.committee_size + 2) // 3  # rounded up
         if self.fruits:
             # Seats are independent draws (`by_lot`) from the fruits of the last 10 * `freshness` blocks. An attacker
-            # can hold older fruits back to add them to that span, which raises its share by the second term.
-            return by_lot(share + share * (1 - share) / 10, self.committee_size, third)
+            # can add hoarded fruits of `freshness` earlier blocks, a tenth of that span. This bounds its share then.
+            share_with_hoard = share + share * (1 - share) / 10
+            return by_lot(share_with_hoard, self.committee_size, third)
         # The chance that a selfish miner makes a third of `committee_size` consecutive blocks.
         return by_blocks(share, self.committee_size, third)
 

@@ -1,13 +1,23 @@
 """Base classes for protocol messages, which are declared as classes with typed fields.
 
-A `Word` is a signed message; the signature covers its kind and every field. A `Quorum` is one word signed by a quorum
-of replicas. A field may hold quorums, and words that others have signed. A `Note` is unsigned and only as trustworthy
-as the signatures in it.
+The author of a consensus protocol declares only the fields; the protocol kit derives encoding and signing from them:
 
-A `Claim` is (author, digest, signature). The *host*, which runs the protocol's engine, has all `claims()` of a message
-verified before the engine sees it. The functions below walk through nested messages; their argument `thing` is a
-message, a quorum, a tuple or any other field value. An argument `kind` is a message class, whereas the attribute
-`kind` is the name of that class's messages.
+    @message
+    class Vote(Word):  # a *word* is a signed message; the signature covers its kind and its fields
+        block_hash: Hash
+
+    @message
+    class Certified(Note):  # a *note* is unsigned
+        proof: Quorum[Vote]  # one Vote, with the signatures of a quorum of replicas
+
+Each signature is held as a `Claim` (author, digest, signature). The *host*, the node or simulator that runs the
+protocol, verifies all `claims()` of a message before the protocol sees it.
+
+Messages can nest, so four functions search them. Their argument `thing` is a message or any field value. For a
+`Certified` with three signers, `quorums_in` yields the quorum, `claims_in` three claims, `words_in` three signed Votes,
+and `carried_by` one unsigned Vote. Only `claims_in` also searches the fields of a quorum's word.
+
+A parameter `kind` is a message class, whereas the attribute `kind` is its name, such as "vote".
 """
 
 import re
@@ -23,7 +33,7 @@ from raclette.chain.header import Header
 from raclette.primitives.errors import Misuse
 from raclette.primitives.signing import Claim
 
-# Exactly 32 bytes: a block's hash, a node's id.
+# A block's hash or a node's id. The codec reads the annotation as the exact length in bytes.
 Hash: TypeAlias = Annotated[bytes, 32]
 # The claim of a word that has not been signed yet, and of the word inside a `Quorum`.
 UNSIGNED = Claim(b"", b"", b"")
@@ -42,7 +52,8 @@ def message(kind: type[T]) -> type[T]:
     for name, annotation in get_annotations(kind).items():
         # A subclass may declare only two inherited things again: `round: int`, and class variables such as `once`.
         redeclares_round = name == "round" and annotation in (int, "int")
-        if hasattr(kind.__base__, name) and not redeclares_round and "ClassVar" not in str(annotation):
+        is_class_variable = "ClassVar" in str(annotation)  # an annotation may be an object or a string
+        if hasattr(kind.__base__, name) and not redeclares_round and not is_class_variable:
             raise Misuse(f"{kind.__name__}.{name}: the name {name!r} is used by the base class; choose another")
     message_class: Any = dataclass(frozen=True, slots=True)(kind)
     if "kind" not in kind.__dict__:
@@ -72,6 +83,7 @@ class Word:
     round: int
     claim: Claim = field(default=UNSIGNED, kw_only=True)
     kind: ClassVar[str] = "word"
+    # Whether sending it counts as voting in health checks and metrics.
     counts_as_vote: ClassVar[bool] = True
     once: ClassVar[bool] = True
     needs_quorum: ClassVar[bool] = False
@@ -91,6 +103,7 @@ class BlockWord(Word):
     """Signed message that carries a block, such as a proposal. The body is transmitted separately."""
 
     header: Header
+    # Neither signed nor encoded. After decoding, it is None until the host attaches it with `with_block`.
     block: Block | None = field(default=None, kw_only=True)
 
     def with_block(self, block: Block) -> Self:
@@ -125,7 +138,7 @@ def claims_in(thing: Any) -> Iterator[Claim]:
     """Yield all signatures in a message, at any depth; a word's own comes first."""
     if isinstance(thing, Quorum):
         yield from thing.votes
-        thing = thing.word
+        thing = thing.word  # its own claim is UNSIGNED, but its fields may hold signatures
     elif isinstance(thing, Word):
         yield thing.claim
     if isinstance(thing, tuple):
@@ -155,11 +168,14 @@ def carried_by(thing: Any) -> Iterator[Word]:
 
     Unlike `words_in`, this leaves out the message itself, and yields a quorum's word once rather than for each signer.
     """
-    if isinstance(thing, Note | Word):
-        thing = inner_values(thing)
-    for item in thing if isinstance(thing, tuple) else ():
-        if isinstance(item, Quorum | Word):
-            yield item.word if isinstance(item, Quorum) else item
+    values = inner_values(thing) if isinstance(thing, Note | Word) else thing
+    if not isinstance(values, tuple):
+        return
+    for item in values:
+        if isinstance(item, Quorum):
+            yield item.word
+        elif isinstance(item, Word):
+            yield item
         yield from carried_by(item)
 
 
@@ -170,14 +186,18 @@ def inner_values(message: Note | Word) -> tuple[Any, ...]:
 
 @cache
 def _nested_fields(kind: Any) -> tuple[str, ...]:
-    """Return the fields that may contain a signature. Cached, since it runs for every message."""
-    plain = {int, bool, bytes, Hash, Header}
+    """Return the names of a message class's fields that may contain a signature.
+
+    Cached, since it runs for every message; callers cast the class to `Hashable` only for the type checker.
+    """
+    # Skipping these only saves time: searching any other value without signatures yields nothing.
+    unsigned_types = {int, bool, bytes, Hash, Header}
     types = {declared.name: declared.type for declared in fields(kind)}
-    return tuple(name for name in encoded_field_names(kind) if types[name] not in plain)
+    return tuple(name for name in encoded_field_names(kind) if types[name] not in unsigned_types)
 
 
 def have_equal_fields(first: Word, second: Word) -> bool:
-    """Return whether two words have the same class and equal signed fields."""
+    """Return whether two words have the same class and equal encoded fields, whoever signed them."""
     read_fields = _field_reader(cast(Hashable, type(first)))
     return type(first) is type(second) and read_fields(first) == read_fields(second)
 
@@ -190,8 +210,10 @@ def _field_reader(kind: Any) -> Callable[[Word], object]:
 def encoded_field_names(kind: type) -> list[str]:
     """Return the names of a message's encoded fields, in order. Signature and block body are sent separately."""
     excluded = {"claim"} if issubclass(kind, Word) else set()
-    excluded |= {"block"} if issubclass(kind, BlockWord) else set()
+    if issubclass(kind, BlockWord):
+        excluded.add("block")
     return [declared.name for declared in fields(kind) if declared.name not in excluded]
 
 
+# The interface for protocol authors. The other functions serve the kit itself.
 __all__ = ["UNSIGNED", "BlockWord", "Hash", "Note", "Quorum", "Word", "message"]

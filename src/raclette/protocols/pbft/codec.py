@@ -3,9 +3,23 @@
 Signed content needs exactly one encoding, which protobuf does not guarantee. The size limit of each kind follows from
 the committee and the window. Replicas are encoded as numbers, and signers as a bit field, which excludes duplicates.
 
-A *statement* is the (view, height, block hash) that a vote signs. The `votes` of a certificate are pairs of replica
-number and signature. The codec verifies no signature: it attaches a `Claim` (author, digest, signature) for each, which
-the node verifies. `window` is the number of heights open to votes. PBFT-n are rules of spec/pbft.md.
+    PREPARE, COMMIT   [view, height, block hash, sender, signature]
+    PRE_PREPARE       [view, header, signature]
+    CHECKPOINT        [height, block hash, sender, signature]
+    VIEW_CHANGE       [view, checkpoint certificate, prepared certificate, sender, signature]
+    NEW_VIEW          [view, [VIEW_CHANGE, ...], signature]
+    COMMITTED         [header, commit certificate]
+    STATUS            [view, active, final, tip, low]
+
+A *statement* is the (view, height, block hash) that a vote signs: ITEMS RLP items. Beside a header, its *short* form
+omits height and hash: SHORT_ITEMS items. A quorum's `votes`, pairs of (replica number, signature), come in two forms:
+
+- A `Certificate` in a VIEW_CHANGE is [view, height, block hash, signers, signatures], or [] if there is none.
+- A *commit certificate* is [view, signers, signatures, descendants' headers], and proves a block final. It is stored
+  and passed around as bytes, which the methods named `finality` encode and parse.
+
+The codec verifies no signature: it attaches a `Claim` (author, digest, signature) for each, which the node verifies.
+`window` is the number of heights open to votes. PBFT-n are rules of spec/pbft.md.
 """
 
 from collections.abc import Callable
@@ -56,10 +70,10 @@ CERTIFICATE_BASE_BYTES = STATEMENT_BYTES_MAX + 29
 
 # The RLP prefix of a signature. 0x80 is RLP's offset for the length of a string.
 SIGNATURE_PREFIX = encode_length(SIGNATURE_BYTES, 0x80)
-# Maximum entries in the cache of decoded vote prefixes: enough for the blocks in flight.
+# The size at which `Codec._vote_cache` is emptied: enough for the blocks in flight.
 ALIKE_MAX = 256
-# Maximum signatures in the cache of certificates whose blocks await import. With four validators, this covers the whole
-# queue of blocks that sync has downloaded.
+# The most signatures in `Codec._proof_cache`, counting a quorum per proof. With four validators, this covers all blocks
+# that sync (the download of missed blocks) can queue for import.
 AWAITED_VOTES_MAX = 16_384
 
 # The kind bytes. `frame(kind, items)` puts one before the RLP of a message's fields. `read` checks kind and size, and
@@ -103,21 +117,24 @@ class FinalityProof(NamedTuple):
 
 
 class Codec(Immutable):
-    """PBFT codec for one committee. Pure and thread-safe."""
+    """PBFT codec for one committee, shared by threads and, through `Immutable`, by copies of an engine.
+
+    Only its two caches change, and no result depends on them. A race can at worst lose an entry.
+    """
 
     def __init__(self, committee: Committee, window: int) -> None:
         self.committee = committee
         self.window = window
-        # A vote's bytes before the sender -> (phase, statement, digest). Equal votes of other replicas need no parsing.
+        # A vote's bytes before the sender -> (Prepare or Commit, statement, signed digest); see `decode`.
         self._vote_cache: dict[bytes, tuple[type[Vote], Statement, bytes]] = {}
-        # (Block hash, certificate) -> proof, since the node's message check, sync and block import each need it. None
-        # disables the cache: `take_finality` enables it and an overflow disables it, so that a codec whose engine
-        # imports no blocks holds no proofs.
+        # (Block hash, commit certificate) -> proof. `finality_claims` adds it when the block arrives, and
+        # `take_finality` removes it at the block's import. None turns the cache off: at first, and after an overflow.
+        # Each import turns it on, so a codec whose engine imports no blocks does not accumulate proofs.
         self._proof_cache: dict[tuple[bytes, bytes], FinalityProof] | None = None
-        # One-byte RLP encoding -> replica number. RLP encodes 0 as 0x80.
+        # One-byte RLP encoding -> replica number. RLP encodes 0 as 0x80, and 1 to 127 as themselves.
         self._senders = {int_to_bytes(number) or b"\x80": number for number in range(min(committee.size, 128))}
-        # Each signer takes a signature and, rounded up, one byte of the bit field. The 4 and 8 below cover RLP
-        # prefixes.
+        # The limits are upper bounds, not exact sizes. Each signer is allowed a signature and a whole byte of the bit
+        # field. For RLP prefixes, each nested VIEW-CHANGE is allowed 8 more bytes, and each header 4.
         certificate_max = committee.size * (SIGNATURE_BYTES + 1) + CERTIFICATE_BASE_BYTES
         # A VIEW-CHANGE has two certificates: of a checkpoint, and of a prepared block.
         view_change_max = 2 * certificate_max + VOTE_BYTES_MAX
@@ -140,12 +157,11 @@ class Codec(Immutable):
         """Encode a message without its block body. Raises Misuse for a message of another protocol."""
         if isinstance(message, Vote):
             kind = PREPARE if isinstance(message, Prepare) else COMMIT
-            number, signature = message.signed
+            sender, signature = message.signed
             before_sender, after_sender = _vote_template(_signed_fields(message), len(signature))
-            return bytes((kind,)) + before_sender + _encode_number(number) + after_sender + signature
+            return bytes((kind,)) + before_sender + _encode_number(sender) + after_sender + signature
         if isinstance(message, PrePrepare):
-            # The short form of a statement omits height and hash, which the header has. It has `SHORT_ITEMS` RLP items,
-            # and the full form `ITEMS`.
+            # A PRE-PREPARE doubles as the primary's PREPARE, which is `message.vote`.
             short = message.vote.statement.encode_short()
             return frame(PRE_PREPARE, [*short, message.header.encoded, message.claim.signature])
         if isinstance(message, CheckpointVote):
@@ -183,7 +199,7 @@ class Codec(Immutable):
     ) -> bytes:
         """Encode a block's stored certificate: a quorum of COMMITs for it or for its last given descendant."""
         headers = rlp.encode([header.encoded for header in descendants]) if descendants else list_prefix(0)
-        # The layout is [view, signers, signatures, headers].
+        # `encode_signed` makes one list of the encoded view, the votes' signers and signatures, and the headers.
         return encode_signed(joined_items(statement, short=True), votes, headers)
 
     def view_change_content(self, view: int, checkpoint: Certificate | None, prepared: Certificate | None) -> bytes:
@@ -208,10 +224,10 @@ class Codec(Immutable):
         prefix, suffix = payload[:-OWN_BYTES], payload[-OWN_BYTES:]
         cached, sender = self._vote_cache.get(prefix), self._senders.get(suffix[:1])
         if cached is not None and sender is not None and suffix[1:3] == SIGNATURE_PREFIX:
-            phase, statement, digest = cached
-            return phase(*statement, sender, Claim(self.committee.ids[sender], digest, suffix[3:]))
+            vote_class, statement, digest = cached
+            return vote_class(*statement, sender, Claim(self.committee.ids[sender], digest, suffix[3:]))
         message = read("pbft", self._kinds, payload)
-        # Equal senders confirm that the fast path has cut this vote at the right place.
+        # Cache the prefix only if the full decoder found the same sender, which confirms the split at OWN_BYTES.
         if isinstance(message, Vote) and sender == message.sender:
             if len(self._vote_cache) >= ALIKE_MAX:
                 self._vote_cache.clear()
@@ -260,6 +276,7 @@ class Codec(Immutable):
     def _parse_finality(self, header: Header, certificate: bytes) -> FinalityProof:
         """Decode a commit certificate without checking that its headers form a chain. Raises InvalidCertificate."""
         signers_max = self.committee.size * (SIGNATURE_BYTES + 1)
+        # This only bounds the work of parsing, with a header to spare. `decode_finality` limits their number.
         size_max = (self.window + 1) * (HEADER_BYTES_MAX + 4) + signers_max + CERTIFICATE_BASE_BYTES
         if len(certificate) > size_max:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {size_max}")
@@ -325,6 +342,7 @@ class Codec(Immutable):
         return CheckpointVote(height, block_hash, sender, self._claim(sender, digest, signature))
 
     def _view_change(self, items: list[Item]) -> ViewChange:
+        """Decode a VIEW-CHANGE, on its own or inside a NEW-VIEW."""
         view_item, checkpoint_item, prepared_item, sender_item, signature = expect(items, 5)
         return self.make_view_change(
             u64(view_item),
@@ -342,7 +360,7 @@ class Codec(Immutable):
         sender: int,
         signature: bytes,
     ) -> ViewChange:
-        """Assemble a VIEW-CHANGE with all its claims."""
+        """Assemble a VIEW-CHANGE. Its last field, `proof`, lists its own claim and those of its certificates."""
         committee = self.committee
         digest = committee.view_change_digest(self.view_change_content(view, checkpoint, prepared))
         claim = Claim(committee.ids[sender], digest, signature)
@@ -363,7 +381,7 @@ class Codec(Immutable):
     def make_new_view(self, view: int, changes: tuple[ViewChange, ...], signature: bytes) -> NewView:
         """Assemble a NEW-VIEW with all its claims, without duplicates.
 
-        The `proof` of a VIEW-CHANGE is its own claim and those of its certificates.
+        The primary signs the VIEW-CHANGEs' signatures, which in turn cover their contents.
         """
         sender = self.committee.primary(view)
         digest = self.committee.new_view_digest(view, b"".join(change.claim.signature for change in changes))

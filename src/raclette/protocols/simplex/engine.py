@@ -4,19 +4,20 @@ Source: Benjamin Chan and Rafael Pass, "Simplex Consensus: A Simple and Fast Con
 agree on a chain while at most f = floor((n-1)/3) are Byzantine; only progress depends on timing. A block is final three
 hops after its proposal, and the next is proposed after two.
 
-Each iteration ends with a notarized block or a notarized dummy block. Dummy blocks are not part of the chain, so a
-block's iteration is stored in its extra data. spec/simplex.md lists the deviations and numbers the rules.
+An *iteration* is one leader's turn. Replicas vote for its block or, after a timeout, for a *dummy* block that skips it.
+A quorum of either vote *notarizes* that block and ends the iteration. A replica that did not time out then sends
+FINALIZE, and a quorum of those makes the block and its ancestors final. Dummy blocks are not part of the chain, so a
+block's iteration is stored in its extra data. Quorums count *seats*, the replicas' voting weights.
 
-Each event is handled in three steps: record the input, take all steps that the state allows, update the timers.
+The *host* (node or simulator) calls `handle`, which records the event, takes all steps that the state allows, and then
+updates three timers:
 
-An *iteration* is one leader's turn. A block is *notarized* by a quorum of votes, and final with a quorum of FINALIZEs;
-a replica that times out votes for the *dummy* block. Votes are weighted by *seats*. `core.promises` is this replica's
-persistent voting record, and `core.me` its number, or None on an observer. `core.frame` stands for an enclosing engine,
-such as the one that changes validators, if there is one. The *host* is the runtime or simulator that delivers events.
+- The *iteration* timer is the timeout. It runs only while there is work, so an idle chain keeps its leader.
+- The *fill* timer runs on a leader while an earlier block awaits finality. If no transactions come before it expires,
+  the leader proposes an empty block, whose FINALIZEs finalise the earlier block too.
+- The *repeat* timer always runs, to recover lost messages.
 
-A leader without transactions waits for its *fill timer*, and then proposes an empty block to finalise a notarized
-parent. `core.final` is the last final header. `core.notarized` and `core.dummies` hold the notarizations of later
-iterations, and `core.slots` their votes and proposals, all by iteration.
+SIM-n are rules of spec/simplex.md, which also lists the deviations from the paper.
 """
 
 from typing import Any
@@ -46,7 +47,18 @@ from raclette.protocols.simplex.voting import Voting
 
 
 class SimplexEngine(DecidingEngine):
-    """One replica, or an observer that follows certificates."""
+    """One replica, or an observer that follows certificates. The base class adds encoding and certificate checks.
+
+    The rules are in `voting`, `finality`, `recovery` and `timers`. They share `core`, which holds the effects and:
+
+    - `me`: our replica number; None on an observer.
+    - `promises`: our persistent voting record. `voted` (for a block) and `dummied` refer to the current iteration.
+    - `final`: the last final header.
+    - `notarized`, `dummies`, `slots`: by iteration after `final`, the two kinds of notarization, and the votes.
+    - `wanted`: the blocks that we have requested from peers.
+    - `frame`: the hooks of an enclosing engine, such as the one that changes validators. It can add header rules
+      (`check`) and demand a block even without transactions (`frame.wanted`).
+    """
 
     name = "simplex"
     # Lets the node check that our outgoing votes agree with our records on disk.
@@ -66,6 +78,7 @@ class SimplexEngine(DecidingEngine):
         self.recovery.restore(self._restored)
         # Whether transactions are known to wait.
         self._has_pending = False
+        # Message class -> handler(peer, message). `IgnorePeer` adapts a handler that takes only the message.
         self._handlers: dict[type, Handler] = {
             **dict.fromkeys(VOTES.values(), self._on_vote),
             Proposal: IgnorePeer(self._on_proposal),
@@ -88,12 +101,13 @@ class SimplexEngine(DecidingEngine):
             self._on_message(event.peer, event.message)
         elif isinstance(event, Gathered):  # votes that the host has batched; see `ballot`
             for vote in event.votes:
-                # SIM-8: record each vote as if it arrived singly, and act on them once.
+                # SIM-8: record each vote as if it arrived singly, and act on them once. Votes need no `peer`.
                 self._on_message(peer=b"", message=vote)
         elif isinstance(event, TimerFired):
             self._on_timer(event.name)
         elif isinstance(event, Pending) and not event.patient:  # the mempool has transactions
-            # A `patient` event only lets the leader propose; it is too early to start the timeout.
+            # This starts the timeout. A `patient` event says that it is too early for that, and only leads to the
+            # call of `propose` below.
             self._has_pending = core.chain.has_pending(core.final)
         elif isinstance(event, BlockReceived):
             self.finality.on_block(event.block, event.certificate)
@@ -144,7 +158,10 @@ class SimplexEngine(DecidingEngine):
         return self._has_pending or self.core.frame.wanted(self.core.final)
 
     def _has_work(self) -> bool:
-        """Return whether the iteration timer should run (SIM-54). DUMMY votes start it only from f+1 seats on."""
+        """Return whether the iteration timer should run (SIM-54).
+
+        Others' DUMMY votes count only from f+1 seats on, since then an honest replica has timed out.
+        """
         core, voting = self.core, self.voting
         return (
             self._is_work_waiting()
@@ -166,24 +183,20 @@ class SimplexEngine(DecidingEngine):
             self._has_pending = False
             self.timers.on_progress()  # adapts the timeout to how quick the leaders were
         has_work = core.me is not None and self._has_work()
-        # If no block is due, the leader first waits for its fill timer, so `fills_first` lengthens the timeout. That
-        # timer runs once per iteration, on a leader that has not yet proposed (`voted`) while a block awaits finality.
-        self.timers.update(
-            timeout_needed=has_work and not core.promises.dummied,
-            fills_first=not self._is_work_waiting(),
-            fill_needed=has_work
-            and core.is_leader
-            and not core.promises.voted
-            and self._awaits_finality
-            and self.timers.fill_expired_in != core.iteration,
-        )
+        timeout_needed = has_work and not core.promises.dummied
+        # If no block is due, the leader first waits for its fill timer, so every replica lengthens the timeout.
+        leader_waits_to_fill = not self._is_work_waiting()
+        # A leader's proposal is its vote.
+        must_propose = has_work and core.is_leader and not core.promises.voted
+        fill_needed = must_propose and self._awaits_finality and self.timers.fill_expired_in != core.iteration
+        self.timers.update(timeout_needed=timeout_needed, fills_first=leader_waits_to_fill, fill_needed=fill_needed)
 
     # --- queries --------------------------------------------------------------------------------------------------
 
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-        """Check iteration, proposer, seal and time (SIM-13, SIM-18, SIM-71).
+        """Check iteration, proposer, the enclosing engine's rules and time (SIM-13, SIM-18, SIM-71).
 
-        Raises InvalidHeader, or NotYet if the header is valid but too early.
+        Raises InvalidHeader, or NotYet if the header is valid but too early. Simplex needs no `lookup` of ancestors.
         """
         self._check_follows(header, parent, now)
 
@@ -210,7 +223,7 @@ class SimplexEngine(DecidingEngine):
         proof = core.codec.decode_finality(message.header, message.certificate)
         iteration = core.iteration_of(proof.top)  # the FINALIZEs are for `top`: this block or a descendant
         # By our record, we sent no FINALIZE after `finalized_iteration`, and none in `core.missed`: the iterations
-        # between our last FINALIZE before this start-up and our first one since.
+        # between our last FINALIZE before this start-up and our first one since. It is None until that one is sent.
         is_unrecorded = iteration > core.promises.finalized_iteration or iteration in (core.missed or ())
         return is_unrecorded and any(claim.author == node_id for claim in proof.claims)
 
@@ -223,9 +236,10 @@ class SimplexEngine(DecidingEngine):
         return self.core.committee.ids
 
     def ballot(self, message: Message) -> VoteInfo | None:
-        """Return how the host may batch this vote with equal ones (SIM-8); None for no vote or unequal weights.
+        """Return how the host may batch this vote with equal ones (SIM-8); None if it cannot be batched.
 
-        The host delivers the batch when its size reaches one of `acts_at`, and a proposal at once (`alone`).
+        The host counts voters, not seats, so all weights must be equal. It delivers the batch as `Gathered` when its
+        size reaches one of `acts_at`, and a proposal at once (`alone`).
         `spent_from=0` lets the host drop the votes beyond a quorum at any height.
         """
         committee = self.core.committee
@@ -233,8 +247,8 @@ class SimplexEngine(DecidingEngine):
         if not isinstance(vote, Vote) or not committee.equal:
             return None
         # SIM-54: f+1 DUMMY votes start the timer of a replica that knows of no work.
-        threshold = committee.faults + 1 if vote.phase is Phase.DUMMY else committee.quorum
-        acts_at = tuple(sorted({threshold, committee.quorum}))
+        first_threshold = committee.faults + 1 if vote.phase is Phase.DUMMY else committee.quorum
+        acts_at = tuple(sorted({first_threshold, committee.quorum}))
         place = (vote.kind, vote.iteration)  # votes add up if their place and block hash are equal
         author = committee.ids[vote.sender]
         # Each block takes at least one iteration. So once h blocks above the starting block (number `core.start`) are
@@ -258,7 +272,7 @@ class SimplexEngine(DecidingEngine):
         votes = slot.votes if slot is not None else {phase: {} for phase in Phase}
         return {
             "iteration": core.iteration,
-            "view": core.iteration,
+            "view": core.iteration,  # the same number, under the name that other protocols use
             **core.committee.status(core.committee.leader(core.iteration), core.me),
             "final": core.final.number,
             "final_iteration": core.final_iteration,
@@ -269,7 +283,7 @@ class SimplexEngine(DecidingEngine):
             "voted": bool(core.promises.voted),
             "gave_up": core.promises.dummied,
             "delta_ms": self.timers.delta_ms,  # the assumed bound on a message's delay
-            "timer": self.timers.runs,
+            "timer": self.timers.runs,  # whether the iteration timer runs
             "fetching": len(core.wanted),
             "conflicts": self.finality.conflicts,
         }
