@@ -215,3 +215,8 @@ def test_explorer_pages_work_for_every_ledger(ledger, place, told):
             if link not in ("tokens", "contracts"):  # a simulated node has no address index
                 visitor.read(link)
             waiting += re.findall(r'href="/explorer/([^"?]*)"', visitor.page)
+
+
+@pytest.mark.parametrize("share", [0.1, 0.25, 0.4])
+def test_chance_of_replacing_a_deep_block_stays_negligible(share):
+    assert all(catch_up_probability(share, confirmations) < 1e-9 for confirmations in (700, 1_200, 10_000))

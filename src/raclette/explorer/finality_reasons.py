@@ -134,8 +134,9 @@ def catch_up_probability(share: float, confirmations: int) -> float:
     """Return the probability that an attacker with `share` of the hash power ever replaces a block.
 
     `confirmations` includes the block itself. Source: Nakamoto, "Bitcoin: A Peer-to-Peer Electronic Cash System"
-    (2008), section 11.
+    (2008), section 11. Beyond 700 confirmations the result is that of 700, which is an upper bound.
     """
+    confirmations = min(confirmations, 700)  # with more, `exp` below can underflow, and the result would be 1
     # The attacker has meanwhile mined a Poisson-distributed number of blocks, and makes up a deficit of d blocks with
     # probability ratio**d. Subtract from 1 each case in which the attacker never catches up.
     ratio = share / (1 - share)
