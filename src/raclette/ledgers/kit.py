@@ -22,6 +22,10 @@ On the wire an action is an Ethereum transaction to `ACTIONS` with a JSON list a
 can sign it, as can `raclette ledger send add 5`.
 """
 
+# A *ledger* is the state machine that the chain replicates. Its state is the *book*, a dictionary of JSON values, which
+# actions change and queries read. A *step* is an executed line. One operation such as `2 ** n` is a single line however
+# long it takes, so `probe_sizes` first makes a trial run that charges steps for the size of such results.
+
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
@@ -68,7 +72,7 @@ DIGITS_MAX = 80
 # Maximum digits of a stored integer: Python's default limit for converting an integer to text.
 WRITTEN_DIGITS_MAX = 4_300
 _WRITTEN_INTEGER_BOUND = 10**WRITTEN_DIGITS_MAX
-# Reason code for an unexpected exception in a method.
+# Reason code for a method that raised anything but `Refused`, or exceeded a limit.
 RAISED = "raised"
 # First byte of the state key of every record, that is, of every entry of the `Book`.
 _RECORD_PREFIX = b"\x05"
@@ -142,7 +146,10 @@ def _book_keys(state_keys: Iterable[bytes]) -> list[str]:
 
 
 def _state_key(key: str) -> bytes:
-    """Return the state key, padded if it would have the length of an address."""
+    """Return the key under which the chain's state holds a record.
+
+    Accounts share that state, and are recognised by the length of their keys. A record's key of that length gets a NUL.
+    """
     if "\x00" in key:
         raise ValueError("a key must not contain the character NUL")
     state_key = _RECORD_PREFIX + key.encode()
@@ -154,6 +161,10 @@ class OwnLedger(Accounts):
 
     `parameters` lists the keys accepted in `config.ledger`; `self.chosen` holds their values.
     """
+
+    # The node calls `admit` for its mempool, `execute` for a block, and `query` for a client. The first two run an
+    # action through `_attempt`. The base class `Accounts` supplies nonces, balances, block rewards, the validator
+    # registry, and `permission_rules`, which is None unless genesis restricts what accounts may do.
 
     parameters: Sequence[str] = ()
     # Largest absolute value of an integer in an action. A consensus rule, like the methods.
@@ -176,7 +187,7 @@ class OwnLedger(Accounts):
         self._validates_steps = read_flag(self.chosen, STEP_LIMIT)
         # Bounds the steps that this node spends on all admissions and proposals in a *turn*: one event or submission.
         self._step_budget = StepBudget()
-        self.chosen.pop(STEP_LIMIT, None)
+        self.chosen.pop(STEP_LIMIT, None)  # `chosen` keeps only the subclass's own parameters
         if PERMISSIONS not in self.parameters:  # else the class has its own parameter of this name
             self.permission_rules = read_permissions(self.chosen)
             self.chosen.pop(PERMISSIONS, None)
@@ -185,6 +196,7 @@ class OwnLedger(Accounts):
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the state from the accounts and `begin`. Raises ConfigError with the path."""
+        # `alloc` has the genesis file's accounts, and an error's path is the faulty entry's place in that file.
         state = DictState({})
         self.open_accounts(alloc, state)  # writes the balances and names of `alloc`
         self.begin(OpenBook(state))
@@ -203,13 +215,14 @@ class OwnLedger(Accounts):
         ):
             for name in [name for name in dir(self) if name.startswith(prefix)]:
                 arguments = list(_signature(getattr(type(self), name)).parameters)[len(implicit_arguments) :]
-                lines.append(
-                    " ".join(["raclette ledger", command, name.removeprefix(prefix), *map(str.upper, arguments)])
-                )
+                words = ["raclette ledger", command, name.removeprefix(prefix), *map(str.upper, arguments)]
+                lines.append(" ".join(words))
         return lines
 
     def read(self, detail: EthereumTransaction, sender: bytes) -> list[Any]:
         """Parse the action and its arguments. Raises Refused."""
+        # The result is [name, *arguments]. `Accounts.decode` calls this too, so a malformed action reaches neither the
+        # mempool nor a block.
         if detail.to != ACTIONS:
             raise Refused(
                 "no-money", f"the {self.name} ledger has no payments; send actions to {checksum_address(ACTIONS)}"
@@ -239,6 +252,7 @@ class OwnLedger(Accounts):
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         """Check the nonce and, if it is the next one, try the action without keeping changes. Raises Refused."""
+        # The `Standing` tells the mempool the sender's next nonce, and whether the action would fail.
         nonce = self.next_nonce(transaction, state)  # raises Refused if the transaction's nonce is used
         if self.permission_rules is not None:
             self.permission_rules.check(transaction, state)  # raises Refused if the sender lacks a permission
@@ -267,8 +281,10 @@ class OwnLedger(Accounts):
         A proposer adds no further action once the included ones have used `steps_max` together. Actions that it
         leaves out do not count, since they stay in the mempool for a while and would use up every proposal's steps.
         """
-        # `strict` means validating a block, and `is_ordered` that all replicas build it from the same ordered actions.
-        # Otherwise (`is_local`) this node proposes the block and may leave actions out.
+        # There are three cases:
+        # - `strict`: validating an existing block. An action that cannot be included makes the block invalid.
+        # - `context.is_ordered`: all replicas build the block from the same ordered actions, and must get one result.
+        # - `is_local`: this node builds its own proposal. Only then may its step budget leave actions out.
         is_local = not strict and not context.is_ordered
         steps_used = 0
 
@@ -279,6 +295,7 @@ class OwnLedger(Accounts):
             if transaction.nonce != nonce:
                 # `detail` is the decoded Ethereum transaction, which has the same nonce.
                 return "nonce-too-low" if transaction.detail.nonce < nonce else "nonce-too-high"
+            # An omitted action reverts to `before_nonce`. A failed one reverts to `before_action`, and uses its nonce.
             before_nonce = state.checkpoint()
             state.set(transaction.sender, encode_account(nonce + 1, balance))
             before_action = state.checkpoint()
@@ -331,7 +348,7 @@ class OwnLedger(Accounts):
         except Refused as refused:
             raise Misuse(text_of(refused)) from None
         except (KeyboardInterrupt, StoreDamaged, StoreRefused):
-            raise
+            raise  # these concern the node, not the query
         except BaseException as error:
             raise Misuse(f"query {path!r}: {describe_error(error)}") from error
 
@@ -350,8 +367,10 @@ class OwnLedger(Accounts):
             # `enter` adds or removes the sender's node, and returns whether it could.
             return None if self.enter(transaction, state) else ("roll", "the validator registry rejects this change")
         action, *arguments = self.read(transaction.detail, transaction.sender)
-        method, guarded_state = getattr(self, _DO + action), GuardedState(state)
-        book, who = OpenBook(guarded_state), checksum_address(transaction.sender)
+        method = getattr(self, _DO + action)
+        guarded_state = GuardedState(state)
+        book = OpenBook(guarded_state)
+        who = checksum_address(transaction.sender)
         before_action = state.checkpoint()
 
         def reset_for_call(action_arguments: Sequence[Any]) -> Sequence[Any]:
@@ -360,6 +379,7 @@ class OwnLedger(Accounts):
             return book, who, *action_arguments
 
         def run_action() -> None:
+            # With a large integer argument, the method runs more than once: on trial, as in `query`, and then for real.
             probe_sizes(method, arguments, reset_for_call)
             method(*reset_for_call(arguments))
 
@@ -369,14 +389,14 @@ class OwnLedger(Accounts):
         except Refused as refused:
             rejection = refused.reason, text_of(refused)
         except (TooLarge, MachineRefuses, MemoryError, RecursionError, StoreDamaged, StoreRefused):
-            raise  # a local failure must not decide the outcome
+            raise  # the caller handles `TooLarge`; the others depend on this machine, so replicas would disagree
         except Exception as error:
             rejection = RAISED, f"{action}: {describe_error(error)}"
         guarded_state.check()  # raises a failure of the store even if the method has caught it
         return rejection
 
     def _method(self, prefix: str, name: str, arguments: Sequence[Any]) -> Callable[..., Any]:
-        """Find a method and check its arguments. Raises Misuse that lists the known names."""
+        """Return the unbound method `prefix + name` if it takes so many `arguments` after `self`. Raises Misuse."""
         method: Callable[..., Any] | None = getattr(type(self), prefix + name, None)
         if method is None:
             known = [member.removeprefix(prefix) for member in dir(self) if member.startswith(prefix)]
@@ -423,6 +443,7 @@ def sign_action(key: AccountKey, *, chain_id: int, nonce: int, action: Sequence[
 
 def sign_samples(genesis: Genesis, demand: Demand, action: Callable[[int], Sequence[Any]]) -> list[bytes]:
     """Sign `action(number)` with the sample accounts in turn: the workload for simulations, demo and exam."""
+    # The exam is the conformance tests. The first `demand.accounts` sample keys sign, each from nonce 0 on.
     return [
         sign_action(
             sample_key(number % demand.accounts),

@@ -1,14 +1,19 @@
 """Health monitor of a live node: collects facts once a second and logs each problem that starts or ends.
 
-`Facts` is a snapshot of the node. The node's read-only `view` supplies most facts, and this module adds those that only
-the host knows: links, disk and clocks. `node/health/conditions.py` turns them into *conditions*, named problems. The
-active ones are `standing`, and the most severe one's name is the health state (`word`). An *obstacle* is the
-transport's reason why a peer has no link. The *tracker* is the directory server that lists peers.
+The node is a state machine without I/O; its *host* owns the sockets, disk and clocks, and calls `check`. A check:
 
-The same periodic check updates the data folder's metadata (see `folder_metadata`). That includes the database's
-*stamp*, a count of syncs by which the next start detects an old copy.
+1. Gathers `Facts`, a snapshot. The node's read-only `NodeView` supplies most, and `_gather` adds the host's.
+2. Lets `Conditions` turn the facts into *conditions*, named problems such as "no-quorum". `conditions.standing` lists
+   the active ones, and `conditions.word` is the health state: the name of the most severe.
+3. Updates the data folder's *metadata*, a file with the node's id, its final height, and the database's *stamp* (a name
+   and a count of syncs). By it, the next start detects a changed key, lost blocks, or an old copy of the database.
 
-`host.effects` is the queue in which the node's outputs, such as votes, wait until the database is synced to disk.
+Terms:
+
+- A *sync* is always a flush of the database to disk. Outputs such as votes wait for it in the queue `host.effects`.
+- A *link* is a connection to a peer. An *obstacle* is the transport's reason why there is none, such as "dial-timeout".
+- The *tracker* is the directory server that lists peers.
+- `facts.voters` are the validators' node ids. `facts.unlinked` of them have no link, and `facts.silent` do not sign.
 """
 
 import asyncio
@@ -66,26 +71,26 @@ _CLEAN_SHUTDOWN = "shutdown"
 
 
 class HealthMonitor:
-    """The health state and the latest facts of one `host`, the object that does a node's I/O."""
+    """The health state and the latest facts of one host. `view` is None if the host has no chain."""
 
     def __init__(self, host: "LiveHost", view: NodeView | None) -> None:
         self._host = host
         self._view = view
         self.conditions = Conditions(RULES)
         self.facts = Facts()  # its `now` is the time (ns) of the snapshot, and 0 before the first one
-        self._chain_lag = LagWatch()  # tracks how far the node is behind the chain
+        self._chain_lag = LagWatch()  # how far the node is behind the chain; unrelated to the event loop's lag
         self._stalled_ns = 0  # total stall time of the event loop
-        # The transport's reason for the end of the last link, such as "silent"; empty if no link has ended.
+        # Set by the host whenever a link ends: the transport's reason, such as "lost". Empty until then.
         self.disconnect_reason = ""
         # Leaders that consensus has abandoned for lack of progress since the start.
         self.view_changes = 0
-        self._stamper: Stamper | None = None
+        self._stamper: Stamper | None = None  # None unless `stamp_with` is called
         self._initial_metadata: FolderMetadata | None = None  # as of this run's start; None until it is loaded
         self._names: dict[bytes, str] = {}  # the last reported names of validators and of peers on a fork
         self._has_joined_tracker = False  # whether the tracker has ever accepted this node
-        self._saved_metadata: FolderMetadata | None = None  # what the file has now
-        self._counts_saved_at = 0
-        self._votes_sent = 0
+        self._saved_metadata: FolderMetadata | None = None  # what the file has, if known; avoids needless writes
+        self._counts_saved_at = 0  # when (ns) the database's statistics were last saved
+        self._votes_sent = 0  # the engine's votes that are known to have left `host.effects`
         self._has_logged_bug = False
 
     def check(self) -> None:
@@ -105,12 +110,13 @@ class HealthMonitor:
         self._stamper, self._host.effects.before_sync = stamper, stamper.write
 
     def record_lag(self, seconds: float) -> None:
-        """Record a lag of the event loop."""
+        """Record that the event loop ran so many seconds late."""
         if seconds >= STALL_SECONDS:
             self._stalled_ns += int(seconds * SECOND)
 
     def fail(self, error: BaseException) -> None:
         """Record the node's failure, so that clients see it while they are still served."""
+        # The facts name either damage to the database or another failure; the other text stays empty.
         damage = error.what if isinstance(error, StoreDamaged) else ""
         failure = "" if damage else str(error) or type(error).__name__
         self.facts = replace(self.facts, now=self._host.now(), damage=damage, failure=failure)
@@ -125,7 +131,7 @@ class HealthMonitor:
         }
 
     def horizon(self) -> Horizon | None:
-        """Return the part of the chain that the node's answers cover now; None for a host without a chain."""
+        """Return which blocks the node has and whether it may lack later ones; None for a host without a chain."""
         if self._view is None:
             return None
         self._load_metadata_once()
@@ -137,6 +143,7 @@ class HealthMonitor:
 
     def readiness(self) -> tuple[bool, str]:
         """Return whether the node can serve clients, with its health state or the blocking condition."""
+        # A condition `is_ready` if the node can serve clients in spite of it.
         blocking = [condition for condition in self.conditions.standing if not condition.is_ready]
         state = f"{blocking[0].name}: {blocking[0].detail}" if blocking else self.conditions.word
         return self.conditions.is_ready, state
@@ -148,7 +155,7 @@ class HealthMonitor:
     def _run_checks(self, now: int) -> None:
         """Gather facts, update conditions, and do the periodic writes."""
         before, self.facts = self.facts, self._gather(now)
-        if before.now:
+        if before.now:  # the first snapshot has none to compare with
             self._count_view_changes(before.turn, self.facts.turn)
         self._update_conditions()
         self.horizon()  # updates `_chain_lag`, also while no client asks
@@ -188,7 +195,8 @@ class HealthMonitor:
         # while those are unknown because no facts have been gathered.
         former = metadata.former_id if metadata.former_id in facts.voters or not facts.now else b""
         stamp = metadata.stamp if self._stamper is None else self._stamper.stamp_after(self._host.effects.syncs)
-        # If the database has lost final blocks, the file keeps the height that the folder once had.
+        # If the database has lost final blocks, the file keeps the height that the folder once had: `lost_height`.
+        # That is 0 once the node has caught up or the chain has gone on, and is not set before the metadata is loaded.
         earlier_final = metadata.final if self._initial_metadata is None else self._chain_lag.lost_height
         updated = metadata._replace(final=max(earlier_final, view.finalized.number), former_id=former, stamp=stamp)
         if updated != self._saved_metadata:
@@ -198,7 +206,7 @@ class HealthMonitor:
     def _load_metadata_once(self) -> None:
         if self._initial_metadata is None and self._view is not None:
             self._initial_metadata = self._load_metadata(self._view)
-            # If the database ends below the previous run's final height, `recall` stores that height as `lost_height`.
+            # The previous run's final height becomes `lost_height`, until `horizon` finds that nothing is missing.
             self._chain_lag.recall(self._initial_metadata.final, self._view.height_evidence())
 
     def _load_metadata(self, view: NodeView) -> FolderMetadata:
@@ -214,7 +222,10 @@ class HealthMonitor:
         return metadata._replace(node_id=node_id, former_id=metadata.node_id)
 
     def _count_view_changes(self, before: LeaderChanges, now: LeaderChanges) -> None:
-        """Count and log newly abandoned leaders. `given_up` restarts at 0 in each term (period of a validator set)."""
+        """Count and log the leaders that consensus has abandoned between two snapshots, given their `Facts.turn`.
+
+        `given_up` is a running count. It restarts at 0 when `term` changes, usually with a new validator set.
+        """
         new = now.given_up - (before.given_up if before.term == now.term else 0)
         if new > 0:
             self.view_changes += new
@@ -235,7 +246,7 @@ class HealthMonitor:
                 facts,
                 # A twin is another process with this node's key. A cloned peer runs more than once with its key.
                 twins=clones.met,
-                twin_witnesses=clones.witnesses(),
+                twin_witnesses=clones.witnesses(),  # the peers that report a twin
                 cloned=clones.cloned(),
                 clock_offset=host.transport.clock_offset,
                 busy_links=tuple(sorted(host.transport.moving())),  # links with a slow transfer under way
@@ -243,6 +254,7 @@ class HealthMonitor:
                 cut_links=host.transport.counters.links_lost["not-reading"],
             )
         unreached = None if facts.peers else self._unreached()
+        # A node without any link misses at least the peers that its tracker lists.
         missing = max(self._count_missing(facts, obstacles), 0 if unreached is None else unreached.listed)
         free, size = _disk_space(host.settings.data_dir)
         return replace(
@@ -265,7 +277,10 @@ class HealthMonitor:
         )
 
     def _count_sent_votes(self, cast: int) -> int:
-        """Return how many of the engine's `cast` votes have been sent. The rest still wait for a sync to disk."""
+        """Return how many of the engine's `cast` votes have been sent. The rest still wait for a sync to disk.
+
+        While outputs are queued, this returns an earlier count, and arranges to update it for a later call.
+        """
 
         def on_sent(future: "asyncio.Future[None]") -> None:
             if not future.cancelled():
@@ -302,10 +317,10 @@ class HealthMonitor:
         # A node that only accepts connections has no list of expected peers. It counts one as missing if its last link
         # has ended other than by a clean shutdown.
         lost_last_link = not facts.peers and self.disconnect_reason not in ("", _CLEAN_SHUTDOWN)
-        return len(missing) or int(lost_last_link)
+        return len(missing) or (1 if lost_last_link else 0)
 
     def _tracker_problem(self, obstacles: Mapping[bytes, str]) -> str | None:
-        """Return why the node has not joined its tracker; None if it has, or there is none."""
+        """Return why the node has not joined its tracker ("" if unknown); None if it has, or there is none."""
         handler = self._host.tracker_handler
         if handler is None or handler.joined:
             return None
@@ -315,6 +330,7 @@ class HealthMonitor:
         """Return display labels by node id for the peers that conditions mention.
 
         These are peers on a fork, and validators that are unlinked, do not sign, run twice or have a busy link.
+        Also updates `_names`.
         """
         forked = () if facts.fork is None else facts.fork.peers
         # A hello is a peer's handshake message. `_names` keeps its name for the time after its link has ended.

@@ -1,7 +1,12 @@
 """The node's implementation of `view.NodeView`: queries of chain, mempool, peers and engine.
 
-RPC, the explorer and the health checks read the node through it. The *engine* runs the consensus protocol. A *term* is
-the period of one validator set, and its *border* is its last block.
+RPC, the explorer and the health checks read the node through it, and so need not know its parts. Its terms:
+
+- The *engine* runs the consensus protocol.
+- A *certificate* holds the validators' signatures that prove a block. Proof of work has none.
+- A *term* is the period of one validator set, and its *border* is its last block. Term 0 begins at genesis.
+  `node.terms` handles the changes between terms, and is None if the protocol has none.
+- A *pooled* transaction is one that waits in the mempool.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -41,7 +46,11 @@ EVIDENCE_SHOWN_MAX = 100
 
 
 class NodeReads(BlockReads):
-    """Read-only view of a node."""
+    """Read-only view of a node. Queries change nothing but caches.
+
+    `BlockReads` supplies `_chain` and the block queries, such as `head`, `header(hash)`, and `canonical(number)`, which
+    reads the head's branch and raises Pruned for a deleted block.
+    """
 
     def __init__(self, node: "Node") -> None:
         super().__init__(node.chain, node.decode)
@@ -52,9 +61,10 @@ class NodeReads(BlockReads):
         # Returns the time in ns, by default that of the node's last event. On an idle node that is seconds old, so a
         # real process replaces this by its own clock.
         self.clock: Callable[[], int] = lambda: node.out.now
-        # Entry i is the sum of the rewards of blocks 1 to i * REWARDS_PER_SUM, where rewards depend only on height.
+        # `issued` uses one of two caches. With REWARDS_PER_SUM = 1000 and S(n) for the rewards of blocks 1 to n:
+        # where rewards depend only on height, [0, S(1000), S(2000), ...];
         self._sums_by_height = [0]
-        # Where rewards depend on the branch: entry i is block (i + 1) * REWARDS_PER_SUM with the sum up to it.
+        # where they depend on the branch, [(header 1000, S(1000)), (header 2000, S(2000)), ...].
         self._sums_on_branch: list[tuple[Header, int]] = []
 
     @property
@@ -64,7 +74,11 @@ class NodeReads(BlockReads):
 
     @property
     def safe(self) -> Header:
-        """The last final block; without certificates, the block SAFE_DEPTH below the head if that is higher."""
+        """The highest block that is unlikely to be reverted.
+
+        That is the last final block. In a protocol without certificates, it is the block SAFE_DEPTH below the head if
+        that is higher.
+        """
         if self._node.engine.needs_certificate:
             return self.finalized
         return self._chain.canonical(max(self.finalized.number, self.head.number - SAFE_DEPTH)) or self.finalized
@@ -74,17 +88,18 @@ class NodeReads(BlockReads):
         return self._chain.certificate(block_hash)
 
     def signers(self, block_hash: bytes) -> tuple[bytes, ...]:
-        """Return the signers of the block's certificate, which was verified on arrival."""
+        """Return the sorted node ids that signed the block's certificate; empty if they are unknown."""
         header, certificate = self.header(block_hash), self.certificate(block_hash)
         if header is None or not certificate:
             return ()
         try:
+            # This lists the signatures (*claims*) without verifying them, which was done on arrival.
             claims = self._node.engine.check_certificate(header, certificate)
         except (InvalidCertificate, NotYet):  # the engine no longer knows the committee that signed it
             return ()
         if self._node.terms is not None and header.nonce == BORDER:
-            # The nonce BORDER marks a border. Its claims (signatures) end with the validators' approvals of the next
-            # set, which are not votes for the block.
+            # A border is marked by this value in its header's nonce. Its claims end with the validators' approvals of
+            # the next set. Cut those off, since they are not votes for the block.
             claims = claims[: -len(read_border(header, certificate).approvals.signed)]
         return tuple(sorted({claim.author for claim in claims}))
 
@@ -94,7 +109,7 @@ class NodeReads(BlockReads):
         return None if handler is None else handler.engine.terms
 
     def proposals(self) -> Sequence[Proposal]:
-        """Return the open proposals for the next term."""
+        """Return the proposed changes of validators or parameters that are open for approval."""
         handler = self._node.terms
         return () if handler is None else handler.engine.proposals(self._node.out.now)
 
@@ -119,7 +134,7 @@ class NodeReads(BlockReads):
         return self._chain.frozen(block_hash)
 
     def decode(self, raw: bytes) -> Transaction:
-        """Decode a block's transaction, using the cache without evicting from it. Thread-safe."""
+        """Decode a block's transaction, reading the node's cache of decoded ones but not filling it. Thread-safe."""
         return self._node.decode.known(raw) or self.ledger.decode(raw)
 
     def issued(self, number: int) -> int:
@@ -129,26 +144,28 @@ class NodeReads(BlockReads):
             return self._paid_up_to(number)
         sums, reward = self._sums_by_height, self._node.engine.reward
         # Extend the cached totals as far as `number` allows, then add the blocks after the nearest one.
+        # Each pass adds the REWARDS_PER_SUM blocks after `start`, the last block that `sums` covers.
         for start in range((len(sums) - 1) * REWARDS_PER_SUM, number - REWARDS_PER_SUM + 1, REWARDS_PER_SUM):
             sums.append(sums[-1] + sum(map(reward, range(start + 1, start + 1 + REWARDS_PER_SUM))))
         nearest = number // REWARDS_PER_SUM
         return sums[nearest] + sum(map(reward, range(nearest * REWARDS_PER_SUM + 1, number + 1)))
 
     def reward(self, header: Header) -> Reward:
-        """Return what a block pays."""
+        """Return what a block pays: an amount for its beneficiary, or shares for several accounts. Genesis pays 0."""
         return self._chain.reward_of(header) if header.number else 0
 
     def _paid_up_to(self, number: int) -> int:
-        """Add up the payments of the head's branch, from the nearest partial sum that is still on it."""
+        """Return `issued(number)` where rewards depend on the branch, and bring `_sums_on_branch` up to date."""
         sums, chain = self._sums_on_branch, self._chain
         # Each of `sums` is (header, total up to it). Drop those that a reorganisation has taken off the branch.
         while sums and not chain.is_canonical(sums[-1][0]):
             sums.pop()
+        # Start from the last cached total at or below `number`. It covers `sum_count * REWARDS_PER_SUM` blocks.
         sum_count = min(number // REWARDS_PER_SUM, len(sums))
         total = sums[sum_count - 1][1] if sum_count else 0
         for header in filter(None, map(self.canonical, range(sum_count * REWARDS_PER_SUM + 1, number + 1))):
             total += total_of(chain.reward_of(header))
-            if header.number == (len(sums) + 1) * REWARDS_PER_SUM:
+            if header.number == (len(sums) + 1) * REWARDS_PER_SUM:  # the next block that the cache lacks
                 sums.append((header, total))
         return total
 
@@ -171,7 +188,7 @@ class NodeReads(BlockReads):
         return self.head.hash, self._node.mempool.version
 
     def next_context(self) -> BlockContext:
-        """Return the context of a block that this node would make now."""
+        """Return what transactions would see of a block that this node made now, such as its number and time."""
         now_s = time_of_day(self._chain, self.clock()) // SECOND  # wall-clock time, which can go back
         return expected_context(self.ledger, self.head, now_s, self._node.config.beneficiary)
 
@@ -189,7 +206,7 @@ class NodeReads(BlockReads):
         validators = set(self._node.engine.validators())
         infos = []
         for peer in links:
-            status = links.status(peer)
+            status = links.status(peer)  # the peer's last announcement of its chain; None before the first
             height, lowest_unpruned = (status.height, status.first) if status else (0, 0)
             infos.append(PeerInfo(peer, height, penalties.score(peer), peer in validators, lowest_unpruned))
         return infos
@@ -222,7 +239,7 @@ class NodeReads(BlockReads):
         return [*protocol.cautions(parameters), *of_ledger]
 
     def syncing(self) -> SyncProgress | None:
-        """Return the sync progress; None if the node is not known to be behind."""
+        """Return the (starting, current, highest) block numbers of catching up; None unless known to be behind."""
         # `credible_height` is the greatest height that the node has evidence for, discounting peers that may lie.
         progress, current, highest = self._node.sync.progress(), self.head.number, credible_height(self._node)
         # Even without a download, the node is behind if peers are far ahead, or if it lacks `awaited`, the block that
@@ -234,7 +251,7 @@ class NodeReads(BlockReads):
         return progress
 
     def height_evidence(self) -> HeightEvidence:
-        """Return what the node knows of later blocks."""
+        """Return the chain's proven and claimed heights, from which the health checks decide whether the node lags."""
         return evidence_of(self._node, self.clock())
 
     def facts(self) -> Facts:
@@ -242,9 +259,9 @@ class NodeReads(BlockReads):
         return facts_of(self._node)
 
     def evidence(self) -> Sequence[dict[str, Any]]:
-        """Return the stored evidence of misbehaviour."""
+        """Return the stored evidence of misbehaviour, such as double votes: at most EVIDENCE_SHOWN_MAX records."""
         records = []
-        # A key begins with the accused node's id. A value is the reason, a zero byte, and the proof.
+        # A key begins with the accused node's id (32 bytes). A value is the reason, a zero byte, and the proof.
         for key, value in self._node.store.scan(Table.EVIDENCE):
             reason, _, proof = value.partition(b"\0")
             records.append({"accused": "0x" + key[:32].hex(), "reason": reason.decode(), "proof": "0x" + proof.hex()})

@@ -1,14 +1,21 @@
-"""Small trie subtrees packed into one byte string: the encoded nodes in pre-order.
+"""Small subtrees of Ethereum's Merkle-Patricia trie, each packed into one byte string.
 
-A block changes a few values in each of a thousand subtrees. For each, copying a packed subtree costs less than one
-cache miss on a node object, and compiled code updates it in one call (`compiled_functions`). `operations` holds the
-active implementation. The Python fallback here unpacks every subtree except a single leaf, and packs only leaves.
+A block changes a few values in each of a thousand subtrees. Copying a small subtree's bytes costs less than one cache
+miss on a node object, and compiled code can update them in one call. So a `Subtree` is either a node object or
+*packed*: the RLP encodings of all its nodes in pre-order. For a branch with leaves at nibbles 3 and 7, that is
 
-Terms from `nodes`: a *path* has one byte per nibble, and a *step* is a path of one nibble. A *ref* stands for a node in
-its parent: its hash as an RLP string, or its encoding if that is short. `Subtree` is a node object or a packed subtree.
-A branch has `WIDTH` (17) slots: one for each nibble, and the slot `TERMINATOR` (16) for its own value.
+    rlp(branch) + rlp(leaf 3) + rlp(leaf 7)
 
-The operations take and return only bytes, even for flags, like their compiled versions in `subtree_kernel`.
+The nodes are encoded as usual (see `nodes`):
+
+- A leaf is [path, value], and an extension [path, ref]. A `path` argument is not encoded: it has one byte per nibble,
+  and ends with `TERMINATOR` (16).
+- A branch has `WIDTH` (17) slots: a ref for each nibble, and its own value. A *step* is a slot's number as one byte.
+- A *ref* stands for a child: its hash, its encoding if that is under 32 bytes, or `EMPTY_REF` if there is no child.
+
+The functions above `SubtreeOperations` are the Python fallback for those in `subtree_kernel`, and share their calling
+convention: only bytes, even for flags, with empty bytes for "no result". Call them through `operations`, which holds
+the active implementation. The functions below it convert between packed subtrees and node objects.
 """
 
 from collections.abc import Callable
@@ -34,8 +41,8 @@ from raclette.primitives.rlp import encode_bytes, header_at, list_prefix
 
 LEAF, EXTENSION, BRANCH = (bytes((kind,)) for kind in range(3))
 STEPS = [bytes((slot,)) for slot in range(WIDTH)]
-# The packing limit when the compiled code is active: about a branch and fifteen accounts. Four times the size would be
-# a fifth faster, but each version of the trie has its own copy of the subtrees that it has changed.
+# `SubtreeOperations.most` of the compiled code: about a branch and fifteen accounts. Four times the size would
+# be a fifth faster, but cost memory: each version of the trie has its own copy of the subtrees that it has changed.
 SUBTREE_BYTES_MAX = 2_048
 
 
@@ -65,7 +72,7 @@ def kid_at(subtree: bytes, step: bytes) -> bytes:
     if refs[step[0]] == EMPTY_REF:
         return b""
     # Skip the top node, and then the subtrees of the earlier children.
-    start = item_end(subtree, 0)
+    start = item_end(subtree, 0)  # the offset just after the RLP item at offset 0
     for ref in refs[: step[0]]:
         if ref != EMPTY_REF:
             start = _subtree_end(subtree, start)
@@ -84,15 +91,16 @@ def _subtree_end(subtree: bytes, start: int) -> int:
 
 
 def put_value(subtree: bytes, path: bytes, value: bytes, defer_hashes: bytes) -> bytes:
-    """Return the subtree with the value at `path` replaced, or empty bytes if it must be unpacked.
+    """Return the subtree with the value at `path` replaced, or empty bytes if the caller must unpack it to do so.
 
-    If `defer_hashes` (one byte) is 1, the hashes along the path may be deferred to `settle`. This Python version
-    handles only a subtree that is a single leaf.
+    If `defer_hashes` (one byte) is 1, the hashes along the path may stay outdated until the caller calls `settle`.
+    This Python version ignores the flag, and handles only a subtree that is a single leaf with this very path.
     """
     encoded_path = encode_bytes(encode_path(path))
-    # Skip the RLP list prefix: one byte, followed by (first byte - 0xF7) length bytes if the list is long.
+    # Skip the RLP list prefix. A first byte below 0xF8 is the whole prefix. Any other is followed by (byte - 0xF7)
+    # length bytes, which makes (byte - 0xF6) in all.
     if not subtree.startswith(encoded_path, 1 if subtree[0] < 0xF8 else subtree[0] - 0xF6):
-        return b""  # a leaf with another path, or a branch, which starts with a child's hash or an empty child
+        return b""  # a leaf with another path, an extension or a branch
     payload = encoded_path + encode_bytes(value)
     return list_prefix(len(payload)) + payload
 
@@ -119,7 +127,7 @@ def renewed(old: bytes, new: bytes) -> bytes:
 
 
 def ref_at(branch: bytes, step: bytes) -> bytes:
-    """Return the ref of a branch's child at nibble `step`."""
+    """Return the ref in slot `step` of `branch`, the encoding of a single branch node."""
     _, start, stop = _ref_offsets(branch, step)
     return branch[start:stop]
 
@@ -127,7 +135,7 @@ def ref_at(branch: bytes, step: bytes) -> bytes:
 def put_ref(branch: bytes, step: bytes, ref: bytes) -> bytes:
     """Return the branch with the ref at nibble `step` replaced."""
     first, start, stop = _ref_offsets(branch, step)
-    # The list needs a new prefix, since its payload loses the old ref, `branch[start:stop]`, and gains `ref`.
+    # The payload, `branch[first:]`, loses the old ref, `branch[start:stop]`, and gains `ref`. So it needs a new prefix.
     return list_prefix(len(branch) - first + start - stop + len(ref)) + branch[first:start] + ref + branch[stop:]
 
 
@@ -160,6 +168,7 @@ class SubtreeOperations(NamedTuple):
     put_ref: Callable[[bytes, bytes, bytes], bytes] = put_ref
 
 
+# `install_operations` rebinds this, so other modules must read it as `subtrees.operations`, not import it by name.
 operations = SubtreeOperations()
 
 
@@ -171,7 +180,7 @@ def install_operations(implementation: SubtreeOperations) -> None:
 
 def ref_to(subtree: Subtree) -> bytes:
     """Return the reference of a node or packed subtree in its parent."""
-    if isinstance(subtree, Leaf):
+    if isinstance(subtree, Leaf):  # it may be a branch's own value, which `Leaf.ref` encodes differently
         return subtree.ref
     return operations.ref_of(subtree if isinstance(subtree, bytes) else subtree.encode())
 
@@ -183,7 +192,7 @@ def decode_stored(data: bytes) -> Subtree:
     if kind == LEAF:
         return data
     if kind == BRANCH and operations.ref_at(data, STEPS[TERMINATOR]) == EMPTY_REF:
-        return Branch(data, [None] * WIDTH)
+        return Branch(data, [None] * WIDTH)  # a `Branch` holds its encoding and its loaded children
     return decode_node(data)
 
 
@@ -206,7 +215,10 @@ def _size_max(child_count: int) -> int:
 
 
 def try_pack(node: Node) -> Subtree:
-    """Pack the node's subtree if it is small and fully loaded; otherwise return the node."""
+    """Pack the node's subtree if it is small and all children are already packed; otherwise return the node.
+
+    A branch with a value of its own is never packed, since that value stays a `Leaf` object in its last slot.
+    """
     if isinstance(node, Leaf):
         # A leaf without a path is a branch's own value, which is not encoded as a node.
         return operations.encode_leaf(node.path, node.value) if node.path else node
@@ -225,8 +237,8 @@ def try_pack(node: Node) -> Subtree:
     encoded = node.encode()
     if isinstance(node, Extension):
         child_count = 1
-    elif 32 * len(subtrees) + 20 < len(encoded):
-        return node  # longer than `_size_max(len(subtrees))`, so a child is not loaded
+    elif 32 * len(subtrees) + 20 < len(encoded):  # the left side is `_size_max(len(subtrees))`, multiplied out
+        return node  # a child is not loaded
     else:
         child_count = WIDTH - node.refs.count(EMPTY_REF)
     return b"".join([encoded, *subtrees]) if len(subtrees) == child_count else node

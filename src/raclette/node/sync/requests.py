@@ -1,15 +1,22 @@
 """Open requests of block synchronisation, for headers or bodies, and their deadlines.
 
-Each request entitles the peer to one answer, however late: the peer *owes* it. An answer that is not owed is
-penalised, since decoding costs far more than sending. Late answers are still used.
+A node that catches up must not wait long for a slow peer, nor blame a peer for its own load. `machine.Sync` chooses and
+sends the requests; this module does the bookkeeping. A request stays *open* until it is answered, is no longer needed,
+or becomes *late* in one of two ways. Sync may then ask another peer, but still uses a late answer.
+
+- It *expires* at its deadline (`tick`).
+- It is *overtaken* earlier, because a faster peer is available (`overtake`).
+
+Whatever becomes of a request, the peer *owes* one answer to it. An answer that is not owed is penalised, since decoding
+costs far more than sending. So for each answer, sync calls `count_answer` first, and then `answered`.
 
 Deadlines count timer *ticks*, not clock time, so a suspension of this process is one tick however long it lasts.
 Within limits, no tick counts against a peer that is:
 
-- `unheard`: its frames still wait for decoding and verification here. So our own load does not make a peer late.
-- `moving`: its link is busy with a transfer.
+- *unheard*: messages from it have arrived, but still wait for decoding and verification here;
+- *moving*: its link is busy with a transfer.
 
-A request is *overtaken* if it is given to a faster peer before its deadline. `machine.Sync` sends the requests.
+Peers are node ids, and times are in nanoseconds.
 """
 
 from collections import OrderedDict
@@ -42,7 +49,7 @@ class Request:
     """A request for headers or, if `download` is None, for the bodies with these `hashes`.
 
     `download` is the state of the header chain being followed. `locator` lists our block hashes after which the peer
-    may begin its answer.
+    may begin its headers. A request for bodies has no locator.
     """
 
     peer: bytes
@@ -50,25 +57,29 @@ class Request:
     hashes: tuple[bytes, ...]
     locator: tuple[bytes, ...]
     asked: int  # when it was sent (ns)
-    patience: int  # the multiple of the normal deadline that it was given
-    ticks: int  # ticks left until the deadline
-    unheard: int  # ticks that may still be ignored while the peer is unheard or moving
-    waited: int = 0  # ticks that have passed and were not ignored
-    late: bool = False  # it has expired or was overtaken
-    overtaken: bool = False
+    patience: int  # its deadline as a multiple of `limits.deadline`; above 1 if the peer has answered late before
+    ticks: int  # counts down to expiry
+    unheard: int  # its allowance: how many more ticks are ignored if the peer is unheard or moving
+    waited: int = 0  # counts up to overtaking: all its ticks except those that the allowance covered
+    late: bool = False  # it has moved from `Requests._open` to `Requests._late`
+    overtaken: bool = False  # why it is late: True if overtaken, False if expired
 
 
 class Requests:
-    """The linked `peers` and their requests. `out` collects the effects that sync returns for the current event."""
+    """The connected (*linked*) `peers` and their requests; the length is the number of open requests.
+
+    The peer of every open or late request is in `peers`. Nothing here does I/O: timers and penalties are appended to
+    `out` as effects, which sync hands to the node at the end of the event (`take_effects`).
+    """
 
     def __init__(self, limits: SyncLimits) -> None:
         self.peers: dict[bytes, SyncPeer] = {}
         self.out: list[SyncEffect] = []
         self._limits = limits
-        # Open and late requests by their number.
+        # Open and late requests by their number, which an answer repeats.
         self._open: dict[int, Request] = {}
         self._late: OrderedDict[int, Request] = OrderedDict()
-        # Disconnected peer -> number of answers that it may still send.
+        # Disconnected peer -> answers that it owes, so that they cause no penalty if it reconnects. Oldest first.
         self._owed_by_disconnected: OrderedDict[bytes, int] = OrderedDict()
         self._next_number = 1
         self._tick_scheduled = False
@@ -100,8 +111,8 @@ class Requests:
         self._next_number += 1
         state = self.peers[peer]
         ticks = self._limits.deadline // self._limits.tick
-        # The deadline is the normal number of `ticks` times the peer's `patience`, plus one, since the current tick is
-        # already partly over. The last argument is the allowance of ignored ticks.
+        # `Request.ticks` gets one tick extra, since the current one is already partly over. The last argument is the
+        # allowance, `Request.unheard`.
         self._open[number] = Request(
             peer, download, hashes, locator, now, state.patience, state.patience * ticks + 1, self._limits.unheard_ticks
         )
@@ -111,6 +122,7 @@ class Requests:
         return number
 
     def _schedule_tick(self) -> None:
+        """Set the one-shot tick timer, which all requests share, unless it is running or none is open."""
         if self._open and not self._tick_scheduled:
             self._tick_scheduled = True
             self.out.append(SetTimer(TICK_TIMER, self._limits.tick))
@@ -127,11 +139,12 @@ class Requests:
         """Close and return the peer's request with this number; None if it is forgotten or of another kind."""
         request = self._open.get(number) or self._late.get(number)
         # `bodies` says that the answer has bodies, not headers. Only a request without a `download` asks for bodies.
-        if request is None or request.peer != peer or (request.download is None) is not bodies:
+        if request is None or request.peer != peer or (request.download is None) != bodies:
             return None
         if request.late:
             del self._late[number]
-            # Both calls end the peer's back-off. The second also gives it a longer deadline from now on.
+            # Both calls reset the back-off, the pause in which a failing peer gets no requests. Only an expired request
+            # shows that the deadline was too short, so only it raises the peer's `patience`.
             if request.overtaken:
                 self.peers[peer].delivered()
             else:
@@ -141,14 +154,14 @@ class Requests:
         return request
 
     def close(self, number: int) -> None:
-        """Close a request that is answered or no longer needed."""
+        """Remove an open request, which frees its peer for another. What the peer owes does not change."""
         request = self._open.pop(number)
         state = self.peers.get(request.peer)
-        if state is not None:
+        if state is not None:  # `unlink` removes the peer before it closes the requests
             state.requests -= 1
 
     def drop(self, download: HeaderDownload) -> None:
-        """Close the download's open request, if any."""
+        """Close the download's open request, if any. `download.request` is its number, or None."""
         if download.request in self._open:
             self.close(download.request)
         download.request = None
@@ -194,6 +207,7 @@ class Requests:
         return [request for _, request in overtaken]
 
     def _keep_late(self, number: int, request: Request) -> None:
+        """Remember a closed request, so that `answered` still finds it."""
         request.late = True
         self._late[number] = request
         if len(self._late) > LATE_MAX:
@@ -206,7 +220,7 @@ class Requests:
         self.peers[request.peer].stalled(now, self._limits)
 
     def unlink(self, peer: bytes) -> list[Request] | None:
-        """Remove a peer and return its open requests; None if it was not linked."""
+        """Remove a peer, forget its late requests, and close and return its open ones; None if it was not linked."""
         state = self.peers.pop(peer, None)
         if state is None:
             return None

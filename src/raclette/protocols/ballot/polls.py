@@ -1,16 +1,18 @@
 """Collection of ballot candidates and votes, and the forming of certificates.
 
-The engine passes received blocks to `Polls.add_block`, votes to `add_vote`, and certificates to `add_certificate`; the
-node has already verified their signatures. `peer` is the peer that delivered the item, or None if there is none to
-blame. A *candidate* is a mined block that stands for election, and its *certificate* holds the votes that elected it. A
-block is *early* if it is dated too far ahead of the local clock.
+In this protocol miners propose *candidate* blocks, and stakeholders elect one at each height, in one or more rounds.
+The electing votes are the block's *certificate*. Its weight is that of the votes for the block, so late votes can make
+it heavier (BAL-27), and the branch with the heaviest certificates is the chain. BAL-n are rules of spec/ballot.md.
 
-The votes of a (height, round) are counted separately for each parent that has candidates, with that parent's *register*
-(its voters and their weights). Later votes make a certificate heavier (BAL-27). With two *phases* (`core.two_phase`),
-even rounds only choose a candidate, and odd rounds confirm and elect it. `core.fault_bound` is the fraction of the
-weight that may be Byzantine. BAL-n are rules of spec/ballot.md.
+The engine passes what it receives to `Polls.add_block`, `add_vote` and `add_certificate`, with verified signatures.
+`peer` is the node that delivered the item, or None if there is none to blame. A vote or certificate that arrives before
+its block *waits* while the block is fetched. Each new vote causes a recount of its round.
 
-`core.register(parent)` is None if that block is abandoned or its state is pruned; nothing is then counted on it.
+Who may vote on a candidate, and with what weight, is read from the state after its parent: the parent's *register*. So
+a round is counted separately for each parent. Genesis selects one of two kinds of voting:
+
+- One phase: any round can elect.
+- Two phases (`core.two_phase`): an even round only chooses a candidate, and an odd round confirms and elects it.
 """
 
 from collections.abc import Callable
@@ -51,7 +53,15 @@ class _WaitingVote(NamedTuple):
 
 
 class Polls:
-    """Candidates and votes of the last heights. Calls `on_elected` for each new or heavier certificate."""
+    """Candidates and votes of the last heights. Calls `on_elected` for each valid certificate, even a repeated one.
+
+    `rules` validates headers, and `tree` is the fork choice among elected blocks. `core` is the engine's shared state:
+
+    - `final` is the last final height. `now` is the event's time, and `clock` the wall clock, both in ns.
+    - `quorum` is the fraction that an election must exceed, and `fault_bound` the fraction that may be Byzantine.
+    - `register(parent)` is None for an old side block or a pruned state; nothing is then counted on that parent.
+    - `emit` queues an effect for the node. `refuse` counts a rejection and, unless `blame` is False, accuses the peer.
+    """
 
     def __init__(
         self, core: Core, rules: CandidateRules, tree: BallotTree, on_elected: Callable[[Header, Certificate], None]
@@ -65,7 +75,7 @@ class Polls:
         # The recorded votes: the first of each voter at each (height, round). Waiting votes are not in it.
         # With one phase, all rounds are kept. Two-phase voting has no last round, so only each voter's highest are.
         self.vote_store = VoteStore(rounds_kept=ROUNDS_KEPT if core.two_phase else ROUNDS_MAX + 1)
-        # Called with a candidate's header and an even round in which voters agreed on it (BAL-48).
+        # Set by the module `voter`. Called with a candidate and an even round in which voters agreed on it (BAL-48).
         self.on_agreed: Callable[[Header, int], None] = lambda header, round_number: None
         # By parent hash: its candidates in order of arrival, each as (rank, hash), and their height.
         self._candidates: dict[bytes, list[RankedCandidate]] = {}
@@ -74,8 +84,8 @@ class Polls:
         self._waiting: dict[tuple[bytes, int], _WaitingVote] = {}
         # Certificates whose block has not arrived, by its hash. Their quorum is not checked yet.
         self._waiting_certificates: dict[bytes, Certificate] = {}
+        # Two sets of block hashes, oldest first: invalid blocks, and those whose branch excludes the final block.
         self._invalid: dict[bytes, None] = {}
-        # Blocks on branches that left ours below the final block.
         self._conflicting: dict[bytes, None] = {}
         # (height, round, voter) of an equivocation -> whether the second vote was relayed.
         self._equivocations: dict[tuple[int, int, bytes], bool] = {}
@@ -91,14 +101,13 @@ class Polls:
         """Validate a block, count the votes that waited for it, and return whether it is accepted as a candidate.
 
         The checks run in this order: its height and parent, the admission budget, the header, and the block's
-        execution. A block from the local store needs no budget and is never early, even if the clock has been set back
-        (BAL-8).
+        execution. A block from the local store needs no budget. Nor is it ever *early*, that is, dated too far ahead of
+        our clock, which may have been set back (BAL-8).
         """
         core, header = self._core, block.header
         if header.number <= core.final:  # the height of the last final block
             return False
         if header.hash in self._invalid or header.parent_hash in self._invalid:
-            # `refuse` counts the rejection and, unless `blame` is False, accuses the peer.
             core.refuse(peer, "known-invalid")
             return False
         parent = core.chain.header(header.parent_hash)
@@ -142,13 +151,20 @@ class Polls:
         return [vote.voter for vote in votes if vote.block_hash == header.hash and vote.height == header.number]
 
     def _choose_budget(self, header: Header, parent: Header, voters: list[bytes]) -> Budget | None:
-        """Return the budget that admits a block, or None. A known or elected block needs no budget (BAL-40)."""
+        """Return the budget that admits a block, or None. A known or elected block needs no budget (BAL-40).
+
+        Candidates are cheap to make, so only a fixed number are admitted. Beyond that, a block needs `voters`: each has
+        an allowance for the candidates that it votes for. `Budget.FREE` charges nothing.
+        """
         if self._core.chain.header(header.hash) is not None or self._is_elected(header, parent):
             return Budget.FREE
         return self._admission.choose_budget(parent, self._rank(header), self._candidates.get(parent.hash, ()), voters)
 
     def request_candidate(self, block_hash: bytes) -> None:
-        """Fetch an unknown candidate that this node would vote for, and exempt it from the budgets (BAL-58)."""
+        """Fetch an unknown candidate that this node would vote for, and exempt it from the budgets (BAL-58).
+
+        Does nothing unless a waiting vote names the block, since that vote tells whom to ask.
+        """
         waiting = next((entry for entry in self._waiting.values() if entry.vote.block_hash == block_hash), None)
         if waiting is not None and block_hash not in self._admission.required:
             self._admission.required.append(block_hash)
@@ -170,12 +186,14 @@ class Polls:
         """Return the time (ns) to check a candidate against; stored and elected ones are never early (BAL-8)."""
         clock = self._core.clock
         is_exempt = from_store or self._is_elected(header, parent)
+        # `claimed_ms` is the creation time that the miner wrote into the header.
         return max(clock, claimed_ms(header) * MILLISECOND) if is_exempt else clock
 
     def _conflicts_with_final(self, header: Header) -> bool:
         """Return whether an orphan is on a branch that excludes the final block (BAL-42).
 
-        Its ancestors would all be refused, and fetching them would never end.
+        An orphan is a block with an unknown parent. On such a branch its ancestors would all be refused, and fetching
+        them would never end. Its hash is remembered, so that its descendants are recognised too.
         """
         # The parent is unknown, so a block just above the final height cannot be a child of the final block.
         if header.number != self._core.final + 1 and header.parent_hash not in self._conflicting:
@@ -234,19 +252,19 @@ class Polls:
         if register is None or not self._may_vote(peer, vote, register, candidate_known=header is not None):
             return
         if wrong_height:
-            core.refuse(vote.voter, "vote-height")
+            core.refuse(vote.voter, "vote-height")  # the voter signed the wrong height, so blame it and not the peer
             return
         recorded = self.vote_store.get(vote.height, vote.round, vote.voter)
         earlier = recorded or self._waiting_vote_at(vote)
         contradicts = earlier is not None and earlier.block_hash != vote.block_hash
         if earlier is not None and contradicts:
             self._report_equivocation(earlier, vote, may_relay=recorded is not None and header is not None)
-        if recorded is not None:
+        if recorded is not None:  # only the first recorded vote counts; one that merely waits does not block this one
             return
         if vote.height <= core.final:
             self.vote_store.add(vote)
         elif header is None:
-            if not contradicts:
+            if not contradicts:  # the first vote keeps its place in `_waiting`
                 self._buffer_vote(peer, vote)
         elif self.vote_store.add(vote):
             core.emit(Publish(vote))  # BAL-21: relay it, unless the store dropped it for its low round.
@@ -291,7 +309,7 @@ class Polls:
         """
         key = (second.height, second.round, second.voter)
         self._core.refused["second-vote"] = self._core.refused.get("second-vote", 0) + 1
-        was_relayed = self._equivocations.get(key)
+        was_relayed = self._equivocations.get(key)  # None: this equivocation is new
         if was_relayed is None:
             self._core.emit(Accuse(second.voter, "equivocation-vote", encode_evidence(first, second)))
         if may_relay and not was_relayed:
@@ -312,13 +330,15 @@ class Polls:
 
     def _waiting_key(self, vote: Vote) -> tuple[bytes, int]:
         """Return a vote's key in `_waiting`. Each phase has its own, since their votes may arrive in any order."""
-        return vote.voter, vote.round % 2 if self._core.two_phase else 0
+        phase = vote.round % 2 if self._core.two_phase else 0
+        return vote.voter, phase
 
     def _waiting_vote_at(self, vote: Vote) -> Vote | None:
         """Return the voter's waiting vote at the same (height, round), if any."""
         waiting = self._waiting.get(self._waiting_key(vote))
-        is_same_round = waiting is not None and (waiting.vote.height, waiting.vote.round) == (vote.height, vote.round)
-        return waiting.vote if waiting is not None and is_same_round else None
+        if waiting is not None and (waiting.vote.height, waiting.vote.round) == (vote.height, vote.round):
+            return waiting.vote
+        return None
 
     def _buffer_vote(self, peer: bytes | None, vote: Vote) -> None:
         """Buffer a vote and fetch its candidate. It replaces the voter's waiting vote of that phase (BAL-20)."""
@@ -331,11 +351,17 @@ class Polls:
             self._core.emit(Fetch(peer if peer is not None else vote.voter, vote.block_hash))
 
     def _count_round(self, height: int, round_number: int) -> None:
-        """Tally a round on every parent; votes on other branches and for unknown candidates count as turnout."""
-        chain, votes = self._core.chain, self.round_votes(height, round_number)
+        """Tally a round on each parent of a candidate that has votes in it.
+
+        An election needs a turnout above the quorum. Votes on other branches and for unknown candidates add to that
+        turnout, so any vote can complete an election on any parent.
+        """
+        chain = self._core.chain
+        votes = self.round_votes(height, round_number)  # by voter
         voted_headers = [
             chain.header(block_hash) for block_hash in dict.fromkeys(vote.block_hash for vote in votes.values())
         ]
+        # The test of the height leaves out the parents that blank votes name.
         candidates = [header for header in voted_headers if header is not None and header.number == height]
         is_choice_round = self._core.two_phase and not is_confirmation(round_number)
         for parent in dict.fromkeys(header.parent_hash for header in candidates):
@@ -420,11 +446,12 @@ class Polls:
     def prune(self, head: Header) -> None:
         """Drop obsolete votes and candidates."""
         core = self._core
-        below = head.number - HEIGHTS_KEPT + 1
-        self.vote_store.forget(below)
-        for parent in [parent for parent, number in self._child_heights.items() if number < max(below, core.final)]:
+        lowest_kept = head.number - HEIGHTS_KEPT + 1
+        self.vote_store.forget(lowest_kept)
+        lowest_candidate = max(lowest_kept, core.final)
+        for parent in [parent for parent, height in self._child_heights.items() if height < lowest_candidate]:
             del self._child_heights[parent], self._candidates[parent]
-        self._admission.forget(below)
+        self._admission.forget(lowest_kept)
         for key in [key for key, entry in self._waiting.items() if entry.since + VOTE_WAIT_NS <= core.now]:
             del self._waiting[key]
             core.refuse(None, "unknown-candidate")  # BAL-20

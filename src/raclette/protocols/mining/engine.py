@@ -1,9 +1,18 @@
-"""The engine of `nakamoto` with a rule in place of its fork choice, header rules, candidates and rewards.
+"""Consensus engine for users' variants of Bitcoin's proof of work.
 
-A *rule* (`Rule`) is a user's variant of Bitcoin's proof of work, and `engine_of` turns it into a protocol that a node
-can run. A *candidate* is a block that is being mined. It may *reference* stale blocks (uncles) by carrying their
-headers. The proof of work covers a header's *sealed form*, in which a hash replaces those references; references are
-sealed forms themselves (`stale_headers`).
+A user writes a *rule*, a subclass of `Rule` that sets fork choice, difficulty, references and rewards, and exports
+`make_engine = engine_of(MyRule)`. The node calls that `RuleFactory` to get a `RuleEngine`: the ordinary proof-of-work
+engine, `nakamoto`, with parts that consult the rule. An engine does no I/O; it maps events to effects.
+
+A block may *reference* *stale* blocks (uncles: mined, but not on its branch) by carrying their headers in its extra
+data. Those may have references too. To bound the size, the work is done on a header's *sealed form*, and a reference is
+such a form. "Sealed form" says nothing about whether the nonce has been found.
+
+    full header:   extra data = miner's tag + list of references
+    sealed form:   extra data = miner's tag + hash of that list       (without references, both are just the tag)
+
+So `RuleMining` keeps each *candidate* (a block being mined) in full, hands its sealed form to the nonce search, and
+puts the references back once a nonce is found.
 """
 
 from collections.abc import Callable, Sequence
@@ -33,7 +42,11 @@ from raclette.protocols.parameters import parse_parameters
 
 
 class RuleMining(Mining):
-    """Builder of candidates with the references that `references(parent)` selects."""
+    """Builder of candidates with the references that `references(parent)` selects.
+
+    `Mining` decides when to build one, and passes its header fields to `_add_candidate` as a `Draft`. It supplies
+    `tag`, and `_candidates`, the latest few blocks built on the head.
+    """
 
     def __init__(
         self, setup: EngineSetup, rule: Rule, difficulty: RuleDifficulty, references: Callable[[Header], list[Header]]
@@ -57,10 +70,15 @@ class RuleMining(Mining):
 
 
 class RuleEngine(nakamoto.Nakamoto):
-    """Proof-of-work engine of one node under `rule`; spec/mining.md specifies what it adds to `nakamoto`."""
+    """Proof-of-work engine of one node under `rule`; spec/mining.md specifies what it adds to `nakamoto`.
+
+    The base class handles all events, and calls `_receive` for each block. It supplies `_chain`, the stored blocks
+    (`_chain.header` looks one up by hash), and `reward(number)`, the amount due at a height. Its constructor creates
+    the standard parts, which this one then replaces. `seal_check` verifies proofs of work. `now` is in ns.
+    """
 
     # These replace parts of the base class, under its names. The user's mining rule is `rule`, not `_rule`.
-    _tree: RuleTree  # fork choice
+    _tree: RuleTree  # fork choice: contains the hashes of accepted blocks, and `head` is the best one's
     _rules: RuleHeaders  # header validation
     _rule: RuleDifficulty  # difficulty adjustment
 
@@ -87,11 +105,13 @@ class RuleEngine(nakamoto.Nakamoto):
     ) -> None:
         """Process a block, and rebuild the candidate if the block is stale, so that it can be referenced.
 
-        `kept` marks a block from the local store.
+        Appends to `effects`. `peer` is the block's sender, if any, and `kept` marks a block from the local store.
         """
-        old_head, is_new = self._tree.head, received.hash not in self._tree
+        old_head = self._tree.head
+        is_new = received.hash not in self._tree
         super()._receive(now, peer, received, effects, kept=kept)
-        is_stale = is_new and received.hash in self._tree and self._tree.head == old_head
+        was_added = is_new and received.hash in self._tree
+        is_stale = was_added and self._tree.head == old_head
         # The timer `MINE` builds a new candidate; the short delay lets a burst of blocks cause only one. If the miner
         # is postponing its first candidate on this head (`waits`), that timer is running and must not be shortened.
         if is_stale and self.rule.references_max and self._mining and not self._mining.waits:
@@ -99,14 +119,15 @@ class RuleEngine(nakamoto.Nakamoto):
 
     def references(self, parent: Header) -> list[Header]:
         """Return the sealed forms that a new block on `parent` references."""
-        if not self.rule.references_max:
+        if not self.rule.references_max:  # the most references in one block; 0 if the rule uses none
             return []
+        # A reference may be at most `reference_depth` heights below the new block.
         lowest_height = parent.number + 1 - self.rule.reference_depth
         received = self._tree.received(lowest_height, parent.number)  # the sealed forms in this range of heights
+        # A rule sees block objects, not headers. Wrap the parent, and each stale header relative to the parent's chain.
         tip = self._tree.block(parent)
-        # `stale_block` turns a header into the rule's view of a stale block, relative to the chain of `tip`.
         valid = [tip.stale_block(sealed) for sealed in self.valid_references(parent, received)]
-        # `decisions` calls the rule's method of the same name, and validates the result.
+        # `decisions.references` lets the user's `rule.references` choose among them, and validates its answer.
         return [stale.header for stale in decisions.references(self.rule, tip, valid)]
 
     def valid_references(self, parent: Header, sealed: Sequence[Header]) -> list[Header]:
@@ -123,7 +144,10 @@ class RuleEngine(nakamoto.Nakamoto):
         return sealed if block is None else block.header
 
     def would_win(self, now: int, tip: Header) -> bool:
-        """Return whether this node would certainly adopt `tip`, a stored but withheld block, if published now."""
+        """Return whether this node would certainly adopt `tip`, a stored but withheld block, if published now.
+
+        This serves simulated attackers, such as a selfish miner.
+        """
         self._tree.now = now
         return self._tree.would_win(tip)
 
@@ -138,7 +162,8 @@ class RuleEngine(nakamoto.Nakamoto):
     def likeness(self) -> None:
         """Return None, so that the simulator never reuses one node's results for another.
 
-        Nodes differ in the arrival times of blocks and in their random tie-breaks.
+        The simulator may do so for engines that return equal values here. Under a rule, nodes with the same blocks
+        still differ in those blocks' arrival times and in their random tie-breaks.
         """
 
     def status(self) -> dict[str, Any]:
@@ -160,7 +185,7 @@ class RuleFactory:
         return RuleEngine(setup, self.rule(setup.parameters), seal_check or nakamoto.HashSeal(), self.kind.__name__)
 
     def rule(self, parameters: Values) -> Rule:
-        """Create the rule for genesis' `config.protocol`. Raises ConfigError."""
+        """Create the rule from raw parameters, as in the genesis file's `config.protocol`. Raises ConfigError."""
         return decisions.create(self.kind, parse_parameters(self.model, parameters))
 
     @property
@@ -176,7 +201,10 @@ class RuleFactory:
         return replace(nakamoto.DECLARATION, description="", draft=self._draft, exam=exam, explanation=explanation)
 
     def _draft(self, parameters: Values, chain: ChainView, parent: Header, node_id: bytes, now_s: int) -> Draft:
-        """Return the header fields for a block on `parent`, without references."""
+        """Return the header fields for a block on `parent`, without references, for callers that have no engine.
+
+        As in Bitcoin, the timestamp (seconds) must exceed the median of the last 11 blocks.
+        """
         difficulty = RuleDifficulty(self.rule(parameters), chain.genesis).after(parent, chain.header)
         timestamp = max(now_s, median_time_past(parent, chain.header) + 1)
         return Draft(timestamp, difficulty=difficulty, extra_data=node_id[:TAG_BYTES])

@@ -7,17 +7,27 @@ follow from that. spec/pbft.md lists them and numbers the rules.
 
 Each event is handled in three steps: record the input, take all steps that the state allows, update the timers.
 
-The engine's parts share their state in `core`:
+This file routes events; the rules are in its parts:
 
-- `me` is this replica's number, or None for an observer. `active` is False during a view change.
-- `final` is the last final header, and `low` and `high` are the paper's watermarks.
+- `ordering`: the normal case of PRE-PREPARE, PREPARE and COMMIT.
+- `finality`: makes a block final once it has a *certificate*, a quorum of COMMITs for it or for a descendant.
+- `checkpoints` and `view_changing`: as in the paper.
+- `recovery`: restart from disk, retransmission and catching up.
+- `timers`: the view, batch and retransmission timers, and the adaptive view timeout.
+
+They share their state in `core`, which also collects the effects that the node then carries out:
+
+- `me` is this replica's number (an index into `committee.ids`, like a message's `sender`), or None for an observer.
+- `active` is False during a view change.
+- `final` is the last final header. `low` and `high` are the paper's watermarks, `window` heights apart.
 - A view's *base* is the block that its first new proposal extends, and `tip` is the last block accepted in the view.
 - `slots` (the message log) and `voted` (the blocks that we voted for in this view) are keyed by height.
 - `wanted` has the blocks that we have requested from peers.
-- `frame` stands for an *enclosing engine* in which PBFT may run, such as the one that changes validators. That engine
-  can demand a block (`frame.wanted`) and *mark* it, which means setting `mix_hash` and nonce in its header.
 
-TERM-n are rules of spec/terms.md.
+PBFT may run inside an *enclosing engine*, such as the one that changes validators (TERM-n in spec/terms.md), which it
+sees as `core.frame`. `frame.wanted(parent)`, unrelated to `core.wanted`, demands a block even without transactions.
+`frame.mark` gives that block's *mark*: values for the header fields `mix_hash` and `nonce`, which PBFT itself does not
+need. A mark says, for example, that the block is the last of its validator set.
 """
 
 from collections.abc import Iterable
@@ -60,7 +70,10 @@ from raclette.protocols.pbft.view_change import ViewChanging
 
 
 class PbftEngine(DecidingEngine):
-    """One replica, or an observer that follows certificates."""
+    """One replica, or an observer that follows certificates.
+
+    `DecidingEngine` supplies the stateless methods: encoding, decoding, and the checking of certificates.
+    """
 
     name = "pbft"
     # Each block costs all-to-all votes, so under load the node may delay a block to batch more transactions.
@@ -79,13 +92,15 @@ class PbftEngine(DecidingEngine):
         self.ordering = Ordering(core, self.finality, self._check_follows)
         self.view_changing = ViewChanging(core, self.checkpoints)
         self.recovery = Recovery(core, self.finality, self.checkpoints, self.timers.repeat_period)
+        # What the previous run stored. `restore` loads it now; `rejoin` acts on it at `Started`.
         self._restored = records.restore(core.codec, setup.records)
         self.recovery.restore(self._restored)
-        # Whether transactions are known to wait.
+        # Whether the primary owes a block for waiting transactions. `Pending` sets this, and a final block resets it.
         self._has_pending = False
         # Whether the batch timer fired in the current event.
         self._batch_due = False
         # Handlers take (peer, message). `IgnorePeer` adapts a method that takes only the message.
+        # PREPARE and COMMIT, the two kinds of `Vote`, bypass this table (see `_on_message`).
         self._handlers: dict[type, Handler] = {
             PrePrepare: IgnorePeer(self._on_proposal),
             CheckpointVote: IgnorePeer(self._on_checkpoint),
@@ -108,14 +123,14 @@ class PbftEngine(DecidingEngine):
             self.finality.adopt_external_final()
         if isinstance(event, Received):
             self._on_message(event.peer, event.message)
-        elif isinstance(event, Gathered):
+        elif isinstance(event, Gathered):  # votes that the node has collected for us; see `ballot`
             self._on_gathered(event.votes)
         elif isinstance(event, TimerFired):
             self._on_timer(event.name)
         elif isinstance(event, Pending) and not event.patient:
             # `Pending` announces waiting transactions. If `patient`, it is too early to suspect the primary.
             self._has_pending = core.chain.has_pending(core.final)
-        elif isinstance(event, BlockReceived):
+        elif isinstance(event, BlockReceived):  # a block that the node has downloaded
             self.finality.on_block(event.block, event.certificate)
         elif isinstance(event, Started):
             self.recovery.rejoin(self._restored)
@@ -128,13 +143,14 @@ class PbftEngine(DecidingEngine):
         if leads:
             self.ordering.propose(self._batch_due)
         self._batch_due = False
-        # PBFT-59 exempts synced blocks: no transaction may have been waiting when they were made.
+        # PBFT-59: a primary must not stay in office by ordering empty blocks while transactions wait.
+        # Downloaded blocks are exempt: no transaction may have been waiting when they were made.
         censored = core.progressed and type(event) is not BlockReceived and self._omits_transactions()
         self._set_timers(censored=censored, leads=leads)
         return core.take_effects()
 
     def _on_message(self, peer: bytes, message: Message) -> None:
-        # PBFT-7: an observer listens to certificates only.
+        # PBFT-7: an observer listens only to `Committed`, which announces a final block with its certificate.
         if self.core.me is None and not isinstance(message, Committed):
             return
         if isinstance(message, (Prepare, Commit)):
@@ -152,7 +168,7 @@ class PbftEngine(DecidingEngine):
             for vote in votes:
                 if isinstance(vote, Vote):
                     self.timers.on_vote(vote)
-        # Fast path for the usual batch, whose votes share phase and height.
+        # Fast path for the usual batch, whose votes share phase and height. It records all of them, or none.
         if self.ordering.on_phase(votes):
             return
         phase_votes = [vote for vote in votes if isinstance(vote, Vote)]
@@ -220,7 +236,10 @@ class PbftEngine(DecidingEngine):
         )
 
     def _is_work_waiting(self) -> bool:
-        """Return whether transactions, the idle interval (PBFT-57) or an enclosing engine (PBFT-73) need a block."""
+        """Return whether a block is needed: for transactions, or because `frame` demands one.
+
+        It does so after a long time without blocks (PBFT-57), or for an enclosing engine (PBFT-73).
+        """
         return self._has_pending or self.core.frame.wanted(self.core.final)
 
     def _has_block_in_progress(self) -> bool:
@@ -228,6 +247,7 @@ class PbftEngine(DecidingEngine):
         core = self.core
         final_height = core.final.number
         # Look for a block above the final one: the view's base, the tip, one that we voted for, or a buffered proposal.
+        # `or (0,)` gives an empty table the height 0. The `max` over `slots` is only a shortcut for the scan after it.
         return (
             core.base_height > final_height
             or (core.tip is not None and core.tip.number > final_height)
@@ -274,6 +294,7 @@ class PbftEngine(DecidingEngine):
         self.timers.update(
             view_needed=view_needed,
             # With blocks in flight and room for more, the primary proposes the next when the batch timer fires.
+            # In flight means proposed but not final, and `pipeline` is the limit on such blocks.
             batch_needed=leads and 0 < self.ordering.in_flight < core.parameters.pipeline and core.is_primary,
             # PBFT-59, PBFT-73: a block that omits waiting transactions or a wanted mark earns the primary no more time.
             restart_view=(core.progressed and not censored and not self._omits_mark()) or core.entered_view,
@@ -284,7 +305,8 @@ class PbftEngine(DecidingEngine):
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
         """Check parent link, author, time and mark (PBFT-13, PBFT-18, PBFT-71).
 
-        Raises InvalidHeader, or NotYet if the header cannot be accepted yet.
+        Raises InvalidHeader, or NotYet if the header cannot be accepted yet. `lookup`, which finds older headers, is
+        part of the engine interface; PBFT needs only the parent.
         """
         self._check_follows(header, parent, now)
 
@@ -302,10 +324,12 @@ class PbftEngine(DecidingEngine):
         lost its voting record (TERM-58).
         """
         core = self.core
+        # `Decided` is the base class of `Committed`.
         if not isinstance(message, Decided) or message.header.number <= core.final.number:
             return False
         proof = core.codec.decode_finality(message.header, message.certificate)
-        # A rank is (view, height). `proof.top` is the block for which the COMMITs were cast.
+        # A rank is (view, height). `proof.top` is the block for which the COMMITs were cast, and `proof.claims`
+        # are their signatures. `core.prepared` is our highest quorum of PREPAREs, or None if we have none.
         is_above = core.prepared is None or (proof.view, proof.top.number) > core.prepared.rank
         return is_above and any(claim.author == node_id for claim in proof.claims)
 
@@ -333,6 +357,7 @@ class PbftEngine(DecidingEngine):
         core, committee = self.core, self.core.committee
         if not committee.equal:
             return None
+        # `claim.digest` is the hash that the sender signed, which is the same for equal votes.
         if isinstance(message, Vote):
             height = message.height
             position, choice = (message.kind, message.view, height), message.claim.digest
@@ -349,6 +374,7 @@ class PbftEngine(DecidingEngine):
         # was counted. PREPAREs outlive their height, since they may make us send a COMMIT that another replica needs.
         useless_from = height if isinstance(message, Commit) else height + core.window
         author, deliver_at_once = committee.ids[message.sender], isinstance(message, PrePrepare)
+        # `(committee.quorum,)` lists the counts at which the node delivers. A proposal cannot wait: it has the block.
         return VoteInfo(position, choice, author, (committee.quorum,), useless_from, height, deliver_at_once)
 
     def health_report(self) -> HealthReport:

@@ -1,12 +1,17 @@
 """One Simplex iteration: propose, vote, time out, notarize, advance (Chan & Pass 2023, section 2).
 
-A replica votes for the leader's first proposal that extends a notarized chain, and for the dummy block on timeout.
-Either notarization ends the iteration. After a block's notarization it sends FINALIZE, unless it has sent DUMMY.
+An *iteration* is one leader's turn. A replica may cast three kinds of `Vote` in it. A quorum of equal votes, weighed by
+their senders' *seats*, is a `Certificate`. Both carry a `Phase`, which is named after the certificate:
 
-An *iteration* is one leader's turn, the *dummy block* stands for skipping it, and a *notarization* is a quorum of votes
-for a block or the dummy. A vote's `phase` names the certificate that it counts towards, and its weight is its sender's
-*seats*. A `Slot` holds one iteration's received votes and proposal. `core.promises` is this replica's persistent voting
-record, and `core.me` its number, or None on an observer. SIM-n are rules of spec/simplex.md.
+- `NOTARIZED`: for the leader's first proposal, if it extends a notarized chain. A quorum *notarizes* the block.
+- `DUMMY`: on timeout, even after a vote for the block. A quorum notarizes the *dummy block*, which skips the iteration.
+- `FINALIZED` (the message FINALIZE): on seeing the block notarized. A quorum makes the block final.
+
+Either notarization ends the iteration, and both may exist. But no honest replica sends both DUMMY and FINALIZE, so no
+later proposal can skip a final block. SIM-n are rules of spec/simplex.md.
+
+The engine passes each input to `on_proposal`, `on_vote`, `learn` or `time_out`, with verified signatures. At the end of
+the event it calls `advance`, which forms certificates and votes, and then `propose`.
 """
 
 from collections.abc import Callable, Sequence
@@ -37,12 +42,21 @@ def signatures_for(votes: dict[int, Vote], block_hash: bytes) -> Votes:
 
 
 class Voting:
-    """Votes, certificates and proposals of one replica."""
+    """Votes, certificates and proposals of one replica. `finality` acts on quorums of FINALIZE.
+
+    The state is in `core`, whose methods for sending, storing and fetching queue effects for the node:
+
+    - `me` is this replica's number, like a message's `sender`, or None on an observer.
+    - `promises` is our persistent voting record. Replacing it also changes `core.iteration`, the current iteration.
+    - `slots` has the received votes (by phase, then sender) and the proposal of each iteration near the current one.
+    - `notarized` and `dummies` have the two kinds of notarization, by iteration, above `final_iteration`.
+    - `final` is the last final header, and `final_proof` its quorum of FINALIZE, if known.
+    """
 
     def __init__(self, core: Core, finality: Finality, check_header: Callable[[Header, Header, int], None]) -> None:
         self.core = core
         self.finality = finality
-        # Takes (header, parent, time in ns) and raises InvalidHeader.
+        # Takes (header, parent, time in ns) and raises InvalidHeader, or NotYet if the header may become valid later.
         self.check_header = check_header
         # (iteration, sender) of equivocations already reported, oldest first.
         self.accused: dict[tuple[int, int], None] = {}
@@ -58,6 +72,7 @@ class Voting:
         if message.sender == core.me or not core.in_window(message.iteration):
             return
         self.on_vote(message.vote)
+        # The body travels apart from the header, so `block` is None unless the node has attached it.
         if message.block is None or message.iteration < core.iteration:
             return
         slot = core.slot(message.iteration)
@@ -73,13 +88,14 @@ class Voting:
         slot = core.slot(vote.iteration)
         for phase, phase_votes in slot.votes.items():
             earlier = phase_votes.get(vote.sender)
+            # Two votes contradict if they name different blocks in one phase, or are DUMMY and FINALIZE.
             if earlier is not None and contradicts(phase, earlier.block_hash, vote.phase, vote.block_hash):
                 self._accuse(earlier, vote)
                 return
         votes = slot.votes[vote.phase]
         if vote.sender not in votes:
             votes[vote.sender] = vote
-            # `advance` checks the entries of `touched` for a quorum.
+            # `advance` checks the keys of `touched`, a dictionary used as a set, for a quorum.
             core.touched[vote.iteration, vote.phase] = None
 
     def _accuse(self, earlier: Vote, later: Vote) -> None:
@@ -126,24 +142,24 @@ class Voting:
     def _leave_iteration(self, certificate: Certificate, me: int) -> None:
         """Enter the iteration after the certificate's, relay it, and send FINALIZE if allowed (SIM-21)."""
         core = self.core
-        record = core.promises
+        previous = core.promises
         finalizes = self.may_finalize(certificate)
         if finalizes and core.missed is None:
-            # This is the first FINALIZE since start-up. Remember the iterations since the previous one: a FINALIZE with
-            # our key in that gap would show that the voting record is outdated.
-            core.missed = range(record.finalized_iteration + 1, certificate.iteration)
-        # The new iteration has no votes yet. The record keeps the latest FINALIZE.
+            # This is the first FINALIZE since start-up. By our record, we sent none in the iterations `missed`. If a
+            # peer later shows one with our key there, we were started from an outdated record, such as a backup.
+            core.missed = range(previous.finalized_iteration + 1, certificate.iteration)
+        # In the new iteration we have voted for neither a block nor the dummy. The record keeps our latest FINALIZE.
         core.promises = Promises(
             certificate.iteration + 1,
             voted=b"",
             dummied=False,
-            finalized_iteration=certificate.iteration if finalizes else record.finalized_iteration,
-            finalized_hash=certificate.block_hash if finalizes else record.finalized_hash,
+            finalized_iteration=certificate.iteration if finalizes else previous.finalized_iteration,
+            finalized_hash=certificate.block_hash if finalizes else previous.finalized_hash,
         )
         core.forget_old()  # drops what lies below the window or the last final block
         # SIM-42: persist the new iteration before sending anything.
         core.persist_promises()
-        core.broadcast(core.codec.make_notarized(certificate))
+        core.broadcast(core.codec.make_notarized(certificate))  # this message carries a dummy's notarization too
         if finalizes:
             vote = core.own_vote(Phase.FINALIZED, certificate.iteration, certificate.block_hash, me)
             # A broadcast does not reach its sender, so count the vote here.
@@ -151,7 +167,10 @@ class Voting:
             core.broadcast(vote)
 
     def may_finalize(self, certificate: Certificate) -> bool:
-        """Return whether a block is notarized in an iteration in which we sent no DUMMY (SIM-22)."""
+        """Return whether a block is notarized in an iteration in which we sent no DUMMY (SIM-22).
+
+        The certificate must be of the current iteration or a later one, in which we cannot have voted yet.
+        """
         core = self.core
         is_block = certificate.phase is Phase.NOTARIZED
         return is_block and not (certificate.iteration == core.iteration and core.promises.dummied)
@@ -178,7 +197,7 @@ class Voting:
         committee = self.core.committee
         slot = self.core.slots.get(iteration)
         votes = slot.votes[phase] if slot is not None else {}
-        if committee.weigh(votes) < committee.quorum:
+        if committee.weigh(votes) < committee.quorum:  # a shortcut: the seats of all senders, whatever their block
             return
         if phase is not Phase.FINALIZED and self._has_notarization(iteration, phase):
             return
@@ -199,7 +218,7 @@ class Voting:
             return
         highest = core.notarized[max(core.notarized)]
         if core.chain.header(highest.block_hash) is None:
-            core.want_from(highest)
+            core.want_from(highest)  # asks one of the certificate's signers
 
     def _try_vote(self, me: int) -> bool:
         """Vote for the current iteration's proposal if the rules allow it, and return whether a vote was sent."""
@@ -221,7 +240,7 @@ class Voting:
         except NotYet:
             # SIM-18, SIM-71: the proposal may become valid, so keep it and check it again at the next event.
             return False
-        slot.proposal = None
+        slot.proposal = None  # valid or not, it is now dealt with
         if reason:
             slot.refused = True
             core.accuse(sender, reason)
@@ -262,6 +281,7 @@ class Voting:
         """Record our vote, on disk first; the caller then sends it."""
         core = self.core
         # SIM-14: persist the block and its ancestors, then the vote; only then send.
+        # `iteration_of` labels each stored block, so that it can be deleted once its iteration is final.
         core.persist_branch(block.header, core.iteration_of)
         core.promises.voted = block.hash
         core.persist_promises()
@@ -297,8 +317,11 @@ class Voting:
     def propose(self, *, fill: bool) -> None:
         """Propose a block if this replica leads and a block is needed (SIM-16).
 
-        That is so if transactions wait, or if `core.frame` (the node or an enclosing engine) asks for one. With `fill`,
-        an empty block is also proposed in order to finalise its parent.
+        That is so if transactions wait, or if `core.frame` asks for a block. The frame stands for what runs Simplex:
+        the node, or an *enclosing engine* such as the one that changes validators.
+
+        `fill` says that the leader's wait for transactions is over. If the parent is notarized but not final, an empty
+        block is then proposed, since finalising it finalises the parent too.
         """
         core = self.core
         if not core.is_leader or core.me is None or core.promises.voted:
@@ -355,7 +378,7 @@ class Voting:
         return certificates
 
     def has_proposal(self) -> bool:
-        """Return whether the current iteration has a proposal or our vote."""
+        """Return whether the current iteration has a waiting proposal, or we have voted for its block."""
         slot: Slot | None = self.core.slots.get(self.core.iteration)
         return bool(self.core.promises.voted) or (slot is not None and slot.proposal is not None)
 
@@ -366,7 +389,7 @@ class Voting:
 
 
 def own_votes(slots: dict[int, Slot], me: int, iterations: Sequence[int]) -> list[Vote]:
-    """Return own votes of these iterations, in order."""
+    """Return the votes of replica `me` that `slots` still holds for these iterations, by iteration and then phase."""
     return [
         slots[iteration].votes[phase][me]
         for iteration in iterations

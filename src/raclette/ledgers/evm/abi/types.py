@@ -4,6 +4,12 @@ Ethereum's contract ABI encodes values in words of 32 bytes. A *group* is the it
 their *heads* and then all their *tails*. A static value is its own head. A dynamic value (`bytes`, `string`, an array
 without a length, or anything that contains one) is a tail, and its head is its offset from the start of the group.
 
+For example, `encode(["string", "uint8"], ["hi", 7])` gives four words: the heads 64 (an offset in bytes) and 7, then
+the string's tail, which is its length 2 and "hi" padded with zeros.
+
+`parse_type` turns a name such as "(address,uint8[])" into a tree of `Type` objects, which encode and decode
+recursively. A caller's wrong type name or value raises Misuse; malformed data raises DecodeError.
+
 In Python an integer is `int`, an address and `bytesN` are `bytes`, an array is a list and a tuple a tuple. Invalid
 UTF-8 in a string becomes U+FFFD.
 
@@ -22,7 +28,7 @@ Value: TypeAlias = Any
 """int, bool, bytes, str, or a list or tuple of such."""
 
 WORD_BYTES = 32
-# Sizes in bytes. A function is an address and a selector.
+# Sizes in bytes. A value of type `function` is a contract's address and the 4 bytes that select one of its functions.
 _FIXED_SIZES = {"address": 20, "function": 24}
 # Maximum nesting of arrays and tuples, to protect Python's stack.
 _NESTING_MAX = 16
@@ -30,6 +36,7 @@ _NESTING_MAX = 16
 # could decode into values that fill the memory.
 _READ_MAX = 8
 # Each pattern captures a base type and an optional number: uint256 or bytes, and address[3] or address[].
+# A number is never 0. Of several dimensions, the last is the outermost: uint8[2][3] is three items of uint8[2].
 _ELEMENTARY = re.compile(r"(uint|int|bytes|string)([1-9][0-9]{0,2})?")
 _ARRAY = re.compile(r"(.+)\[([1-9][0-9]{0,8})?\]")
 
@@ -42,6 +49,7 @@ class _Reader:
         self._read_budget = _READ_MAX * len(data)
 
     def bytes(self, offset: int, count: int) -> bytes:
+        """Return `count` bytes at `offset`, and charge them to the budget that `_READ_MAX` sets."""
         self.require(offset, count)
         self._read_budget -= count
         if self._read_budget < 0:
@@ -49,9 +57,11 @@ class _Reader:
         return self.data[offset : offset + count]
 
     def number(self, offset: int) -> int:
+        """Read the word at `offset` as an unsigned big-endian integer."""
         return int.from_bytes(self.bytes(offset, WORD_BYTES))
 
     def require(self, offset: int, count: int) -> None:
+        """Check that the data has `count` bytes at `offset`, without charging for them."""
         if offset + count > len(self.data):
             raise DecodeError(
                 "abi-short", f"the data has {len(self.data)} bytes, too few to read {count} bytes at offset {offset}"
@@ -61,17 +71,18 @@ class _Reader:
 class Type(ABC):
     """An ABI type with its canonical `name`."""
 
-    name: str
+    name: str  # as in function signatures: "uint256", never "uint"
+    # The size of a value's head in an enclosing group. Only a static array or tuple can take more than one word.
     head_bytes = WORD_BYTES
     is_dynamic = False
 
     @abstractmethod
     def encode(self, value: Value) -> bytes:
-        """Encode a value. Raises Misuse if it does not have this type."""
+        """Return a static value's head, or a dynamic value's tail. Raises Misuse if it does not have this type."""
 
     @abstractmethod
     def decode(self, reader: _Reader, offset: int) -> Value:
-        """Decode the value at `offset`. Raises DecodeError."""
+        """Decode what `encode` returns, found `offset` bytes from the start of all the data. Raises DecodeError."""
 
     def _type_error(self, value: Value) -> Misuse:
         text = repr(value)
@@ -79,9 +90,16 @@ class Type(ABC):
 
 
 class _Integer(Type):
+    """An integer with `_min <= value < _end`. Whatever its `bits`, it fills a word: big-endian, two's complement."""
+
     def __init__(self, bits: int, *, signed: bool) -> None:
         self.name = f"{'' if signed else 'u'}int{bits}"
-        self._min, self._end = (-(1 << bits - 1), 1 << bits - 1) if signed else (0, 1 << bits)
+        if signed:
+            self._end = 1 << (bits - 1)
+            self._min = -self._end
+        else:
+            self._end = 1 << bits
+            self._min = 0
         self._signed = signed
 
     def encode(self, value: Value) -> bytes:
@@ -133,7 +151,10 @@ class _FixedBytes(Type):
 
 
 class _Bytes(Type):
-    """A length, then that many bytes, and zeros up to a whole word."""
+    """`bytes`, or `string` in UTF-8: a length word, the bytes, and zeros up to a whole word.
+
+    Decoding neither checks nor requires that padding.
+    """
 
     is_dynamic = True
 
@@ -147,10 +168,12 @@ class _Bytes(Type):
             data = value.encode() if isinstance(value, str) else value
         except UnicodeEncodeError:
             raise self._type_error(value) from None
-        return len(data).to_bytes(WORD_BYTES) + data + bytes(-len(data) % WORD_BYTES)
+        padding = bytes(-len(data) % WORD_BYTES)
+        return len(data).to_bytes(WORD_BYTES) + data + padding
 
     def decode(self, reader: _Reader, offset: int) -> bytes | str:
-        data = reader.bytes(offset + WORD_BYTES, reader.number(offset))
+        length = reader.number(offset)
+        data = reader.bytes(offset + WORD_BYTES, length)
         return data.decode("utf-8", "replace") if self.name == "string" else data
 
 
@@ -161,6 +184,7 @@ class _Array(Type):
         self.name = f"{item.name}[{length or ''}]"
         self._item, self._length = item, length
         self.is_dynamic = length is None or item.is_dynamic
+        # A static array always has a length; `or 0` is for the type checker.
         self.head_bytes = WORD_BYTES if self.is_dynamic else item.head_bytes * (length or 0)
 
     def encode(self, value: Value) -> bytes:
@@ -198,7 +222,9 @@ class Tuple(Type):
 
 
 def _encode_group(kinds: Sequence[Type], values: Sequence[Value]) -> bytes:
-    heads, tails, tail_offset = [], [], sum(kind.head_bytes for kind in kinds)
+    """Return the heads and then the tails of `values`, whose types are `kinds`."""
+    heads, tails = [], []
+    tail_offset = sum(kind.head_bytes for kind in kinds)  # the first tail follows the last head
     for kind, value in zip(kinds, values, strict=True):
         encoded = kind.encode(value)
         if kind.is_dynamic:
@@ -211,10 +237,12 @@ def _encode_group(kinds: Sequence[Type], values: Sequence[Value]) -> bytes:
 
 
 def _decode_group(kinds: Iterable[Type], reader: _Reader, start: int) -> Iterator[Value]:
-    offset = start
+    """Yield the values of the group whose first head is at `start`."""
+    head_offset = start
     for kind in kinds:
-        yield kind.decode(reader, start + reader.number(offset) if kind.is_dynamic else offset)
-        offset += kind.head_bytes
+        value_offset = start + reader.number(head_offset) if kind.is_dynamic else head_offset
+        yield kind.decode(reader, value_offset)
+        head_offset += kind.head_bytes
 
 
 @lru_cache(maxsize=1_024)
@@ -228,13 +256,15 @@ def parse_type(name: str, nesting: int = 0) -> Type:
     if name.startswith("(") and name.endswith(")"):
         return Tuple([parse_type(part, nesting + 1) for part in split_types(name[1:-1])])
     match = _ELEMENTARY.fullmatch(name)
-    kind, size = (match[1], int(match[2] or 0)) if match else ("", 0)
-    if kind in ("uint", "int") and size % 8 == 0 and size <= 256:
-        return _Integer(size or 256, signed=kind == "int")
-    if kind == "bytes" and 0 < size <= WORD_BYTES:
+    base_name = match[1] if match else ""
+    # The name's number: bits for an integer, bytes for `bytesN`, and 0 if it has none.
+    size = int(match[2]) if match and match[2] else 0
+    if base_name in ("uint", "int") and size % 8 == 0 and size <= 256:
+        return _Integer(size or 256, signed=base_name == "int")
+    if base_name == "bytes" and 0 < size <= WORD_BYTES:
         return _FixedBytes(name, size)
-    if kind in ("bytes", "string") and not size:
-        return _Bytes(kind)
+    if base_name in ("bytes", "string") and not size:
+        return _Bytes(base_name)
     if name in _FIXED_SIZES:
         return _FixedBytes(name, _FIXED_SIZES[name])
     if name == "bool":
@@ -243,11 +273,17 @@ def parse_type(name: str, nesting: int = 0) -> Type:
 
 
 def split_types(names: str) -> Iterator[str]:
-    """Split a list of types at the commas outside tuples."""
+    """Split a list of types at the commas outside tuples: "bool,(int,int)" yields "bool" and "(int,int)".
+
+    An empty text yields one empty name, so `parse_type` rejects "()".
+    """
     depth = start = 0
     for index, letter in enumerate(names):
-        depth += (letter == "(") - (letter == ")")
-        if letter == "," and not depth:
+        if letter == "(":
+            depth += 1
+        elif letter == ")":
+            depth -= 1
+        elif letter == "," and not depth:
             yield names[start:index]
             start = index + 1
     yield names[start:]
