@@ -1,20 +1,22 @@
-"""The mempool: unconfirmed transactions, ordered by nonce within a sender and by fee between senders.
+"""The mempool: a bounded set of unconfirmed transactions, from which blocks take the best-paying ones.
 
-Each sender's transactions form a lane in nonce order. The gapless part from the state's next nonce is *pending*
-(executable), the rest is *queued*. Blocks take the pending heads by fee; a full pool evicts the cheapest lane tails.
-A transaction that fills its sender's first nonce gap may also evict that sender's queued transactions, which would
-otherwise keep out the very transaction that they wait for. Every operation is O(log n) per transaction. See
-`mempool_lanes` and `mempool_order`.
+A sender's transactions must execute in nonce order, so each sender has a *lane*, and the lanes compete by fee. Suppose
+that an account's next nonce is 5 (`lane.next`), and that its lane has the nonces 5, 6 and 9:
 
-A ledger without nonces (`Transaction.nonce` is None) gets one lane per transaction. `conflicts` detect double spends,
-and a transaction that depends on another is held outside the lanes (`mempool_held`).
+- 5 and 6 are *pending*: no nonce is missing before them. They are *executable* if they also pay the base fee.
+- 9 is *queued* behind the gap that begins at 7 (`lane.end`).
+- 5 is the lane's *head*, which a block takes first. 9 is its *tail*, which a full pool evicts first.
+- A better-paying 6 *replaces* the pooled 6. If the sender is at its limit, a new 7 *displaces* 9, which would otherwise
+  keep out the very transaction that it waits for.
+
+A *loose* transaction has no nonce, as on a UTXO chain, and gets a lane of its own. Its `conflicts` name what it spends.
+If it depends on other pooled transactions, it is *held* outside the lanes until those have left (`mempool_held`).
+
+This module decides what enters (`add`) and leaves (`follow`, `expire`); `mempool_lanes` and `mempool_order` do the
+bookkeeping, in O(log n) per transaction. Validity is up to the *ledger*, the chain's application. Its `admit` returns a
+`Standing`: the sender's next nonce and funds, and the most that the transaction can cost.
 
 Error messages follow geth's `core/txpool/errors.go`, since wallets and libraries match on them.
-
-A lane's *head* is the transaction with its next nonce, and its *tail* the one with its highest. A *loose* transaction
-has no nonce. A *short id* is the first bytes of a transaction's hash. The *ledger* is the application that validates
-transactions; it reports a sender's next nonce and funds as a `Standing`, and is *adaptive* if its base fee or gas limit
-can change from block to block.
 """
 
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
@@ -50,7 +52,7 @@ TRIED_MAX = 64
 FULL_RATIO = 0.9
 # Fee of a transaction that the next block cannot contain at any price: below every base fee.
 BARRED = -1
-# `OptionalMembers.check_after`, which few ledgers have.
+# A ledger's optional hook `check_after(transaction, its pooled predecessors, state)`. Raises Refused.
 CheckAfter: TypeAlias = Callable[[Transaction, Sequence[Transaction], StateReader], None]
 
 
@@ -72,7 +74,7 @@ class MempoolLimits:
     # Most transactions that wait for a dependency (ledgers without nonces), in total and per sender.
     held_max: int = 1_024
     held_sender_max: int = 64
-    # Minimum fee.
+    # The least fee that this pool accepts, even for a relayed transaction and whatever the base fee is.
     fee_min: int = 0
     # Percent by which a replacement must pay more (geth's PriceBump). Otherwise a sender could make the network relay
     # endless replacements at no cost.
@@ -97,7 +99,12 @@ def _gives_way(tail: Entry, transaction: Transaction, fee: int, is_queued: bool)
 
 
 class Mempool:
-    """The pool of one node. `state` arguments are the state after the adopted head."""
+    """The pool of one node.
+
+    A `state` argument is the state after the chain's head. A `now` argument is in nanoseconds, and serves to measure
+    how long transactions wait; the ledger's rules read `clock` instead. An `Entry` is a transaction in a lane. Its
+    `fee` is the price per gas in the next block, or BARRED, and so may differ from the fixed `transaction.fee`.
+    """
 
     def __init__(
         self,
@@ -120,21 +127,22 @@ class Mempool:
         self._check_at = optional.check_at
         self._check_submission = optional.check_submission
         self._clock = clock
+        # The ledger again, if its base fee or gas limit can change from block to block.
         self._adaptive = ledger if isinstance(ledger, Adaptive) else None
-        # The next block's context and base fee, for an adaptive ledger. Other ledgers enforce their constant fee
-        # themselves.
+        # `expect` sets the next block's context, its parent's timestamp (s) and its base fee. They stay None and 0 for
+        # a ledger that is not adaptive, which enforces its constant fee itself.
         self._next_block: BlockContext | None = None
         self._parent_time = 0
         self._base_fee = 0
         self._random = random
         self._held = DependentTransactions(self.limits.held_max, self.limits.held_sender_max)
-        # All transactions that are not held. The next three fields are parts of it: the entries by short id, the lanes
-        # by sender (by hash for loose transactions), and their order for inclusion and eviction. A lane's pending
-        # nonces are range(lane.next, lane.end). If gas is free, senders take turns instead of ranking by fee.
+        # All transactions that are not held. If gas is free, senders take turns instead of ranking by fee.
         self._waiting = Lanes(takes_turns=has_free_gas(ledger))
-        self._entries = self._waiting.entries
-        self._lanes = self._waiting.by_key
-        self._ranking = self._waiting.ranking
+        # Aliases of parts of `_waiting`, which alone inserts and removes entries.
+        self._entries = self._waiting.entries  # by short id (a prefix of the hash), in order of arrival
+        self._lanes = self._waiting.by_key  # by sender, or by the hash of a loose transaction
+        self._ranking = self._waiting.ranking  # orders heads for inclusion, and tails for eviction
+        # The three counts are totals for `stats`. The hashes accumulate until `take_evicted`.
         self._evicted = 0
         self._evicted_hashes: list[bytes] = []
         self._expired = 0
@@ -198,6 +206,7 @@ class Mempool:
 
     def has_room(self) -> bool:
         """Return whether the pool is filled to less than `FULL_RATIO`, or less than that fraction of it is pending."""
+        # Queued transactions count as room, since a new one can evict those of other senders at any fee.
         if self._waiting.pending < FULL_RATIO * len(self._entries):
             return True
         limits = self.limits
@@ -297,7 +306,10 @@ class Mempool:
         return self._ranking.in_order(skip, self._base_fee)
 
     def drawn(self, skip: Container[bytes], sample: int, keep: int, seed: int) -> list[Transaction]:
-        """Return the `keep` best (0: all) of `sample` pending transactions, drawn at random from `seed`."""
+        """Return the `keep` best (0: all) of `sample` pending transactions, drawn at random from `seed`.
+
+        Unlike the sample of `candidates`, the draw uses neither the pool's generator nor the order of arrival.
+        """
         waiting = [entry.transaction for entry in self._entries.values() if is_pending(entry)]
         waiting.sort(key=lambda transaction: transaction.hash)
         return best_of_sample(waiting, self._executable_in_lane, skip, sample, keep or sample, Random(seed))
@@ -321,7 +333,7 @@ class Mempool:
     # The next block
 
     def expect(self, parent: Header) -> None:
-        """Re-rank the pool by the fees of a block on `parent`."""
+        """Prepare for a block on `parent`: note its base fee and gas limit, and reprice the entries if they changed."""
         if self._adaptive is None:
             return
         previous, self._next_block = self._next_block, next_context(self._ledger, parent)
@@ -377,7 +389,7 @@ class Mempool:
         return self._ledger.admit(transaction, state)
 
     def _admit_now(self, transaction: Transaction, state: StateReader) -> Standing:
-        """Ask the ledger whether it admits a transaction now. Raises Refused, Early."""
+        """Validate a transaction against `state` and, unlike `admit`, against the clock. Raises Refused, Early."""
         standing = self._ledger.admit(transaction, state)
         if self._check_at is not None and self._clock is not None:
             self._check_at(transaction, state, self._clock())
@@ -390,8 +402,9 @@ class Mempool:
     ) -> Transaction | None:
         """Add a transaction and return the one that it replaces, if any. `now` is in nanoseconds, for expiry.
 
-        A transaction that depends on pooled ones is held. One that would be included but fail is rejected, so that its
-        sender is notified, unless it is `relayed`: later transactions may depend on it.
+        A transaction that depends on pooled ones is held. A local client's transaction is refused if it is below the
+        base fee or its execution would fail, so that the client is told. One that is `relayed` (from a peer or a
+        reverted block) is exempt from both checks: later transactions may depend on it.
 
         Raises Refused: already-known, oversized, underpriced, nonce-too-low, nonce-too-high, replacement-underpriced,
         conflict, insufficient-funds, account-limit, pool-full, short-id, fee-below-base, or the ledger's reason.
@@ -413,11 +426,11 @@ class Mempool:
             detail = f"max fee per gas less than block base fee: maxFeePerGas: {fee}, baseFee: {self._base_fee}"
             raise Refused("fee-below-base", detail)
         if same_id is not None:
-            # A short-id collision (2**32 hashes of work): keep only the first transaction.
+            # `_entries` holds one transaction per short id. Two that collide can be made with about 2**32 hashes.
             raise Refused("short-id", "already known: another transaction has the same short id")
         try:
             standing = self._admit_now(transaction, state)
-        except Early as early:  # it depends on the unconfirmed transactions `early.needs`
+        except Early as early:  # a kind of Refused: it depends on the unconfirmed transactions `early.needs`
             self._check_room_for_held(size)
             if self._check_after is not None:
                 self._check_after(transaction, [one for one in map(self.get, early.needs) if one is not None], state)
@@ -454,6 +467,7 @@ class Mempool:
         """Check nonce, price and funds within the sender's lane.
 
         Return the entry to replace, if any, and the queued entries to evict so that the sender stays within its limits.
+        The caller removes those. The only change made here is to align the lane with the ledger's next nonce.
         """
         next_nonce = standing.next_nonce or 0
         lane = self._lanes.get(transaction.sender)
@@ -484,6 +498,7 @@ class Mempool:
         displaced: list[Entry] = []
         # Only the lane's first missing nonce displaces queued entries, highest nonce first.
         if lane is not None and nonce == gap_nonce:
+            # Stop at the pending entries, or as soon as the new transaction fits into the sender's limits.
             for later in reversed(lane.nonces):
                 if later < nonce or (count < self.limits.sender_count_max and size <= self.limits.sender_bytes_max):
                     break
@@ -545,7 +560,7 @@ class Mempool:
         lane = self._lanes.get(transaction.sender)
         gap_nonce = (standing.next_nonce or 0) if lane is None else lane.end
         is_queued = transaction.nonce is not None and transaction.nonce > gap_nonce
-        leaving = dict.fromkeys(displaced)
+        leaving = dict.fromkeys(displaced)  # an ordered set; nothing is removed until enough room is found
         # A replacement fills no nonce gap, so it displaces nothing.
         freed = displaced if replaced is None else [replaced]
         excess_count = len(self) + 1 - len(freed) - self.limits.count_max
@@ -554,6 +569,7 @@ class Mempool:
         tails = (entry for entry in self._ranking.worst_first() if entry not in leaving)
         while excess_count > 0 or excess_bytes > 0:
             worst = next(tails, None)
+            # Evicting `replaced` would gain nothing: its room is already counted in `freed`.
             if worst is None or worst is replaced or not _gives_way(worst, transaction, fee, is_queued):
                 raise Refused("pool-full", "txpool is full")
             leaving[worst] = None
@@ -578,7 +594,7 @@ class Mempool:
         included: Sequence[Transaction],
         now: int = 0,
     ) -> list[Transaction]:
-        """Update the pool for a new head, and return the transactions that were re-added.
+        """Update the pool for the chain's new `head`, and return the transactions that were re-added.
 
         `included` are the transactions of the blocks that joined the chain, `returned` those of reverted blocks.
         """
@@ -607,6 +623,7 @@ class Mempool:
         """Remove an adopted block's transactions and their conflicts; `state` is the state after the block.
 
         Each sender's first remaining transaction is revalidated, since the block may have spent its funds.
+        For a reorganisation, `follow` combines this method with `returned` and `expect`.
         """
         self._remove_included(tuple(transactions), state)
         self._retry_held(state)
@@ -624,7 +641,7 @@ class Mempool:
             lane = self._lanes.get(sender)
             if lane is None or lane.next >= next_nonce:
                 continue
-            if lane.nonces[-1] < next_nonce:
+            if lane.nonces[-1] < next_nonce:  # even the tail's nonce is used up
                 self._waiting.drop(lane)
             else:
                 self._waiting.set_next_nonce(lane, next_nonce)
@@ -687,6 +704,7 @@ class Mempool:
     def expire(self, now: int) -> list[Transaction]:
         """Remove and return the transactions that have waited longer than `age_max` at `now` (ns)."""
         cutoff = now - self.limits.age_max
+        # The entries are in order of insertion, so the search stops at the first that is young enough.
         old = list(takewhile(lambda entry: entry.since < cutoff, self._entries.values()))
         for entry in old:
             self._waiting.remove(entry)

@@ -1,21 +1,24 @@
-"""The live host: feeds events to a node and executes its effects in order, on asyncio.
+"""Runs a node on asyncio, with real links, timers and a disk.
 
-    transport --frame--> frame checks --parcel--> node.handle --effects--> EffectQueue --> transport, notices, drops
-                                                       ^    `--timers, sealing (at once)
-                                  timers, links, nonces, clients
+The node is a state machine without I/O: it takes an event and returns effects (`node/host.py` defines both). The host
+turns frames, timers and clients' requests into calls of the node, and carries out the effects.
 
-Externally visible effects (frames, drops, notices) wait behind every earlier `Flush`. Timers and nonce searches take
-effect at once, a few milliseconds early: otherwise a cancelled timer could fire during an fsync, and a slow disk
-would look like a dead leader.
+Input: the transport gives `on_frame` a peer's bytes and their `Lane`, a priority class. The `scheduler` queues them,
+and has the node's *gate* decode and verify them. `_on_parcel` delivers the result, a *parcel*, to the node. Against
+floods, the scheduler limits the CPU time that non-validators may use; a useful parcel earns some of it back.
 
-After any exception in the node other than a refusal, its state cannot be trusted: the host stops and sets `failure`.
-Engine errors caused by a peer's message are handled by the node (`node.consensus.engine_restart`).
+Output: `apply_effects` treats effects in two ways.
 
-The node is a state machine without I/O; `node/host.py` defines its events and effects. Its *gate* decodes and verifies
-a peer's frame, which makes it a *parcel*. A *lane* is a frame's priority class. `Flush` waits for the database's fsync.
-*Notices* are effects for subscribers, such as a new head. *Sealing* is the nonce search of proof of work. The *tracker*
-is a directory server of peers, and a *term* is the period of one validator set. A *drop* disconnects a peer, and
-`Noted` is a log event. REP-n are rules of spec/repetition.md.
+- Those visible from outside are queued, and wait until each earlier `Flush` has synced the database. A vote thus
+  leaves only once it is on disk. They are `Transmit`, `Drop` (disconnect a peer), and the *notices* for subscribers:
+  `NewHead`, `NewFinal`, `Accepted` (a transaction entered the mempool) and `Noted` (a log event).
+- Timers and *sealing* (the nonce search of proof of work) take effect at once. Otherwise a cancelled timer could fire
+  during an fsync, and a slow disk would look like a dead leader.
+
+After any exception in the node other than a refusal, its state cannot be trusted: the host sets `failure` and gives it
+no more events. The node itself handles engine errors caused by a peer's message (`node.consensus.engine_restart`).
+
+The *tracker* is a directory server of peers. REP-n are rules of spec/repetition.md.
 """
 
 import asyncio
@@ -109,8 +112,9 @@ class HostSettings:
     """Settings of a host. `data_dir` is watched for disk space; `peer_budget` limits non-validators' CPU time.
 
     `gate_threads` verify signatures off the loop, which helps only with idle cores: four nodes on two cores showed no
-    gain beyond noise. With 0, a body of 1,000 unknown transactions blocks the loop for about 70 ms, and
-    `signature_process` lets a child process verify the Ed25519 certificates of a long block download.
+    gain beyond noise. With 0, a body of 1,000 unknown transactions blocks the loop for about 70 ms.
+
+    With 0 threads, `signature_process` lets a child process verify the Ed25519 certificates of a long block download.
     """
 
     name: str = ""
@@ -192,7 +196,11 @@ def _warn_of_signature_process(error: str) -> None:
 
 
 class LiveHost:
-    """Host of one node. Call `start`, `wait` and `stop` on one event loop."""
+    """Host of one node. Call `start`, `wait` and `stop` in that order, on one event loop.
+
+    `end` and a failure make `wait` return, but close nothing: the owner must still call `stop`. The host passes itself
+    to the transport and the scheduler; the sections below are named after the interfaces through which they call back.
+    """
 
     def __init__(
         self,
@@ -207,7 +215,11 @@ class LiveHost:
         verifier: Verifier | None = None,
         clock: Callable[[], int] | None = None,
     ) -> None:
-        """Host `node`; the caller closes the store. `view` serves RPC. `make_searcher` creates the miner, if any."""
+        """Host `node`; the caller closes the store.
+
+        `decode` parses a raw transaction. `view` is read access to the node, for RPC and health checks. `make_searcher`
+        creates the miner; without it, `Seal` effects are ignored. `clock` returns nanoseconds since 1970.
+        """
         self.node = node
         self.transport = transport
         # A function that returns the peers whose link is busy with a slow transfer. If the transport cannot tell, the
@@ -215,7 +227,7 @@ class LiveHost:
         self._busy_links = transport.moving if isinstance(transport, ReportsProgress) else frozenset[bytes]
         self.store = store
         self.settings = settings or HostSettings()
-        self.failure: BaseException | None = None
+        self.failure: BaseException | None = None  # the first fatal error
         self.notices = NoticeHub()
         # Counters for metrics: `Noted` events by name, peers' faults by reason, frames and their bytes by kind, and
         # transactions that entered the mempool.
@@ -224,7 +236,7 @@ class LiveHost:
         self.received: Counter[str] = Counter()
         self.received_bytes: Counter[str] = Counter()
         self.accepted = 0
-        self.loop_lag_seconds = 0.0
+        self.loop_lag_seconds = 0.0  # how late the last periodic check woke up
         self.started_at = 0  # ns since 1970
         # Optional services, which are attached after construction.
         self.tracker_handler: TrackerHandler | None = None
@@ -232,28 +244,31 @@ class LiveHost:
         self.faucet: FaucetHandler | None = None
         # Index of transactions by account, if enabled.
         self.index: Index | None = None
+        # Evaluates the health rules; `watch.facts` is its latest snapshot of the node.
         self.watch = HealthMonitor(self, view)
         self._view = view
         if isinstance(view, NodeReads):
-            view.clock = self.now
+            view.clock = self.now  # reads then use the same time as the node's events
         self._outdated = OutdatedPeers(view, transport)  # handles peers that run an older or newer release
-        # Peer -> number of its useful frames. The least recently useful peer comes first.
+        # Peer -> number of its frames that brought a new head or new transactions, apart from useful sync answers. The
+        # transport ranks links by it. The least recently useful peer comes first, and is forgotten first.
         self._useful_frames: dict[bytes, int] = {}
         # Optional abilities of the node. A rater knows which peers are validators (`is_needed`), and `gains()` counts
         # the new transactions and the useful answers that all peers have sent so far.
         self._rater = node if isinstance(node, RatesPeers) else None
         self._useful_totals = self._rater.gains if self._rater is not None else lambda: Gains(transactions=0, answers=0)
+        # Offers the node a consensus frame to keep unverified, bypassing the scheduler; None if it cannot.
         self._defer_vote = node.put_aside if isinstance(node, DefersVotes) else None
         self._clock = clock or NodeClock()
-        self._now = 0
+        self._now = 0  # the highest reading of `_clock` so far
         # The lead (ns) of the node's time over the system clock, as last reported to the node.
         self._reported_lead_ns = 0
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self._sealer = Sealer(make_searcher, self._on_sealed) if make_searcher is not None else None
-        self._ended = asyncio.Event()
+        self._ended = asyncio.Event()  # wakes `wait`; set by `end`, `stop` and a failure
         self._alive = False  # True from the start until the host stops or fails
         self._frames_suspended = False  # frames are held back because too many effects wait
-        self._has_stopped = False
+        self._has_stopped = False  # whether `stop` has been called
         self._lag_task: asyncio.Task[None] | None = None
         self.effects: EffectQueue[HostEffect] = EffectQueue(self._execute_queued, store.sync, self._fail)
         # Runs expensive checks of transactions, such as proofs, in a thread, if the chain's application has any.
@@ -282,6 +297,7 @@ class LiveHost:
             threaded=self.settings.gate_threads > 0,
             slow=self._slow_checks,
         )
+        # Each type of effect needs an entry in one of these two tables, except `Flush`, which the queue handles itself.
         self._queued_handlers: dict[type, Callable[[Any], None]] = {
             Transmit: self._transmit,
             Drop: self._drop,
@@ -353,6 +369,7 @@ class LiveHost:
             self._ended.set()
 
     async def _drain(self) -> None:
+        """Sync the database and wait for the queued effects, for at most DRAIN_SECONDS_MAX."""
         self.effects.add((Flush(),))
         try:
             async with asyncio.timeout(DRAIN_SECONDS_MAX):
@@ -418,7 +435,7 @@ class LiveHost:
         return head
 
     async def submit_approvals(self, approvals: Approvals) -> None:
-        """Give the node signed approvals of the next term; return once they are durable. Raises Refused."""
+        """Give the node signed approvals of a validator change; return once they are durable. Raises Refused."""
         if not self._alive or not isinstance(self.node, TakesApprovals):
             raise Refused("node-stopping", "the node is stopping")
         effects = self._call_for_client(partial(self.node.submit_approvals, approvals=approvals))
@@ -451,7 +468,7 @@ class LiveHost:
         """Return size, reads and writes of each table, JSON-able."""
         return describe_storage(self.store)
 
-    # -- TransportHandler
+    # -- TransportHandler: what the transport reports
 
     def on_up(self, hello: PeerHello) -> None:
         """Report a new link to the node or the tracker client."""
@@ -480,6 +497,7 @@ class LiveHost:
             if self._alive and not (lane is Lane.CONSENSUS and self._try_defer(peer, frame)):
                 self.scheduler.receive(peer, lane, frame)
             return
+        # The tracker service carries both the tracker's frames and peers' address gossip, so both handlers see it.
         if self.tracker_handler is not None:
             self.tracker_handler.on_tracker_frame(peer, frame)
         if self.finder is not None:
@@ -597,10 +615,11 @@ class LiveHost:
         effects = self._handle_event(Delivered(self.now(), peer, parcel))
         after = self._useful_totals()
         if after.answers > before.answers:
-            return math.inf
+            return math.inf  # an answer with new headers or bodies; it does not count towards `usefulness`
         new_transactions = after.transactions - before.transactions
         credit_s = math.inf if NewHead in map(type, effects) else new_transactions * TRANSACTION_CREDIT_S
         if credit_s:
+            # Reinserting moves the peer to the end, as the most recently useful.
             self._useful_frames[peer] = self._useful_frames.pop(peer, 0) + 1
             if len(self._useful_frames) > RATED_PEERS_MAX:
                 del self._useful_frames[next(iter(self._useful_frames))]
@@ -619,7 +638,7 @@ class LiveHost:
     # -- PeerView: what the frame scheduler asks about peers
 
     def network(self, peer: bytes) -> str:
-        """Return the IP network that the peer's CPU time is charged to; empty for a validator."""
+        """Return the IP network whose CPU budget the peer uses; "" for a validator, or if the node rates no peers."""
         if self._rater is None or self._rater.is_needed(peer):
             return ""
         located = self.transport.network(peer) if isinstance(self.transport, LocatesPeers) else ""
@@ -643,6 +662,7 @@ class LiveHost:
         return self.effects.sync_age * SECOND >= SYNC_HANGS  # the age is in seconds, and the limit in ns
 
     def _submit(self, transactions: Sequence[Transaction]) -> list[Refused | None]:
+        """Give clients' transactions to the node. Return each one's refusal, or None if it was accepted."""
         if not self._alive:
             return [Refused("node-stopping", "the node is stopping") for _ in transactions]
         if self.watch.facts.is_replaced:
@@ -704,13 +724,14 @@ class LiveHost:
 
     def _publish_log_event(self, effect: Noted) -> None:
         self.noted[effect.what] += 1
+        # `what` is logged as the event's name, so a detail called "event" would clash with it.
         _log.info(effect.what, **{key: value for key, value in effect.detail.items() if key != "event"})
         self.notices.publish(effect)
 
     # -- failures
 
     def _fail(self, error: BaseException) -> None:
-        """Stop for good, since the node's state cannot be trusted."""
+        """Give the node no more events, since its state cannot be trusted, and wake `wait`. Reports the first error."""
         is_first, self.failure = self.failure is None, self.failure or error
         self._alive = False
         self._ended.set()

@@ -1,15 +1,21 @@
-"""On-disk storage of the base state's trie: encoded nodes by path, in exactly one version.
+"""Stores one version of the state's Merkle Patricia trie in a database table.
 
-A node's key is its path from the root, one nibble per byte. Writing a version overwrites changed nodes and deletes
-removed ones, so no garbage collection is needed. The unloaded nodes of a later in-memory version are all in the base at
-the same path; each is checked against its hash when loaded.
+Keying nodes by hash would leave old versions behind as garbage. Here a node's key is its *path* from the root, one
+nibble per byte, so a new version overwrites the old. The version on disk is the *base*. Later versions keep their
+changed nodes in memory, and load the others from the base, at the same path. To advance the base, `TrieTable.write`
+applies the `difference` of two versions. A contract's storage trie is in the same table, below its account's path.
 
-The *base* is the block whose state is on disk. A *ref* stands for a node in its parent: 33 bytes (0xa0 and its hash),
-or a short node's own RLP list (first byte 0xc0 or more). Only roots and hashed nodes are *stored*, that is, have a row
-in the table. A branch has one *slot* for each nibble; `TERMINATOR` (16) is the first index after them.
+A parent names each child by a *ref*, which has one of three forms:
 
-A `Subtree` is a node object, or a small subtree that is *packed* into one byte string. `subtrees.operations` holds the
-functions that work on such bytes, and `unpack_top` gives the top node of either form as an object.
+- 33 bytes, 0xa0 and the child's hash. Only such children, and roots, are *stored*: they have a row in the table.
+- The child's own RLP encoding, if it is short. This is a list, so its first byte is 0xc0 or more.
+- `EMPTY_REF`, if there is no child.
+
+A `Branch` has `refs` and `children`, each indexed by a *slot*: the nibble, below `TERMINATOR` (16). An `Extension` has
+one `child_ref` and `child`, reached by the nibbles of its `path`. A child that is None but has a ref is not loaded.
+
+A `Subtree` is a node object or, for speed, a small subtree *packed* into `bytes`: its encoded nodes in pre-order.
+`subtrees.operations` reads packed subtrees, and `unpack_top` gives the top node of either form as an object.
 """
 
 from collections.abc import Iterator
@@ -29,7 +35,7 @@ LOADED_NODES_MAX = 300_000
 LEVELS_KEPT = 3
 
 
-# Most storage tries of the base's accounts that are cached.
+# Most storage tries that are cached. A full cache is emptied altogether.
 STORAGES_OPEN_MAX = 1_024
 
 
@@ -45,17 +51,17 @@ class _StorageSource:
 
 
 class TrieTable:
-    """The reader and writer of the stored trie."""
+    """The reader and writer of the base. It is also the `NodeSource` from which state tries load their nodes."""
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
         # Open storage tries by account path.
         self._storages: dict[bytes, Trie] = {}
-        # Nodes loaded or written since the last `trim`: an upper bound of what the base trie holds in memory.
+        # Nodes loaded or written since `trim` last unloaded any: an estimate of what the base holds in memory.
         self.resident = 0
 
     def load(self, path: bytes, ref: bytes) -> Subtree:
-        """Load the node at `path` and verify it against `ref`. Raises StoreDamaged."""
+        """Load the node at `path` and verify it against the hash in its 33-byte `ref`. Raises StoreDamaged."""
         data = self._reader.get(Table.TRIE, path)
         if data is None:
             raise StoreDamaged(f"table trie, key {path.hex() or 'root'}: missing")
@@ -69,7 +75,7 @@ class TrieTable:
 
     def open(self, root_hash: bytes, empty_root: bytes) -> StateTrie:
         """Open the base trie, whose root must be `root_hash`. Raises StoreDamaged."""
-        if root_hash == empty_root:
+        if root_hash == empty_root:  # the hash of an empty trie, which has no row
             return StateTrie(root=None, source=self)
         return StateTrie(self.load(b"", b"\xa0" + root_hash), self)
 
@@ -88,7 +94,7 @@ class TrieTable:
         self._storages[path] = storage
 
     def write(self, batch: Batch, old: StateTrie, new: StateTrie) -> None:
-        """Add to `batch` what turns the stored `old` into `new`."""
+        """Add to `batch` the writes that turn the base `old` into `new`. The caller must commit the batch."""
         writes = difference(old, new)
         # `storages` has the contracts' storage tries that differ from the base's, by the path of their account.
         for account, storage in new.storages.items():
@@ -112,6 +118,7 @@ class TrieTable:
 
 def _drop_below(node: Subtree | None, levels: int) -> None:
     """Unload everything below `node` except the next `levels` levels of branches and their extensions."""
+    # This changes nodes in place, but not the trie's content: the refs stay, so the children can be loaded again.
     if isinstance(node, Extension):
         _drop_below(node.child, levels)
     elif isinstance(node, Branch):
@@ -133,8 +140,11 @@ def difference(old: Trie, new: Trie) -> list[tuple[bytes, bytes | None]]:
 class _Cursor:
     """The position that a path reaches in one version of a trie.
 
-    `node` is None if it is absent or not yet loaded from `ref`. `stored` says whether the table has a row at this path.
-    `skipped` is 0 at the start of a node. Within an extension it counts the nibbles already passed, and `ref` is empty.
+    `node` is None if it is absent or not yet loaded from `ref`. `stored` says whether this version has a row here.
+
+    One version may have a branch where the other is in the middle of an extension. `skipped` counts the extension's
+    nibbles already passed: if one at the root spans 1, 2, 3, then the path 1, 2 gives that extension with `skipped` 2.
+    No node begins at such a position, so `ref` is `EMPTY_REF` and `stored` is False.
     """
 
     __slots__ = ("node", "ref", "skipped", "stored")
@@ -154,7 +164,7 @@ def _root_cursor(root: Subtree | None) -> _Cursor:
 
 
 class _Difference:
-    """A simultaneous walk of two versions that descends only where they differ."""
+    """A simultaneous walk of two versions that descends only where they differ, and appends the result to `writes`."""
 
     def __init__(self, old: NodeSource, new: NodeSource, writes: list[tuple[bytes, bytes | None]]) -> None:
         self._old_source = old
@@ -163,10 +173,12 @@ class _Difference:
 
     def compare(self, path: bytes, old: _Cursor, new: _Cursor) -> None:
         """Collect the differences at and below `path`."""
+        # Equal refs mean equal subtrees, except within an extension, where the ref is only a placeholder.
         if old.ref == new.ref and old.skipped == new.skipped == 0:
             return
         before, after = _node_at(old, path, self._old_source), _node_at(new, path, self._new_source)
-        # Fast path: `renewed` lists the changed nodes of two packed subtrees of equal shape, or returns nothing.
+        # Fast path: `renewed` lists all changed nodes of two packed subtrees of equal shape. An empty result means that
+        # it cannot compare them, not that they are equal.
         if isinstance(before, bytes) and isinstance(after, bytes) and old.stored and new.stored:
             records = subtrees.operations.renewed(before, after)
             if records:
@@ -179,7 +191,8 @@ class _Difference:
             self._writes.append((path, encoded))
         elif old.stored and old.skipped == 0:
             self._writes.append((path, None))
-        # Two branches are compared child by child, and two leaves have nothing below them.
+        # Two more shortcuts. For two branches, `_compare_branches` recurses and collects all writes below `path`. Two
+        # packed leaves have nothing below them.
         if (
             isinstance(before, (bytes, Branch))
             and isinstance(after, (bytes, Branch))
@@ -187,6 +200,7 @@ class _Difference:
         ):
             return
         # General case: the shapes may differ, so advance both versions by one nibble at a time.
+        # `was` and `now` are the top nodes of `before` and `after` as objects.
         was = before if before is None else unpack_top(before)
         now = after if after is None else unpack_top(after)
         for slot in sorted({*_child_slots(was, old.skipped), *_child_slots(now, new.skipped)}):
@@ -206,12 +220,12 @@ class _Difference:
             offset = stop
 
     def _compare_branches(self, path: bytes, before: bytes | Branch, after: bytes | Branch) -> bool:
-        """Descend into the differing children of two branches (the hot path). Return False if there are none."""
-        old, new = _encoding(before), _encoding(after)
-        slots = subtrees.operations.differing(old, new)  # empty if either top node is not a branch
+        """Compare the differing children of two branches. Return False if none differ, or a node is not a branch."""
+        old_encoded, new_encoded = _encoding(before), _encoding(after)
+        slots = subtrees.operations.differing(old_encoded, new_encoded)  # empty if either top node is not a branch
         for slot in slots:
             step = subtrees.STEPS[slot]  # the nibble as a byte string
-            self.compare(path + step, _child_cursor(before, old, step), _child_cursor(after, new, step))
+            self.compare(path + step, _child_cursor(before, old_encoded, step), _child_cursor(after, new_encoded, step))
         return bool(slots)
 
 
@@ -223,6 +237,7 @@ def _encoding(node: bytes | Branch) -> bytes:
 def _child_cursor(node: bytes | Branch, encoded: bytes, step: bytes) -> _Cursor:
     """Return the position of a branch's child at the nibble `step`. `encoded` is `_encoding(node)`."""
     ref = subtrees.operations.ref_at(encoded, step)
+    # `kid_at` cuts the child's subtree out of a packed branch; it returns b"" for an empty slot.
     child = (subtrees.operations.kid_at(node, step) or None) if isinstance(node, bytes) else node.children[step[0]]
     return _Cursor(child, ref, stored=len(ref) == 33)
 
@@ -262,7 +277,7 @@ def walk(trie: Trie) -> Iterator[tuple[bytes, Node]]:
     stack = [] if trie.root is None else [(b"", unpack_top(trie.root))]
     while stack:
         path, node = stack.pop()
-        if path == b"" or is_hashed(node):
+        if path == b"" or is_hashed(node):  # any other node is embedded in its parent's row
             yield path, node
         if isinstance(node, Extension):
             child_path = path + node.path

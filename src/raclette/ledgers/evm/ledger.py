@@ -1,15 +1,18 @@
-"""The `evm` ledger: `bank` plus Ethereum's smart contracts.
+"""The `evm` ledger: a chain's application with Ethereum's accounts and smart contracts.
 
-Transactions run on the EVM under the fork that genesis assigns to the block: on `native` where it can be compiled, else
-on `plain`, with equal results. The base fee can move and be burnt as on Ethereum, and the gas limit can move towards a
-target (`fees`). A waiting transaction below a moving base fee stays in the mempool until the fee falls.
+It extends `bank`, the ledger with payments only. The node takes a transaction through three steps:
 
-One record beyond Ethereum's state counts destroyed money, so that the supply can still be audited.
+1. `decode` makes the checks that need no state.
+2. `check_next` and `admit` decide whether it may wait in the mempool.
+3. `execute` runs it on a *machine*, an EVM interpreter for one block, which buffers its changes to the state.
 
-A *ledger* executes a chain's transactions; `bank` is the one with accounts and payments only. A *machine* is an EVM
-interpreter for one block, and a *fork* is one of Ethereum's rule sets. Two services of `bank` take transactions at
-reserved addresses and run outside the EVM: the *directory* of account names and public keys, and the *roll*, which is
-the validator registry. The *sample market* is an optional pair of tokens and an exchange in genesis.
+The machines `native` (compiled) and `plain` (Python) give equal results. They apply the block's *fork*, one of
+Ethereum's rule sets; a newer fork compares greater. The ledger adds to Ethereum:
+
+- two services at reserved addresses, which run outside the EVM: the *directory* of account names and public keys, and
+  the *roll* of validators ("validator registry" in messages). The class `Registry` writes to both;
+- state entries for the newest fork begun (`FORK_KEY`) and for destroyed money (`BURNT_KEY`), which audits need;
+- the optional *sample market*: two tokens and an exchange, deployed in genesis.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -92,6 +95,7 @@ _PARAMETERS = (
 _ACCOUNT_KEYS = ("balance", "nonce", "code", "storage", "name", "publicKey", "node")
 # The number of header fields that each fork after London added.
 _ADDED_HEADER_FIELDS = {Fork.SHANGHAI: 1, Fork.CANCUN: 3, Fork.PRAGUE: 1}
+# Further keys that an account in `alloc` may have, without effect.
 _IGNORED_ACCOUNT_KEYS = ("comment", "privateKey")
 
 
@@ -115,11 +119,16 @@ class Evm(SimulatedCalls, Bank):
     """Ledger of accounts and contracts. Implements `Ledger` and `Adaptive` of `raclette.chain.ledger`.
 
     `Adaptive` is the interface of a ledger whose base fee and gas limit can change from block to block.
+
+    From `Bank` come `chain_id`, `free_gas`, `permission_rules`, `stakes_before` and `_allow_unprotected` (whether a
+    signature may omit the chain id). Its `base_fee` is the lowest and its `gas_limit` the highest of any block; a given
+    block's values are in its `BlockContext`. From `SimulatedCalls` come the read-only calls, `code_max`, and
+    `open_block`, which creates a block's machine. That mixin calls `machine`, `fork_of`, `environment` and `is_quick`.
     """
 
     name = "evm"
     has_contracts = True
-    # Blobs are not supported: their data would have to reach every node.
+    # Blobs (EIP-4844) are refused while this is 0: their data would have to reach every node.
     blobs_per_block = 0
 
     def __init__(
@@ -142,7 +151,7 @@ class Evm(SimulatedCalls, Bank):
         - `targetGasLimit`: the value towards which the gas limit moves; default: `gas_limit`;
         - `market`: number of sample accounts that trade on the sample market; default: no market.
         """
-        unread_parameters = dict(parameters or {})
+        unread_parameters = dict(parameters or {})  # this class pops its own, and passes the rest to `Bank`
         for key in unread_parameters:
             if key not in _PARAMETERS:
                 suggestion = did_you_mean(key, _PARAMETERS)
@@ -150,13 +159,11 @@ class Evm(SimulatedCalls, Bank):
         # `_forks.forks` lists the chain's forks, newest first. `_forks.at` returns the one scheduled for a block.
         self._forks = timetable_of(unread_parameters.pop("fork", ASSUMED_FORK.name))
         self._has_fork_fields = _pop_flag(unread_parameters, "forkFields")
-        self._base_fee_moves, self._burns_base_fee = (
-            _pop_flag(unread_parameters, "movingBaseFee"),
-            _pop_flag(unread_parameters, "burnBaseFee"),
-        )
+        self._base_fee_moves = _pop_flag(unread_parameters, "movingBaseFee")
+        self._burns_base_fee = _pop_flag(unread_parameters, "burnBaseFee")
         # A moving base fee must also fall on an idle chain, which takes empty blocks. The node checks every
         # `idle_seconds` whether one is due (`node.consensus.idle`): each second with a moving fee, else never (0).
-        self.idle_seconds = int(self._base_fee_moves)
+        self.idle_seconds = 1 if self._base_fee_moves else 0
         # `quantity` parses an integer of the genesis file and checks its range.
         self._trader_count = quantity(
             unread_parameters.pop("market", 0), "config.ledger.market", high=market.TRADERS_MAX
@@ -244,11 +251,13 @@ class Evm(SimulatedCalls, Bank):
         # No interpreter is loaded just for that, since this process may never execute a block.
         find_flaw = flaw if self._make is None else self._make.flaw
         flaws = [find_flaw(message, fork) for fork in self._forks.forks]
-        # A flaw is a reason code. Refuse only if every fork finds one, and report that of the newest fork.
-        if flaws[0] is not None and all(flaws):
-            raise Refused(flaws[0], explain(flaws[0], message, self._forks.forks[0], self.code_max))
+        # A flaw is a reason code, or None if the fork accepts the message. Refuse only if every fork finds one.
+        newest_flaw = flaws[0]
+        if newest_flaw is not None and all(flaws):
+            raise Refused(newest_flaw, explain(newest_flaw, message, self._forks.forks[0], self.code_max))
         if detail.gas > self.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {detail.gas}, limit {self.gas_limit}")
+        # If the base fee moves, `self.base_fee` is 0, and the mempool reprices the transaction with `price_at`.
         fee = min(detail.max_fee, self.base_fee + detail.max_priority_fee)
         return Transaction(
             raw, hash_, sender, detail.nonce, fee, detail.gas, conflicts=(), detail=detail, prepared=message
@@ -267,13 +276,16 @@ class Evm(SimulatedCalls, Bank):
             yield from _creation_mentions(created_address(transaction.sender, transaction.nonce or 0))
         for kind, sender, receiver, _ in receipt.moves:
             yield Mention(MET, sender)
-            yield from _creation_mentions(receiver) if kind in (CREATE, CREATE2) else (Mention(MET, receiver),)
+            if kind in (CREATE, CREATE2):
+                yield from _creation_mentions(receiver)
+            else:
+                yield Mention(MET, receiver)
         for log_index, log in enumerate(receipt.logs):
             yield Mention(MET, log.address)
             yield from token_mentions(log, log_index)
 
     def message(self, sender: bytes, detail: EthereumTransaction) -> Message:
-        """Build the interpreter's message. Raises Refused for an invalid directory or registry request."""
+        """Build a machine's input for a transaction. Raises Refused for an invalid request to directory or roll."""
         # A request to either service costs extra gas, the surcharge. The parsing only validates the request.
         surcharge = 0
         if detail.to == directory.DIRECTORY_ADDRESS:
@@ -300,7 +312,7 @@ class Evm(SimulatedCalls, Bank):
         """
         standing = super().admit(transaction, state)
         message: Message = transaction.prepared
-        # A development chain may impersonate any account, even a contract.
+        # `unlocked` marks a sender that a development chain impersonates, which may even be a contract.
         if message.unlocked:
             return standing
         code_hash = read_account(state, transaction.sender).code_hash
@@ -324,17 +336,18 @@ class Evm(SimulatedCalls, Bank):
         Without it, for building a block, such a transaction is left out and listed in `refused`. One that only exceeds
         the block's remaining gas is skipped without being refused.
         """
-        # A lazy iterable never equals [], so it takes the general path even if it is empty.
+        # Shortcut for an empty block. An iterator never equals [], so it is not consumed, and takes the general path.
         if transactions == [] and self._execute_idle(context, state):
             return Execution()
         fork, machine = self.open_block(context, state)  # also records the parent's hash (EIP-2935)
+        supported_types = types_of(fork)
         # `registry` buffers this block's changes to directory and roll. With the parameter `rollByStake`, the stakes
         # before the block decide who may enter a full roll.
-        types, registry = types_of(fork), Registry(state, self.chain_id, self.stakes_before(state))
+        registry = Registry(state, self.chain_id, self.stakes_before(state))
         result = Execution()
         skipped_count = 0
         for transaction in transactions:
-            is_supported_type = transaction.detail.type in types
+            is_supported_type = transaction.detail.type in supported_types
             # The outcome is a `Result` if the transaction is valid, even if it reverts; otherwise a reason code.
             outcome = machine.transact(transaction.prepared) if is_supported_type else "type-not-supported"
             if isinstance(outcome, Result):
@@ -346,6 +359,7 @@ class Evm(SimulatedCalls, Bank):
             elif outcome != "gas-limit":
                 result.refused.append((transaction, outcome))
             else:
+                # It exceeds the remaining gas, but a smaller transaction may still fit.
                 skipped_count += 1
                 if skipped_count == PASSED_OVER_MAX:
                     break
@@ -359,11 +373,12 @@ class Evm(SimulatedCalls, Bank):
         if fork > self._recorded_fork(state):
             state.set(FORK_KEY, bytes((fork,)))
         if burnt:
-            state.set(BURNT_KEY, int_to_bytes(burnt + int.from_bytes(state.get(BURNT_KEY) or b"")))
+            burnt_before = int.from_bytes(state.get(BURNT_KEY) or b"")
+            state.set(BURNT_KEY, int_to_bytes(burnt + burnt_before))
         return result
 
     def _execute_idle(self, context: BlockContext, state: StateWriter) -> bool:
-        """Execute a block without transactions if it needs no interpreter; return False if it does."""
+        """Try to execute an empty block without a machine. Return True if done, False if `execute` must do it."""
         fork = self.fork_of(context, state)
         if context.reward or fork > self._recorded_fork(state):
             return False
@@ -395,11 +410,12 @@ class Evm(SimulatedCalls, Bank):
 
     def _recorded_fork(self, state: StateReader) -> Fork:
         """Return the newest fork that has begun according to the state; the chain's first fork if none is recorded."""
-        *later, first = self._forks.forks
-        record = state.get(FORK_KEY) if later else None
-        return first if record is None else Fork(record[0])
+        *later_forks, oldest = self._forks.forks
+        record = state.get(FORK_KEY) if later_forks else None  # a chain with one fork never writes this entry
+        return oldest if record is None else Fork(record[0])
 
     def _machine(self, fork: Fork, context: BlockContext, state: StateReader) -> Machine:
+        """Create a machine for a given fork. Unlike `machine`, it does not restrict who may deploy contracts."""
         if self._make is None:
             self._make = best_machine()
         return self._make(fork, self.environment(context), BlockReader(state, context.block_hash))
@@ -429,9 +445,9 @@ class Evm(SimulatedCalls, Bank):
     def later_fields(self, number: int, timestamp: int) -> int:
         """Return how many header fields the block has beyond London's (`chain.ledger.OptionalMembers`)."""
         fork = self._forks.at(number, timestamp)
-        return (
-            sum(count for since, count in _ADDED_HEADER_FIELDS.items() if fork >= since) if self._has_fork_fields else 0
-        )
+        if not self._has_fork_fields:
+            return 0
+        return sum(count for since, count in _ADDED_HEADER_FIELDS.items() if fork >= since)
 
     def price_at(self, transaction: Transaction, base_fee: int) -> int:
         """Return the effective gas price at this base fee."""
@@ -488,7 +504,7 @@ def _pop_flag(parameters: dict[str, Any], key: str) -> bool:
 def _register_and_build_receipt(
     transaction: Transaction, outcome: Result, registry: Registry, cumulative_gas: int
 ) -> Receipt:
-    """Apply any directory or registry request, and build the receipt, which fails if that request does."""
+    """Apply any request to directory or roll, and build the receipt. A failed request still costs its gas."""
     detail: EthereumTransaction = transaction.detail
     succeeded = outcome.succeeded
     if detail.to == directory.DIRECTORY_ADDRESS:
@@ -549,7 +565,7 @@ def _parse_word(value: Any, path: str) -> int:
         try:
             number = int(digits or "0", 16)
         except ValueError:
-            number = -1
+            number = -1  # not hex: leave the verdict and the error message to `quantity`
         # `isalnum` rules out the signs, spaces and underscores that `int` accepts.
         if len(digits) <= 2 * HASH_BYTES and number >= 0 and digits.isalnum():
             return number

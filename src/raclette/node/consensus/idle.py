@@ -1,22 +1,26 @@
-"""Empty blocks on an idle chain: tells the engine when one is due.
+"""Makes an idle chain produce empty blocks when it needs them.
 
-The engine, the consensus protocol's state machine, normally makes blocks only for transactions. An empty one is due:
+The engine (the consensus state machine) normally makes blocks only for transactions. An empty one is *due*:
 
 - after the *interval*, if genesis sets `idle_interval_ms` (clients wait for confirmations, contracts read the time);
 - while the ledger (the application) *awaits* a block: an election closes at a height, or the base fee is falling;
 - at the ledger's next *deadline*, a wall-clock time.
 
-The last two are polled every `idle_seconds` of the ledger. They follow from the parent's state, so all nodes agree on
-them. `IdleHandler` then makes the chain report pending work (`Chain.due` is the hash of the head that needs a child).
-The engine proposes, or *suspects* and replaces its leader, as for a transaction; so it needs no timer of its own.
-`IdleFrame` is the engine's *frame*, the hook that it asks whether a block may be empty.
+The last two follow from the parent block and its state, so all nodes agree on them.
+
+`IdleHandler` asks for such a block by imitating a waiting transaction. `chain.mark_due()` sets `chain.due` to the
+head's hash, so that the chain reports work until the head moves, and a `Pending` event wakes the engine. A leader then
+proposes. The others *suspect* it, that is, try to replace it if no block comes in time, unless the event is `patient`.
+
+`IdleFrame` is the accepting side: the engine asks this hook, its *frame*, whether a block may be empty.
 
 Each node measures the interval from the moment at which it adopted its head. If it relied on timestamps alone, a block
 from a clock that was an hour ahead would stall the chain for an hour. An empty block is accepted once either the node's
 timer or the timestamps show a full interval, so a leader that always proposes at the earliest moment can average two
-empty blocks per interval. Empty blocks do not count as progress while transactions wait.
+empty blocks per interval.
 
-A *term* is the period of one validator set. MYS-n are rules of spec/mysticeti.md, and REP-n of spec/repetition.md.
+Block timestamps and deadlines are in seconds; other times are in nanoseconds unless their names say otherwise. MYS-n
+are rules of spec/mysticeti.md, and REP-n of spec/repetition.md.
 """
 
 from collections.abc import Mapping
@@ -41,9 +45,9 @@ from raclette.protocols.parameters import parse_parameters
 
 # The node routes timers of this owner to `IdleHandler.fired`.
 OWNER = "idle"
-# Timers for a block that the ledger awaits, and for one that is due by the interval alone.
+# The two timers. AWAITED polls the ledger, for awaited blocks and for deadlines. INTERVAL marks the interval's end.
 AWAITED, INTERVAL = "block", "interval"
-# From this request for an awaited block on, the engine may suspect the leader.
+# The AWAITED timer asks for a block at each poll. Requests before this one are patient, to give the leader time.
 REQUESTS_BEFORE_SUSPICION = 5
 # Seconds after a deadline in which the leader is not suspected, since its clock may be behind this node's.
 CLOCK_GRACE_S = 15
@@ -52,7 +56,7 @@ CLOCK_GRACE_S = 15
 def interval_of(genesis: Genesis, parameters: Mapping[str, Any] | None = None) -> int:
     """Return the nanoseconds after which an empty block is due on any ledger; 0 for never. Raises ConfigError.
 
-    A later term's `parameters` replace those of genesis.
+    `parameters` replace the protocol parameters of genesis after a change of validators.
     """
     values = genesis.protocol_parameters if parameters is None else parameters
     if not values.get("idle_interval_ms"):
@@ -80,7 +84,7 @@ def deadline_after(chain: ChainView, ledger: Ledger, parent: Header | None) -> i
 
 
 class IdleFrame(StandaloneFrame):
-    """A standalone engine's frame that allows an empty block if it is awaited or the `interval` has passed."""
+    """The default frame of an engine that is not nested in another, except that it allows empty blocks when due."""
 
     def __init__(self, chain: Chain, ledger: Ledger, interval: int) -> None:
         self._chain = chain
@@ -88,7 +92,10 @@ class IdleFrame(StandaloneFrame):
         self._interval = interval
 
     def worth(self, block: Block) -> bool:
-        """Return whether the block has transactions or may be empty. Raises NotYet before the interval is over."""
+        """Return whether the block has transactions or may be empty.
+
+        Raises NotYet instead of returning False if the same block may become acceptable once the interval is over.
+        """
         parent = self._chain.header(block.parent_hash)
         if block.transactions or is_awaited(self._chain, self._ledger, parent):
             return True
@@ -118,15 +125,17 @@ class IdleHandler:
     ) -> None:
         # `port` queues events for the engine, `out` has the timers and the event's time, and `links` tracks the peers.
         self._port, self._chain, self._out, self._links = port, chain, out, links
+        # The period of the AWAITED timer; 0 for a ledger that is never polled.
         self._poll_seconds = optional_members(chain.ledger).idle_seconds or 0
         self._interval = interval
         # Whether `CLOCK_GRACE_S` applies. It does not in protocols in which all validators propose at once.
         self._has_grace = not declaration_of(protocol).all_propose
-        # Requests for a block on this head, and the time of the first.
+        # Calls of `_demand_block` on this head, by either timer, and the event time of the first.
         self._requests = self._first_request_at = 0
-        # Whether the interval is over on this head. `_interval_end` is its end on the wall clock (ns) if `started`
-        # shortened the wait by the head's age, and otherwise 0.
+        # Whether the INTERVAL timer has fired on this head.
         self._is_interval_over = False
+        # Only for `due_since`: the interval's end on the wall clock, if `started` relied on that clock to shorten the
+        # wait. It is 0 if the timer measures the whole interval, which a wrong clock cannot distort.
         self._interval_end = 0
 
     def started(self) -> None:
@@ -154,13 +163,13 @@ class IdleHandler:
             return None
         if is_awaited(chain, chain.ledger, chain.head):
             return 0
-        times = [self._interval_end] if self._is_interval_over else []
+        due_times = [self._interval_end] if self._is_interval_over else []
         if (deadline := deadline_after(chain, chain.ledger, chain.head)) is not None:
-            times.append((deadline + CLOCK_GRACE_S) * SECOND)
-        return min(times, default=None)
+            due_times.append((deadline + CLOCK_GRACE_S) * SECOND)
+        return min(due_times, default=None)
 
     def set_interval(self, interval: int) -> None:
-        """Use the interval of a new term."""
+        """Restart the INTERVAL timer with the interval of a new validator set; 0 disables it."""
         if self._interval and not interval:
             self._out.cancel_timer(OWNER, INTERVAL)
         self._interval = interval
@@ -179,10 +188,13 @@ class IdleHandler:
             self._out.set_timer(OWNER, name, delay)
 
     def fired(self, name: str) -> None:
-        """Report a due block to the engine and restart the timer."""
+        """Handle either timer: ask for a block if one is due, and restart the timer.
+
+        Polling stops if the ledger neither awaits a block nor has a deadline, since only a new head can change that.
+        """
         if name == INTERVAL:
             self._is_interval_over = True
-            self._demand_block(suspect_from=1)
+            self._demand_block(suspect_from=1)  # the leader may be suspected from the first request on
             self._set_timer(INTERVAL, min(self._interval, SECOND))  # ask again until the head moves
         elif is_awaited(self._chain, self._chain.ledger, self._chain.head):
             self._demand_block(REQUESTS_BEFORE_SUSPICION)
@@ -192,13 +204,13 @@ class IdleHandler:
             overdue_s = time_of_day(self._chain, self._out.now) // SECOND - deadline
             # From the deadline on, ask for a block. The engine may suspect the leader only once any grace is over.
             if overdue_s >= 0 and not self._has_grace:
-                # Allow no grace: a block can have the time of an earlier round (MYS-33), so an election would count
-                # ballots that were cast after its deadline.
+                # Where all validators propose, a block can have the time of an earlier round (MYS-33). Waiting would
+                # let an election count ballots cast after its deadline, so this request is never patient.
                 self._chain.mark_due()
                 self._port.enqueue(Pending(self._out.now))
             elif overdue_s >= CLOCK_GRACE_S:
                 self._demand_block(REQUESTS_BEFORE_SUSPICION)
-            elif overdue_s >= 0:
+            elif overdue_s >= 0:  # within the grace
                 self.request()
             self._set_timer(AWAITED, self._poll_seconds * SECOND)
 
@@ -208,7 +220,6 @@ class IdleHandler:
             self._first_request_at = self._out.now
         self._requests += 1
         self._chain.mark_due()
-        # A `patient` event asks for a block without letting the engine suspect the leader.
         self._port.enqueue(Pending(self._out.now, patient=self._requests < suspect_from or self._is_cut_off()))
 
     def request(self) -> None:
@@ -217,7 +228,7 @@ class IdleHandler:
         self._port.enqueue(Pending(self._out.now, patient=True))
 
     def _is_cut_off(self) -> bool:
-        """Return whether too few validators were heard since the block became due.
+        """Return whether too few validators were heard since the first `_demand_block` on this head.
 
         The others may then be making blocks, and as the only one to suspect the leader, this node would sit out
         until the next view. Validators that are in reach send their status every few seconds (REP-2).

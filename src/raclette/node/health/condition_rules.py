@@ -1,22 +1,29 @@
-"""Health rules of a node, one per health state, most severe first. `conditions.py` evaluates them.
+"""The diagnoses that a node shows its operator: how each problem is recognised, and what to do about it.
 
-Start at `RULES`, at the end. A rule's function gets the present `facts` and their history `past`, and returns a
-description of the problem, or None. A `_help_*` function returns specific advice, or None for the rule's default.
-`past.stands` means that the problem is already being reported, so a looser threshold applies. `past.then` are the facts
-of LOOKBACK ago if `past.is_long`, else the oldest. `past.was_level` means that the node has been in sync at some
-time since its start, and `past.first` are the facts of the first evaluation. Times are in ns.
+Start at `RULES`, at the end. About once a second, `conditions.py` calls each rule's function with a snapshot of the
+node, `facts`, and its history, `past`. The function returns a description of the problem, or None. Several rules can
+match at once, so some return None where another names the cause. A `_help_*` function returns specific advice, or None
+for the rule's default. `conditions.py` documents all fields, and the steps for adding a rule. Times are in ns.
 
-- A *seat* is a unit of voting weight. A *silent* validator is connected, but reports that it does not sign.
-- `facts.voters` are the validators' ids, and `linked` and `unlinked` those with and without a connection to this node.
-  `peers` counts all connected peers. `height` is our head's height, and `highest` the greatest that peers credibly
-  claim. `heard` says that some peer has reported its height.
-- This node `has_seat` if it is a validator, `has_vote` if it is an active one, and `wants_vote` if its configuration
-  expects it to vote.
-- A *term* is the period of one validator set; `facts.term` is None under a protocol without terms. In a *reset*, the
-  operators impose the next set by a file, without a vote.
-- A *renewal* is the validators' decision that lets a node sign again after it has lost its stored votes. Such a node
-  shows a code for it, `facts.code`.
-- A *twin* is another process with this node's key. The *tracker* is the server that lists peers' addresses.
+The history:
+
+- `past.stands`: this rule's problem is already being reported. Rules then lower their threshold, so as not to flap.
+- `past.then`: the facts of LOOKBACK ago if `past.is_long`; before that, the same as `past.first`, the earliest facts.
+- `past.was_level`: the node has been in sync with its peers at some time since its start.
+
+The facts that many rules use:
+
+- `height`, `final`, `highest`: the heights of our head, our last final block, and the best credible claim of peers.
+- `peers`: the number of connected peers. `peers_expected` adds those being dialled, lost ones, and other validators.
+- `voters`: the validators' ids. `seats` maps them to their voting weights; `quorum` is the weight that a block needs.
+- `linked`: the connected validators, of which the `silent` ones say that they do not sign. `unlinked` are the others,
+  but are listed only on a validator.
+- This node `has_seat` if it is a validator, and `has_vote` if it also `signs`. It `wants_vote` if so configured.
+- `is_mined`: blocks are mined, and need no certificate from validators.
+- `term`: the number of the current validator set, or None if the protocol has no such sets. In a *reset*, the operators
+  impose the next set by a file, without a vote. `reset` describes ours until its term has a final block.
+
+A *twin* is another process with this node's key. The *tracker* is the server that lists peers' addresses.
 """
 
 from raclette.node.health.conditions import IN_SYNC_BLOCKS, LOOKBACK, FactHistory, Facts, Rule
@@ -95,7 +102,8 @@ def _replaced(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _twin(facts: Facts, past: FactHistory) -> str | None:
-    # `twins` counts a twin's connections to this node. `twin_witnesses` are the peers that say they have met one.
+    # `twins` counts a twin's connections since the start; within the first LOOKBACK, all of them are recent.
+    # `twin_witnesses` are the peers that say they have met a twin.
     recent_twins = facts.twins - (past.then.twins if past.is_long else 0)
     is_reported = _are_credible(facts, facts.twin_witnesses)
     return "another process uses this node's key" if recent_twins or is_reported else None
@@ -104,9 +112,10 @@ def _twin(facts: Facts, past: FactHistory) -> str | None:
 def _are_credible(facts: Facts, peers: frozenset[bytes]) -> bool:
     """Return whether to believe what these `peers` report. There must be at least two.
 
-    Their seats must exceed either the most that may be Byzantine (under a third), or those of the other linked
-    validators. Peers without a seat add no weight, since keys cost nothing to create. On a chain without seats, `peers`
-    must be a majority of this node's peers.
+    - With seats, they must outweigh either what may be Byzantine (under a third of the `total`), or the `others` among
+      the linked validators. Of 10 seats, 4 always suffice, and 2 do if only 1 other is linked. Peers without a seat add
+      no weight, since keys cost nothing to create.
+    - On a chain without seats (`total` is 0), they must be a majority of this node's peers.
     """
     total = sum(facts.seats.values())
     seats, others = (sum(facts.seats.get(peer, 0) for peer in group) for group in (peers, facts.linked - peers))
@@ -114,6 +123,7 @@ def _are_credible(facts: Facts, peers: frozenset[bytes]) -> bool:
 
 
 def _cloned_validator(facts: Facts, past: FactHistory) -> str | None:
+    # `facts.cloned` are the peers that run more than once with one key. `_twin` covers this node's own key.
     cloned = tuple(voter for voter in facts.voters if voter in facts.cloned) if facts.cloned else ()
     return f"two processes use the key of validator {_names_of(facts, cloned)}" if cloned else None
 
@@ -129,6 +139,7 @@ def _reset_missing(facts: Facts, past: FactHistory) -> str | None:
     After an ordinary change of validators, their next blocks would prove the new term. A reset has no such proof.
     """
     is_stuck = past.is_long and (facts.term, facts.final) == (past.then.term, past.then.final)
+    # The peers must be credibly ahead both now and LOOKBACK ago. `_upgrade_needed` reports a node that is `stopped`.
     if facts.stopped or not is_stuck or not all(_are_credible(each, each.peers_ahead) for each in (past.then, facts)):
         return None
     ahead = _pluralise(len(facts.peers_ahead), "peer")
@@ -142,7 +153,7 @@ def _help_reset(facts: Facts) -> str | None:
     """Return the advice for a node that has been given a reset, but has no final block of the new term yet."""
     if (reset := facts.reset) is None:
         return None
-    if reset.lacks_earlier:
+    if reset.lacks_earlier:  # a special case of `refusal`, the reason why the node cannot follow the reset
         return f"Stop this node, and apply the earlier reset with `raclette validators reset --file`: {_RESET_MANUAL}."
     if reset.refusal:
         return (
@@ -150,7 +161,7 @@ def _help_reset(facts: Facts) -> str | None:
             f"data/resets/term-{reset.term}.json, delete that file here and restart this node; otherwise see "
             f"{_RESET_MANUAL}."
         )
-    if reset.is_reached:
+    if reset.is_reached:  # the node has `reset.block`, and has begun the new term above it
         return (
             f"Term {reset.term} began with a reset of the validators, and this node has had no block since. Every node "
             f"needs the reset's file, so check that `raclette status` shows the same term on all. See {_RESET_MANUAL}."
@@ -193,8 +204,8 @@ def _cut_off(facts: Facts, past: FactHistory) -> str | None:
     """
     if not facts.voters or facts.has_seat or facts.linked or past.overdue < RESTART_GRACE:
         return None
-    # Stay silent if another rule explains the missing block.
-    if any(names_cause(facts, past) for names_cause in (_too_far_behind, _upgrade_needed, _unproven)):
+    # Report nothing if another rule explains the missing block.
+    if any(rule(facts, past) for rule in (_too_far_behind, _upgrade_needed, _unproven)):
         return None
     return f"this node has no link to a validator, and block {facts.height + 1:,} is {past.overdue // SECOND} s late"
 
@@ -228,7 +239,7 @@ def _help_link(facts: Facts) -> str | None:
         "If those peers still run, firewalls or NAT block connections in both directions. Start a peer on the "
         f"tracker's machine, or let TCP port {unreached.port} through this machine's firewall."
     )
-    if not unreached.announced:
+    if not unreached.announced:  # set only if the configured address differs from the `actual` one
         return advice
     return (
         f"This peer is set to the address {unreached.announced}, but reaches the tracker from {unreached.actual}: "
@@ -242,6 +253,8 @@ def explain_isolation(facts: Facts) -> str:
 
 
 def _lost_record(facts: Facts, past: FactHistory) -> str | None:
+    # `code` is set only while the stored votes are lost. Validators name it in a *renewal*, their decision to let this
+    # node sign again.
     return (
         "this node has lost the record of its votes, so it does not sign: it could vote twice" if facts.code else None
     )
@@ -276,6 +289,7 @@ def _no_stake(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
+    """Report a halted chain: too few votes are within reach or, failing that explanation, a block is long overdue."""
     if facts.lacks_stake:
         return None  # `_no_stake` reports it
     # `reach` counts the seats of the signing validators that this node can reach. An isolated node cannot know the
@@ -309,13 +323,14 @@ def _disk_low(facts: Facts, past: FactHistory) -> str | None:
         return None
     bound = min(DISK_LOW_BYTES, facts.disk_size // DISK_LOW_DIVISOR)
     if past.stands:
-        bound += bound // 10
+        bound += bound // 10  # the report ends only with 10% to spare
     return f"the disk has only {facts.disk_free // MEBIBYTE:,} MiB free" if facts.disk_free < bound else None
 
 
 def _is_head_in_future(facts: Facts) -> bool:
     """Return whether the head is ahead of this machine's clock, and of its peers' clocks where those are later."""
     # `head_lead` is the head's timestamp minus our clock, and `clock_offset` is our clock minus the peers'.
+    # A negative offset means that our clock is slow, so that part of the lead is not the block's fault.
     return facts.head_lead + min(0, facts.clock_offset or 0) > (MINED_HEAD_LEAD if facts.is_mined else HEAD_LEAD)
 
 
@@ -340,6 +355,7 @@ def _clock_off(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _lost_blocks(facts: Facts, past: FactHistory) -> str | None:
+    # `height_before` is the highest final block that this data folder has ever held.
     if facts.height >= facts.height_before:
         return None
     return f"the database has lost blocks: it ends at block {facts.height:,}, but had block {facts.height_before:,}"
@@ -364,6 +380,7 @@ def _help_stall(facts: Facts) -> str | None:
         if any(peer in facts.voters for peer in facts.busy_links):
             return f"All validators are linked, but links to them are overloaded. {_WAIT_FOR_LINKS}"
         return "All validators are linked. To find the cause, compare their `raclette status`, clocks and logs."
+    # `mines_slowly`: mining elects the validators, and lags. That is the cause only if a quorum is within reach.
     if not facts.mines_slowly or facts.reach < facts.quorum:
         return None
     return (
@@ -389,6 +406,7 @@ def _forked_peer(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _unproven(facts: Facts, past: FactHistory) -> str | None:
+    # `unproven` is the height of the block that the operator trusts, until a peer shows the headers that lead to it.
     if facts.unproven is None:
         return None
     return (
@@ -411,6 +429,7 @@ def _describe_lag(facts: Facts, past: FactHistory) -> str | None:
     """Describe the node's lag behind its peers, if it is worth reporting."""
     if _too_far_behind(facts, past):  # waiting would not help
         return None
+    # A report begins at a lag of BEHIND_BLOCKS, and lasts until the lag is down to IN_SYNC_BLOCKS.
     if _blocks_behind(facts) <= (IN_SYNC_BLOCKS if past.stands else BEHIND_BLOCKS - 1):
         return _stuck_at_reset(facts, past)
     return f"this node is {_blocks_behind(facts):,} blocks behind: at block {facts.height:,} of {facts.highest:,}"
@@ -424,6 +443,7 @@ def _stuck_at_reset(facts: Facts, past: FactHistory) -> str | None:
         return f"this node cannot apply the reset of the validators: {reset.refusal}"
     if not reset.is_reached:
         return f"this node lacks block {reset.block:,}, at which the validators were reset"
+    # The new term has begun here, but has had no final block for LOOKBACK, although peers were and are ahead.
     if past.is_long and past.then.reset == reset and _blocks_behind(past.then) > 0 and _blocks_behind(facts) > 0:
         return f"since the validators' reset, this node is stuck at block {reset.block:,} of {facts.highest:,}"
     return None
@@ -439,6 +459,7 @@ def _behind(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _joining(facts: Facts, past: FactHistory) -> str | None:
+    """Report a node that has heard no peer's height yet, or is in its first sync. `_behind` reports other lags."""
     if past.was_level:
         return None
     if _needs_peers(facts) and not facts.heard:
@@ -477,7 +498,7 @@ def _not_voting(facts: Facts, past: FactHistory) -> str | None:
     # that saw new final blocks.
     if facts.draws or past.unvoted < MISSED_VOTES:
         return None
-    if facts.stands_aside and facts.now - past.voted.now < STANDBY_GRACE:
+    if facts.stands_aside and facts.now - past.voted.now < STANDBY_GRACE:  # `stands_aside`: it is on standby
         return None
     why = "; this node gave up on a leader that the others still follow, and votes again when they change leaders"
     return f"{facts.final - past.voted.final:,} blocks became final without its vote{why if facts.stands_aside else ''}"
@@ -518,7 +539,8 @@ def _slow_links(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _missing_links(facts: Facts, past: FactHistory) -> str | None:
-    # A sole validator needs no peer, so it is not isolated, and an unreachable peer cannot make it unready.
+    # A node that needs no peer, such as a sole validator, is never `isolated`, which would make it unready. If it
+    # reaches none of the tracker's peers, it gets this milder report.
     if facts.unreached is not None and not _needs_peers(facts):
         return f"this node has {_no_link(facts)}"
     # A lost quorum is reported by its own rule.
@@ -562,8 +584,10 @@ def _pluralise(number: int, what: str) -> str:
     return f"{number:,} {what}" if number == 1 else f"{number:,} {what}s"
 
 
-# `is_ready=False` tells load balancers to send no clients. A state begins once its rule has matched for `begins_after`,
-# and ends once it has not for `ends_after`. With `at_first`, a node that was never in sync reports it without delay.
+# Each rule has a name, a function and its default advice. They are ordered by severity: the first that is being
+# reported names the node's health state. `is_ready=False` tells load balancers to send no clients. A report begins once
+# the function has matched for `begins_after`, and ends once it has not for `ends_after`; both default to 0. With
+# `at_first`, a node that was never in sync skips `begins_after`.
 RULES = (
     Rule("damaged", _damaged, f"{StoreDamaged.HELPS}.", is_ready=False),
     Rule("failed", _failed, "The node is shutting down after an error: see the end of its log.", is_ready=False),

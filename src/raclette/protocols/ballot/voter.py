@@ -1,17 +1,20 @@
 """Voting in the ballot protocol: when a node votes, for which candidate, and what it does if none is elected.
 
-A *candidate* is a mined child of the head, and the head's *register* lists the voters and their weights. After each new
-head the voter collects candidates for a *window* (timer `WINDOW`), and then votes in round 0. Until a candidate is
-elected, the timer `ROUND` makes it retransmit votes and try further rounds. It votes once per (height, round), and
-persists the vote before sending it. `Polls` holds and counts all candidates and votes.
+Miners produce competing children of the head, the *candidates*, and voters elect one. The head's *register* lists the
+voters and their weights. After each new head, a voter collects candidates for a *window* (timer `WINDOW`), and votes
+for the best in round 0. Until the head moves, the timer `ROUND` makes it retransmit votes and try further rounds.
 
-Further rounds exist only if the quorum is at least 1/2 (`core.is_decisive`, BAL-24). A round is *open*
-once the votes held justify voting in it. In voting version 2 these rounds have two phases: even
-rounds choose a candidate, and odd ones confirm it. A *blank* vote confirms none, and names the head instead.
-`core.fault_bound` is the fraction of the weight that may be Byzantine. BAL-n are rules of spec/ballot.md.
+Genesis sets the quorum (a fraction) and the *voting version*; version 2 weighs votes by stake. That gives three modes:
 
-The genesis file chooses the *voting version*: 1 is the original design, and 2 weighs votes by stake. `Core` is the
-state that the engine's parts share; `core.active` is False on a node that only follows the chain.
+- Quorum below 1/2 (not `core.is_decisive`): the heaviest candidate wins, so round 0 is the only round.
+- Otherwise, in version 1: the winner itself must exceed the quorum. If none does, `_vote_after_split` votes again.
+- Otherwise, in version 2 (`core.two_phase`): even rounds choose, and odd rounds confirm; only confirmations elect.
+  If round 0 splits between A and B, voters cast a *blank* vote in round 1, which names the head instead of a candidate.
+  In round 2 they choose the heavier of the two, and in round 3 they confirm it.
+
+A round has a *turnout* once more than the quorum has voted in it. It is *open* once the votes held justify voting in
+it, usually by a turnout in the round before. `core.fault_bound` is the fraction of the weight that may be Byzantine.
+BAL-n are rules of spec/ballot.md.
 """
 
 from collections import Counter
@@ -51,7 +54,11 @@ RECIPIENTS_PER_TURN = 8
 
 
 class Voter:
-    """One node's vote on the children of its head. A node that is not registered only retransmits others' votes."""
+    """One node's votes on the children of its head. The engine calls the `on_*` methods.
+
+    `core` has the engine's shared state, and collects its effects. `polls` holds all candidates and votes, and decides
+    the election. A node that is not registered, or not `core.active`, takes the same steps, but `_cast` does nothing.
+    """
 
     def __init__(self, core: Core, polls: Polls, restored: Restored) -> None:
         self._core = core
@@ -63,8 +70,9 @@ class Voter:
         self._head: Header = core.chain.head
         # When the window of the current head ends.
         self._vote_at_ns = 0
-        # Whether this head's window has ended, and whether the short window after a late first candidate runs.
-        self._window_ended = self._in_short_window = False
+        self._window_ended = False
+        # If the window ends empty, the first candidate starts a second, short one. This is True while that runs.
+        self._in_short_window = False
         # Whether a window on this head has ended with a candidate. It is also set on a node that has no vote.
         self.voting_started = False
         # The highest round that this node has reached at the height above its head.
@@ -73,9 +81,9 @@ class Voter:
         self._doublings = 0
         # Index, modulo their number, of the next voter to which `_retransmit_in_turn` sends.
         self._next_recipient = 0
-        # Round with a leader -> number of round timeouts at which it was open (BAL-59).
+        # For each round with a leader: the number of `ROUND` timeouts that we have waited in it (BAL-59).
         self._leader_timeouts: Counter[int] = Counter()
-        polls.on_agreed = self._on_agreed
+        polls.on_agreed = self._on_agreed  # called as votes are counted, so a confirmation needs no timeout
 
     # --- the window -----------------------------------------------------------------------------------------------
 
@@ -87,6 +95,7 @@ class Voter:
         self._leader_timeouts.clear()
         # BAL-55: with two phases, a new head undoes only one doubling, since the network may still be slow.
         self._doublings = max(0, self._doublings - 1) if core.two_phase else 0
+        # After a restart or a reorganisation, we may already have voted at this height.
         self.round = max(self._own_votes.get(head.number + 1, {}), default=0)
         # While the round timeout is still doubled, the window lasts at least as long.
         window_ms = max(core.parameters.window_ms, self._round_timeout_ms() if self._doublings else 0)
@@ -96,16 +105,11 @@ class Voter:
     def on_candidate(self, header: Header) -> None:
         """If the window ended without a candidate, wait briefly after the first one for its competitors (BAL-13)."""
         core = self._core
-        # Only the head's first candidate after an empty window starts the short window.
-        if (
-            self.voting_started
-            or self._in_short_window
-            or header.parent_hash != self._head.hash
-            or not self._window_ended
-        ):
+        awaits_first_candidate = self._window_ended and not self.voting_started and not self._in_short_window
+        if not awaits_first_candidate or header.parent_hash != self._head.hash:
             return
         self._in_short_window = True
-        # A candidate counts as created at most `claim_bound_ms` before its arrival.
+        # A miner can backdate a candidate by at most `claim_bound_ms`, so none that comes later can count as earlier.
         core.emit(SetTimer(WINDOW, core.parameters.claim_bound_ms * MILLISECOND))
 
     def on_window(self) -> None:
@@ -128,7 +132,10 @@ class Voter:
         self._start_round_timer()
 
     def _choose(self, candidates: list[RankedCandidate]) -> bytes:
-        """Return the best candidate (BAL-15). Version 1 with a quorum below 1/2 prefers one with an own transaction."""
+        """Return the hash of the best candidate for round 0 (BAL-15).
+
+        Version 1 prefers one with a transaction of this voter, unless the quorum is decisive: that would split votes.
+        """
         core = self._core
         register = core.register(self._head)
         account = register.accounts.get(core.node_id) if register is not None else None
@@ -141,7 +148,10 @@ class Voter:
         return min(candidates).block_hash
 
     def _cast(self, round_number: int, block_hash: bytes) -> None:
-        """Persist and then send a vote, at most once per (height, round) (BAL-16)."""
+        """Persist and then send a vote, so that even after a crash there is only one per (height, round) (BAL-16).
+
+        Does nothing if this node may not vote in that round, or lacks the candidate's body.
+        """
         core, height = self._core, self._head.number + 1
         register = core.register(self._head)
         if not core.active or register is None or core.node_id not in register.weights:
@@ -213,8 +223,7 @@ class Voter:
         if not self._own_votes.get(height):
             self._retransmit_candidate()
         # Resend only our round and those that justify it, since a Byzantine voter can vote in any number of later ones.
-        # `polls.vote_store` has the votes for known candidates; `polls.round_votes` adds those whose candidate is
-        # missing.
+        # Unlike `polls.round_votes`, `vote_store` leaves out the votes for candidates that we lack.
         first_round = self.round - (ROUNDS_BEHIND if core.two_phase else 1)
         votes = [
             vote
@@ -270,10 +279,11 @@ class Voter:
             possible = possibly_elected(votes, register, core.quorum, core.fault_bound)
             if len(possible) <= 1:
                 break
-        else:  # BAL-35: more votes must come first
+        else:  # BAL-35: no split round leaves a safe choice, so wait for more votes
             return
         # If none can have been elected, any candidate with votes is eligible. `support` maps those to their weights.
-        choice = self._most_supported(votes, register, possible or sorted(support(votes, register)))
+        eligible = possible or sorted(support(votes, register))
+        choice = self._most_supported(votes, register, eligible)
         if choice is not None:
             self.round = split_round + 1
             self._cast(self.round, choice)
@@ -285,11 +295,11 @@ class Voter:
         """
         polls = self._polls
         known_hashes = {entry.block_hash for entry in polls.candidates(self._head.hash)}
-        honest = {voter: vote for voter, vote in votes.items() if not polls.is_equivocation(vote)}
-        weights = support(honest, register)
+        unequivocal = {voter: vote for voter, vote in votes.items() if not polls.is_equivocation(vote)}
+        weights = support(unequivocal, register)
         ranked = sorted(eligible, key=lambda block_hash: (-weights.get(block_hash, 0), block_hash))
         if ranked:
-            polls.request_candidate(ranked[0])
+            polls.request_candidate(ranked[0])  # acts only if a vote waits for that candidate
         return next((block_hash for block_hash in ranked if block_hash in known_hashes), None)
 
     # --- two phases -----------------------------------------------------------------------------------------------
@@ -302,7 +312,7 @@ class Voter:
             self._cast(round_number + 1, header.hash)
 
     def _vote_in_open_round(self, register: Register) -> None:
-        """Vote in the highest open round. If this node has voted there, try the rounds that it skipped (BAL-51)."""
+        """Vote in the highest open round from `self.round` on; failing that, in the rounds skipped (BAL-51)."""
         polls, height = self._polls, self._head.number + 1
         rounds = polls.rounds(height)
         # A round after round 0 can be open only if votes are held for it or for the round before.
@@ -319,7 +329,7 @@ class Voter:
             self._try_vote(register, number)
 
     def _try_vote(self, register: Register, number: int) -> bool:
-        """Vote in a round if it is open and has no own vote yet, and return whether the choice was made."""
+        """Vote in round `number` if it is open and has no own vote yet. Return whether `_cast` was called."""
         if not records.may_vote(self._own_votes, self._head.number + 1, number):
             return False
         choice = self._phase_choice(register, number)
@@ -333,15 +343,20 @@ class Voter:
         return True
 
     def _phase_choice(self, register: Register, number: int) -> bytes | None:
-        """Return the vote for a round; None if it is not open, or not yet due (BAL-48 to BAL-50, BAL-56, BAL-59)."""
+        """Return the hash to vote for in round `number`, or None to wait (BAL-48 to BAL-50, BAL-56, BAL-59).
+
+        Call it at most once per round and timeout: the calls measure the wait for a leader. It may request candidates.
+        """
         core, polls, height, head = self._core, self._polls, self._head.number + 1, self._head.hash
         previous_votes = polls.round_votes(height, number - 1)
         has_turnout = register.has_turnout(previous_votes, core.quorum)  # More than the quorum voted in that round.
         if is_confirmation(number):
-            # Confirm the candidate that the previous round agreed on, or vote blank if it had a turnout but no
-            # agreement. Without that round's votes, copy a vote that an honest voter must have cast in this one.
-            choice = agreed_candidate(previous_votes, register, core.fault_bound) or (head if has_turnout else None)
-            return choice or vote_to_copy(polls.round_votes(height, number), register, core.quorum, core.fault_bound)
+            if agreed := agreed_candidate(previous_votes, register, core.fault_bound):
+                return agreed
+            if has_turnout:
+                return head  # a blank vote
+            # We lack the previous round's votes, so copy a vote that an honest voter must have cast in this one.
+            return vote_to_copy(polls.round_votes(height, number), register, core.quorum, core.fault_bound)
         # An even round, other than round 0, is open only once a quorum has voted in the round before.
         if number and not has_turnout:
             return None
@@ -349,16 +364,17 @@ class Voter:
         if (leader := leader_of(register, head, number)) is not None:
             self._leader_timeouts[number] += 1
             vote = polls.round_votes(height, number).get(leader)
-            # Follow the leader if its candidate is known (`_most_supported` otherwise requests it), unless more than
-            # twice the Byzantine weight confirmed another candidate.
+            # Given one vote, `_most_supported` only tests whether we have its candidate, and requests it if not.
             if vote is not None and self._most_supported({leader: vote}, register, [vote.block_hash]):
+                # Follow the leader, unless more than twice the Byzantine weight has confirmed another candidate.
                 twice_fault_bound = Fraction(2 * core.fault_bound.part, core.fault_bound.whole)
                 return locked_candidate(previous_votes, register, twice_fault_bound, blank=head) or vote.block_hash
             # The leader waits a few timeouts for the previous round's votes. The others wait longer, for its vote.
-            if self._leader_timeouts[number] < (LEADER_TIMERS if leader == core.node_id else FOLLOWER_TIMERS):
+            timeouts_to_wait = LEADER_TIMERS if leader == core.node_id else FOLLOWER_TIMERS
+            if self._leader_timeouts[number] < timeouts_to_wait:
                 return None
-        # Prefer a candidate that an honest voter confirmed, then the heaviest of the last even round, then the best
-        # ranked.
+        # Prefer the *locked* candidate, which more than the Byzantine weight confirmed: it may have been elected at
+        # another node. Otherwise take the heaviest of the last even round, or else the best ranked.
         last_choices = polls.round_votes(height, number - 2)
         choice = locked_candidate(previous_votes, register, core.fault_bound, blank=head)
         choice = choice or self._most_supported(last_choices, register, sorted(support(last_choices, register)))

@@ -1,12 +1,20 @@
-"""Host of the unchanged proof-of-work engine that runs the snail chain (HYB-1 to HYB-6).
+"""Mining, gossip and sync of the hybrid protocol's proof-of-work chain (HYB-n are rules of spec/hybrid.md).
 
-The *snail chain* orders no transactions: it elects a committee for each *day* (term of office). A snail block's body
-holds *records*: the miner's identity (its *claim*), a *proof* (a committee's signatures on a block that it ordered),
-members' *complaints* about a stalled committee, and *fruits* (easier proofs of work that compete for committee seats).
-A *candidate* is a block whose nonce is being searched. HYB-n are rules of spec/hybrid.md.
+The protocol has two chains. A committee orders transactions on `core.chain`. The slow, mined *snail chain*,
+`Snail.chain`, elects that committee for each *day* (term of office). It is run by an ordinary `nakamoto` engine that
+knows nothing of this: `Snail.feed` gives it events, and translates its effects into those of the outer, hybrid engine.
 
-`Snail` translates the engine's effects into moves of the `SnailChain` head, hybrid messages, writes and block requests.
-A branch that forks far below the head is *staged* outside the block tree until it proves heavier (`deep_branches`).
+In place of transactions, a snail block's body holds *records*:
+
+- a `MinerRecord`, which identifies the miner;
+- perhaps a `Proof`, a committee's signatures on a block that it ordered;
+- members' *complaints* about a stalled committee;
+- *fruits*, if the chain uses them: solutions of the same nonce search at an easier target, which compete for seats.
+
+Missing blocks are synced in pages: `request_blocks` sends a `SnailQuestion`, the peer answers in `on_question`, and
+`on_blocks` asks for the next page. The block tree never evicts a branch, and work on old blocks may be cheap. So a
+branch that forks far below the head is *staged*: buffered outside the tree until it has more work than ours. If it is
+too long for the buffer, a first pass only weighs it, and a second fetches it again, in spans (`deep_branches`).
 """
 
 from collections.abc import Callable
@@ -32,7 +40,8 @@ from raclette.protocols.hybrid.snail_requests import SyncRequests
 from raclette.protocols.nakamoto.mining import REFRESH
 from raclette.protocols.records import Archive, damaged
 
-# HYB-5: key prefix of the snail blocks, of all branches, that are not in the archive.
+# HYB-5: database key prefix of the snail blocks, of all branches, that `archive_old` has not moved to the archive.
+# These entries are the `records` of `setup` and `start`, which are unrelated to the records in a block's body.
 RECORD = b"snail/"
 # Most blocks and bytes in one answer to a sync request.
 ANSWER_BLOCKS_MAX = 128
@@ -40,12 +49,13 @@ ANSWER_BYTES_MAX = 64 * 1024
 # Greatest depth below the head at which a gossiped block is accepted and relayed. With the difficulty rule `asert`,
 # mining on older blocks is cheaper: at this depth, with the defaults, a quarter of the head's cost.
 SIDE_MAX = 64
-# Candidates whose bodies are remembered: the search may report a nonce for one that has just been replaced.
+# A *candidate* is a block whose nonce we search. This many bodies are remembered, since the search may report a nonce
+# for a candidate that has just been replaced.
 CANDIDATES_MAX = 4
 
 
 class Snail:
-    """Miner, gossip and sync of the snail chain. It sets `head_moved`, which the hybrid engine resets."""
+    """One node's snail chain. Events carry `core.now`; timestamps are judged by the wall clock, `core.clock`."""
 
     def __init__(
         self, core: Core, rules: Rules, seal: SealCheck, proof_for: Callable[[Schedule], Proof | None]
@@ -60,29 +70,32 @@ class Snail:
         self._core = core
         self._rules = rules
         self._proof_for = proof_for
-        self.fruit_rules = FruitRules(parameters.fruits, parameters.freshness, seal, parameters.fruit_lots == "work")
+        lots_by_work = parameters.fruit_lots == "work"
+        self.fruit_rules = FruitRules(parameters.fruits, parameters.freshness, seal, lots_by_work)
         genesis = snail_genesis(core.chain.genesis, parameters.initial_difficulty)
-        self.archive = Archive(setup)
+        self.archive = Archive(setup)  # on-disk storage for old blocks, which a restart does not replay
         self.chain = SnailChain(core.chain.chain_id, genesis, rules, self.fruit_rules, self._make_records, self.archive)
         # The inner engine gets no stored state, since `start` replays the blocks to it.
         self._engine = nakamoto.make_engine(
             setup._replace(parameters=parameters.snail, chain=self.chain, records={}, archive=None),
             seal_check=self.fruit_rules.block_seal,
         )
+        # Set with each new snail head. The hybrid engine clears it when it reacts.
         self.head_moved = False
         # Depth in blocks of the deepest reorganisation since the start.
         self.deepest_reorg = 0
         # Complaints about the newest day, by author, and fruits by hash: what the next block may hold.
         self.complaints: dict[bytes, Complaint] = {}
         self._fruits: dict[bytes, Fruit] = {}
-        # Goes into each claim, so that successive candidates differ.
+        # Goes into each `MinerRecord`, so that successive candidates differ.
         self._counter = 0
-        # Body root -> records, of our latest candidates.
+        # Body root (a header's `transactions_root`) -> records, of our latest candidates, oldest first.
         self._candidates: dict[bytes, tuple[bytes, ...]] = {}
         # For each peer: the open sync requests, and its staged branch.
         self._questions = SyncRequests()
         self._branches = Branches()
-        # Watches for a newly mined block after a restart. `note` reports the blocks that may be one.
+        # After a restart, an outdated chain may look current, so the node signs only once it has seen the chain grow.
+        # We `note` own and gossiped blocks as evidence. Synced ones prove nothing: all peers may have been down.
         self._growth = GrowthCheck(self.chain.on_branch, parameters, is_new=not setup.records)
         # Height of the head when the node started.
         self._start_height = 0
@@ -110,9 +123,11 @@ class Snail:
                 reverted_count = self.chain.adopt(block_hash)
                 self.deepest_reorg = max(self.deepest_reorg, reverted_count)
                 self.head_moved = True
-                # A day is identified by its election, the hash of the snail block that elected it.
-                newest = self.chain.schedule().day.snail_hash
-                self.complaints = {member: item for member, item in self.complaints.items() if item.election == newest}
+                # Keep only complaints about the newest day. Their `election` is the snail block that elected the day.
+                election = self.chain.schedule().day.snail_hash
+                self.complaints = {
+                    author: complaint for author, complaint in self.complaints.items() if complaint.election == election
+                }
             case Publish():
                 pass  # our own block: `feed` has published it
             case Fetch(peer, block_hash):
@@ -154,25 +169,26 @@ class Snail:
         """Process a header that our miner has solved: a block or, with fruits, a fruit and perhaps a block (HYB-40)."""
         core = self._core
         self._growth.note(header, core.clock)
-        if not self.fruit_rules.expected:  # No fruits are expected per block: this chain has none.
+        fruits_per_block = self.fruit_rules.expected  # 0 on a chain without fruits, where each solution is a block
+        if not fruits_per_block:
             self.feed(Sealed(core.now, header), relay=True)
             return
         records = self._candidates.get(header.transactions_root)
-        if records is None:
+        if records is None:  # the candidate is too old
             return
         fruit = Fruit.of(header, records)
-        if is_block(header, self.fruit_rules.expected):
+        if is_block(header, fruits_per_block):  # the solution also meets the harder target
             self.feed(Sealed(core.now, header), relay=True)
         self.on_fruit(fruit)
         # Fire the engine's refresh timer to go on mining. The new candidate has a new counter, and so other solutions.
         self.feed(TimerFired(core.now, REFRESH))
 
     def renew_candidate(self) -> None:
-        """Renew the candidate, since there is more to record."""
+        """Tell the inner engine that there is more to record, as a new transaction would on an ordinary chain."""
         self.feed(Pending(self._core.now))
 
     def _make_records(self, schedule: Schedule, parent: Header) -> tuple[bytes, ...]:
-        """Return the records for a block on `parent` (HYB-6)."""
+        """Build and remember the body of a candidate on `parent`. `SnailChain` calls this for the miner (HYB-6)."""
         complaints: list[Complaint] = []
         for author in sorted(self.complaints):
             complaint = self.complaints[author]
@@ -183,24 +199,25 @@ class Snail:
             complaints.append(complaint)
         fruits = self.fruit_rules.pick(self._fruits, parent, self.chain.header, self.chain.fruits_of)
         self._counter += 1
-        claim = MinerRecord(self._core.me, self._pointer(parent).hash, self._counter)
-        records = encode_records(claim, self._proof_for(schedule), complaints[:COMPLAINTS_MAX], fruits)
+        miner = MinerRecord(self._core.me, self._pointer(parent).hash, self._counter)
+        records = encode_records(miner, self._proof_for(schedule), complaints[:COMPLAINTS_MAX], fruits)
         self._candidates[body_root(records)] = records
         if len(self._candidates) > CANDIDATES_MAX:
             del self._candidates[next(iter(self._candidates))]
         return records
 
     def _pointer(self, parent: Header) -> Header:
-        """Return the block that a new fruit points to: `stable_depth` below `parent`, or its oldest known ancestor."""
+        """Return the block that dates a new fruit: `stable_depth` below `parent`, or its oldest known ancestor."""
+        pointer = parent
         for _ in range(self._core.parameters.stable_depth):
-            ancestor = self.chain.header(parent.parent_hash) if parent.number else None
-            parent = ancestor or parent
-        return parent
+            ancestor = self.chain.header(pointer.parent_hash) if pointer.number else None
+            pointer = ancestor or pointer
+        return pointer
 
     # --- messages -------------------------------------------------------------------------------------------------
 
     def message(self, block: Block) -> SnailBlock:
-        """Build the announcement of a known block."""
+        """Build the announcement of a known block, with the signatures in its records listed for verification."""
         return SnailBlock(block, self.chain.signatures_in(block.hash))
 
     def on_block(self, peer: bytes, block: Block) -> None:
@@ -220,7 +237,8 @@ class Snail:
     def on_blocks(self, peer: bytes, answer: SnailBlocks) -> None:
         """Process a page of requested blocks, and request the next."""
         branch = self._branches.get(peer)
-        request = self._questions.answered(self._core.now, peer, answer, branch.tip if branch is not None else None)
+        staged_tip = branch.tip if branch is not None else None
+        request = self._questions.answered(self._core.now, peer, answer, staged_tip)
         if request is None:
             return  # a duplicate, or an answer to a request from before a restart; not a fault
         last = answer.blocks[-1].header if answer.blocks else None
@@ -230,19 +248,20 @@ class Snail:
                 return
             branch = self._branches.get(peer)
             if branch is not None and branch.tip.hash != block.hash:
-                # HYB-9: the staged branch proved heavier but was too long to buffer. Fetch it again from its fork.
+                # HYB-9: `_add_or_stage` has rewound the tip to the fork, to begin the second pass.
                 self.request_blocks(peer, target=b"", above=branch.tip)
                 return
         # Stop after the last page, or after one without progress: the request was for blocks above height `upto`.
         if last is None or not answer.more or last.number <= request.upto:
             self._branches.forget(peer)
         elif self._branches.get(peer) is not None or self.chain.header(last.hash) is not None:
+            # The page was staged or accepted, so the next one can build on it.
             # Name `last` explicitly. While the peer's branch is lighter, our locator (a sample of hashes of the head's
             # branch) lacks it, so the peer would send the same page again.
             self.request_blocks(peer, target=b"", above=last)
 
     def _add_or_stage(self, peer: bytes, block: Block) -> bool:
-        """Add a block to the tree, or stage it until its branch is heavier (HYB-9). Returns whether to continue."""
+        """Give a block to the inner engine, or stage it (HYB-9). Return False to abandon this peer's download."""
         branch = self._branches.get(peer)
         if branch is not None and branch.tip.hash != block.parent_hash:
             self._branches.forget(peer)
@@ -260,10 +279,10 @@ class Snail:
             branch = Branch(fork, self.chain.work(fork.hash))
         if self._branches.add(peer, block, branch) is None:  # evicted, as the lightest of too many branches
             return False
-        # `take` releases blocks only once the branch has proved to have more work than our head.
+        # `take` returns the blocks that may enter the tree: none until the branch has more work than our head. If a
+        # second pass is needed, it returns None, and rewinds `branch.tip` to the fork.
         released = branch.take(self.chain.work(self.chain.head.hash))
-        # A branch too long to buffer is fetched a second time and released in parts. `expected_span_ends` lists the
-        # parts still to come; without any, staging is over.
+        # Staging is over unless the second pass has further spans to come.
         if released and not branch.expected_span_ends:
             self._branches.forget(peer)
         for staged_block in released or ():
@@ -309,7 +328,8 @@ class Snail:
         # A peer is asked again only after it has answered or its request has timed out.
         if peer == core.me or not self._questions.may_ask(core.now, peer):
             return
-        is_next_page, branch = above is not None, self._branches.get(peer)
+        is_next_page = above is not None
+        branch = self._branches.get(peer)
         if above is None and branch is not None:
             above = branch.tip
         self._questions.ask(core.now, peer, above.number if above is not None else 0, is_next_page=is_next_page)
@@ -321,7 +341,7 @@ class Snail:
         if not self._core.may_answer(peer):  # counts the request against the peer's rate limit
             return
         blocks: list[Block] = []
-        signatures: list[Claim] = []  # a `Claim` is a signature to verify, unrelated to a miner's claim
+        signatures: list[Claim] = []  # those in the blocks' records, in the form in which a node verifies them
         size, more = 0, False
         for block in self.chain.blocks_after(question.locator, question.target):
             size += block_bytes(block)

@@ -1,9 +1,15 @@
-"""Fork choice by a rule, and the record of arrivals that it reads.
+"""Fork choice for experimental variants of Bitcoin: a user's `Rule`, rather than the most work, picks the branch.
 
-A *rule* is a user's variant of Bitcoin's proof of work. It may judge a block by its *arrival*: this node's clock and
-head height when it received the block, and the delay since the first block of that height. A rule identifies a block by
-its *sealed form*: the header with a hash in place of its references to stale blocks (uncles). The base class holds the
-tree, in which `Entry.total` is a branch's cumulative work. MIN-n are rules of spec/mining.md.
+When a block arrives off the head, the rule compares two lists of blocks above the fork: `ours`, up to the head, and
+`theirs`, up to the new block. In a tie, it gives the probability of switching. `decisions` calls the rule and checks
+its answers. If a branch has more than `RACE_MAX` blocks, work decides after all.
+
+A rule may penalise blocks that were published late, as a defence against selfish mining. So the tree records each
+block's `Arrival`: our wall clock and head height at that moment, and the delay since the first block of its height.
+
+Arrivals are keyed by the hash of a block's *sealed form*: its header with a hash in place of its list of uncles (mined
+blocks outside the chain). Blocks cite their uncles in that form, so an uncle's arrival can be looked up too. All other
+hashes here are ordinary block hashes. MIN-n are rules of spec/mining.md.
 """
 
 from collections import ChainMap
@@ -18,33 +24,37 @@ from raclette.protocols.mining import decisions
 from raclette.protocols.mining.blocks import Arrival
 from raclette.protocols.mining.chain_blocks import ChainBlock, block_of
 from raclette.protocols.mining.decisions import RACE_MAX
-from raclette.protocols.mining.rule import Number, Rule
+from raclette.protocols.mining.rule import Rule
 from raclette.protocols.mining.stale_headers import sealed_form
 from raclette.protocols.nakamoto.forkchoice import BlockTree, Entry
 
-# Blocks whose arrival a node remembers. `RACE_MAX` is the length of the longest branch that a rule compares.
+# Most arrivals, and most heights, that a node remembers: room for several branches of the greatest compared length.
 ARRIVALS_MAX = 8 * RACE_MAX
 
 
 class RuleTree(BlockTree):
     """A block tree in which a rule compares each new block's branch with the head's.
 
-    From the base class: `head` is the head's hash, `_head` its entry, and `_lookup` finds a stored header by hash.
+    The base class has an `Entry` for each added block, with its `parent` entry and its branch's `total` work. Its `add`
+    attaches the entry, and asks `_best_after` for the new head. `head` is the head's hash, and `_head` its entry.
+    `hash in self` tests for an entry, whereas `_lookup` finds any header that the chain has stored.
     """
 
     def __init__(self, rule: Rule, setup: EngineSetup, lowest: Callable[[], int]) -> None:
         chain = setup.chain
-        # `lowest()` is the final block's height. The base class's own choice is replaced by `_best_after`.
+        # `lowest()` is the final block's height. `ghost=False` turns off the base class's choice by subtree weight.
         super().__init__(chain.head, ghost=False, weight=_work, lookup=chain.header, lowest=lowest)
-        self.now = 0  # the current event's time (ns), which the engine sets
+        # The current event's time (ns), which the engine sets. It never goes back, so it measures delays.
+        # `time_of_day` converts it to the wall clock, for comparisons with timestamps.
+        self.now = 0
         self._rule = rule
         self._chain = chain
         self._signer = setup.signer
         # Hash of a sealed form -> its arrival, oldest first.
         self._arrivals: dict[bytes, Arrival] = {}
-        # Height -> (event time in ms at which its first block arrived, sealed forms in order of arrival).
+        # Height -> (event time in ms at which its first block arrived, the first RACE_MAX sealed forms to arrive).
         self._heights: dict[int, tuple[int, list[Header]]] = {}
-        # The last blocks of the other branches that tied with the head's.
+        # Hashes of the tips that lost a tie since a block last won outright. They serve to count the tied branches.
         self._tied_tips: set[bytes] = set()
 
     def add(self, header: Header) -> bool:
@@ -65,7 +75,7 @@ class RuleTree(BlockTree):
     def would_win(self, tip: Header) -> bool:
         """Return whether this node would certainly adopt `tip` if its branch arrived now.
 
-        This is for withheld blocks, which the chain has stored but which were not added to this tree.
+        A selfish miner asks this about its withheld blocks, which the chain has stored but this tree lacks.
         """
         withheld: list[Header] = []
         ancestor: Header | None = tip
@@ -73,7 +83,7 @@ class RuleTree(BlockTree):
             withheld.append(ancestor)
             ancestor = self._lookup(ancestor.parent_hash)
         as_if_received = {sealed_form(header).hash: self._arrival_now(header) for header in withheld}
-        arrivals = ChainMap(self._arrivals, as_if_received)
+        arrivals = ChainMap(self._arrivals, as_if_received)  # a real arrival takes precedence
         branches = self._branches(self.head, tip.hash, arrivals)
         if branches is None:
             # The rule cannot compare these branches, so estimate by height.
@@ -82,12 +92,14 @@ class RuleTree(BlockTree):
 
     def _arrival_now(self, header: Header) -> Arrival:
         """Return the arrival of a block that is received now, without recording it."""
-        now_ms, head_height = self.now // MILLISECOND, self._head.number
+        now_ms = self.now // MILLISECOND
+        head_height = self._head.number
         clock_ms = time_of_day(self._chain, self.now) // MILLISECOND
         if header.number in self._heights:
             first_ms, _ = self._heights[header.number]
             return Arrival(clock_ms, head_height, delay_ms=now_ms - first_ms)
-        # No arrival is recorded at this height. If the chain has a block there, it counts as received at its timestamp.
+        # No arrival is recorded at this height, for example after a restart. If the head's branch has a block there,
+        # it counts as the first, received at its timestamp (in seconds). Otherwise `header` is the first.
         first = self._chain.canonical(header.number) if header.number <= head_height else None  # MIN-3
         delay_ms = 0 if first is None else max(clock_ms - 1_000 * first.timestamp, 0)
         return Arrival(clock_ms, head_height, delay_ms)
@@ -97,6 +109,7 @@ class RuleTree(BlockTree):
         if sealed.hash in self._arrivals:
             return
         arrival = self._arrivals[sealed.hash] = self._arrival_now(sealed)
+        # Used only for a new height. It is earlier than now if `_arrival_now` took a stored block for the first.
         first_ms = self.now // MILLISECOND - arrival.delay_ms
         _, rivals = self._heights.setdefault(sealed.number, (first_ms, []))
         if len(rivals) < RACE_MAX:
@@ -108,29 +121,34 @@ class RuleTree(BlockTree):
     def _best_after(self, entry: Entry) -> Entry:
         """Return the head after `entry` was attached (MIN-11 to MIN-13)."""
         head = self._head
-        # A block that extends the head abandons none of our blocks, and wins without a comparison.
-        # `lead` is positive to keep the head, negative to switch, and 0 in a tie.
-        branches = ([], []) if entry.parent is head else self._branches(head.hash, entry.hash, self._arrivals)
+        if entry.parent is head:
+            return self._win_outright(entry)
+        branches = self._branches(head.hash, entry.hash, self._arrivals)
         if branches is None:
             # The rule cannot compare these branches, so work decides.
-            lead: Number = 1 if head.total >= entry.total else -1
-        else:
-            ours, _ = branches
-            lead = decisions.compare(self._rule, *branches) if ours else -1
-        if lead < 0:
-            self._tied_tips.clear()
-            return entry
-        if lead > 0 or branches is None:
+            return head if head.total >= entry.total else self._win_outright(entry)
+        ours, theirs = branches
+        if not ours:  # switching abandons none of our blocks
+            return self._win_outright(entry)
+        our_lead = decisions.compare(self._rule, ours, theirs)
+        if our_lead < 0:
+            return self._win_outright(entry)
+        if our_lead > 0:
             return head
         # A tie. The rule needs the number of tied branches: those in `_tied_tips`, plus the two compared here.
         # If the new block's parent is in `_tied_tips`, remove it, so that the branch is not counted twice.
-        ours, theirs = branches
         self._tied_tips.discard(theirs[-1].header.parent_hash)
         chance = decisions.tie(self._rule, ours, theirs, len(self._tied_tips) + 2)
         # Switch with that probability. This is `random / 2**64 < chance`, in integers.
         switches = self._tie_break_bits(head, entry) * chance.denominator < chance.numerator << 64
-        self._tied_tips.add((head if switches else entry).hash)
-        return entry if switches else head
+        winner, loser = (entry, head) if switches else (head, entry)
+        self._tied_tips.add(loser.hash)
+        return winner
+
+    def _win_outright(self, entry: Entry) -> Entry:
+        """Forget the ties with the old head, and return `entry` as the new one."""
+        self._tied_tips.clear()
+        return entry
 
     def _tie_break_bits(self, head: Entry, entry: Entry) -> int:
         """Return 64 random bits that only this node can predict, from a signature that it never sends (MIN-12)."""
@@ -143,18 +161,21 @@ class RuleTree(BlockTree):
 
         Returns None if a branch is longer than RACE_MAX, or the chain has evicted one of its blocks.
         """
-        branches: tuple[list[ChainBlock], list[ChainBlock]] = ([], [])
-        tips = [self._lookup(ours), self._lookup(theirs)]
+        our_blocks: list[ChainBlock] = []
+        their_blocks: list[ChainBlock] = []
+        our_tip, their_tip = self._lookup(ours), self._lookup(theirs)
         while True:
-            our_tip, their_tip = tips
-            if our_tip is None or their_tip is None or max(map(len, branches)) > RACE_MAX:
+            if our_tip is None or their_tip is None or max(len(our_blocks), len(their_blocks)) > RACE_MAX:
                 return None
             if our_tip.hash == their_tip.hash:
-                return branches[0][::-1], branches[1][::-1]
-            # Step down on the higher side (0 is ours, 1 is theirs), until both sides meet.
-            side, header = (0, our_tip) if our_tip.number >= their_tip.number else (1, their_tip)
-            branches[side].append(block_of(header, self._lookup, arrivals))
-            tips[side] = self._lookup(header.parent_hash)
+                return our_blocks[::-1], their_blocks[::-1]
+            # Step down on the higher side, until both sides meet.
+            if our_tip.number >= their_tip.number:
+                our_blocks.append(block_of(our_tip, self._lookup, arrivals))
+                our_tip = self._lookup(our_tip.parent_hash)
+            else:
+                their_blocks.append(block_of(their_tip, self._lookup, arrivals))
+                their_tip = self._lookup(their_tip.parent_hash)
 
 
 def _work(header: Header) -> int:

@@ -1,15 +1,18 @@
-"""PBFT finalisation from a quorum of COMMITs, whether counted locally, announced or synced.
+"""The last step of PBFT: a quorum of COMMITs makes a block final, together with its ancestors.
 
-A certificate also covers all ancestors, since every chain that a quorum later prepares contains them.
+A node counts the quorum itself (`on_quorum`), hears of it from a peer (`on_committed`), or gets it with a synced block
+(`on_block`). In each case the signatures are already verified, and `finalize` does the rest. A quorum also proves that
+its view has begun, so a replica that missed a view change catches up here (`_follow_view`).
 
-A view's *base* is the block that its first new proposal extends; `core.tip` is the last block accepted in the view.
-`core.active` is False during a view change, and `core.me` is None on an observer, which has no vote. A proof's `top` is
-the block that its COMMITs name. An *enclosing engine* runs PBFT inside itself, for example to change validators. PBFT-n
-are rules of spec/pbft.md.
+The evidence has three forms:
 
-A `Certificate` is a *statement* (what the COMMITs sign) with the votes for it. A `certificate` in bytes is an encoded
-`FinalityProof`, which adds the `descendants`: the headers above the proven block, up to `top`. *Claims* are signatures
-in the form in which the node verifies them. The *window* is the number of heights that may be voted on at a time.
+- `Certificate`, here called `commits`: the `statement` that the COMMITs sign, and their signatures, `votes`.
+- `FinalityProof`, called `proof`: the same, applied to one block. If the COMMITs name block 7, the proof of block 5 has
+  the headers 6 and 7 as `descendants`, and 7 as `top`. That is sound since every chain that a quorum later prepares
+  contains block 7. Its `claims` are the signatures in the form in which a node verifies them.
+- `certificate`, in bytes: an encoded proof, as it is stored and sent with a block; empty if the block has none.
+
+PBFT-n are rules of spec/pbft.md.
 """
 
 from raclette.chain.block import Block
@@ -25,19 +28,28 @@ from raclette.protocols.pbft.views import enter_view
 
 
 class Finality:
-    """Finaliser of blocks, oldest first, each with a self-contained certificate."""
+    """Finaliser of blocks. It works on `core`, the state that all parts of the replica share.
+
+    - `final` is the last final header. `path_from_final(header)` lists the headers above it up to `header`, oldest
+      first, or is None if `header` is not known to descend from it.
+    - `view` is the current view if `active`, and otherwise the one that a view change is trying to reach.
+    - `base_height` is the height of the view's *base*, the block that its first new proposal extends.
+    - `tip` is the block that the next proposal must extend; None while the replica waits for the base.
+    - `me` is the replica's number; None on an observer, which has no vote and only keeps track of `view`.
+    - `window`, equal to `parameters.window`, is the number of heights that may be voted on at a time.
+    """
 
     def __init__(self, core: Core, checkpoints: Checkpoints) -> None:
         self.core = core
         self.checkpoints = checkpoints
-        # The quorum of COMMITs for the highest certified block that is missing.
+        # A quorum whose block is being fetched; `on_block` retries it. The highest suffices, as it covers ancestors.
         self.missing: Certificate | None = None
         # Count of certificates that conflict with the final chain; zero while Byzantine voting weight is at most f.
         self.conflicts = 0
 
     def on_quorum(self, commits: Certificate) -> None:
         """Finalise or fetch the block for which a quorum of COMMITs was counted."""
-        # PBFT-24: Castro & Liskov 1999, 4.2, committed-local; the view need not be ours.
+        # PBFT-24: a quorum of any view counts, not only of ours (Castro & Liskov 1999, 4.2, "committed-local").
         statement, votes = commits
         header = self.core.chain.header(statement.block_hash)
         if header is None:
@@ -62,7 +74,7 @@ class Finality:
             self.finalize(header, proof)
 
     def _is_redundant(self, header: Header, certificate: bytes) -> bool:
-        """Return whether the block is already final and its view is not newer: the usual case for backups."""
+        """Return whether an announcement can change neither `final`, `view` nor `tip`, and so needs no decoding."""
         core = self.core
         # During a view change, even a final block's certificate may let a replica enter the view (`_follow_view`).
         if header.number > core.final.number or (core.me is not None and not core.active):
@@ -72,9 +84,9 @@ class Finality:
     def on_block(self, block: Block, certificate: bytes) -> None:
         """Process a block from sync: a certified one, or an ancestor of a requested one."""
         core = self.core
-        # PBFT-47: a block without a certificate is imported only while a request is open, and within the window.
-        # `import_synced` calls `finalize` for a certified block. It returns False if the certificate is malformed.
-        # `take_finality` decodes the certificate, or takes the decoded proof out of the codec's cache.
+        # `import_synced` imports a certified block and calls `finalize`, with the proof that `take_finality` decodes.
+        # It imports an uncertified one only while a request is open, and within the window (PBFT-47). It returns False
+        # only for a malformed certificate.
         if not import_synced(core, block, certificate, core.codec.take_finality, self.finalize, core.window):
             return
         # The block for which we already hold a quorum of COMMITs may be known now.
@@ -98,7 +110,10 @@ class Finality:
         self._follow_view(header, proof)
 
     def adopt_external_final(self) -> None:
-        """Adopt a block that an enclosing engine finalised; continue from it unless the base is higher (PBFT-76)."""
+        """Catch up with a block that became final without this replica (PBFT-76).
+
+        That happens where another engine runs PBFT inside itself, and has finalised the block in the chain already.
+        """
         core, final = self.core, self.core.overtaken_by()  # that block's header, or None if there is no such block
         if final is None:
             return
@@ -106,10 +121,11 @@ class Finality:
         # signed others for the same heights.
         self._on_new_final(final, core.path_from_final(final) or [])
         if core.me is not None and self._tip_is_stale():
+            # Proposals must extend the view's base, so they can continue from `final` only if the base is no higher.
             core.tip = final if core.base_height <= final.number else None  # None: wait for the view's base
 
     def _on_new_final(self, final: Header, path: list[Header]) -> None:
-        """Advance to the new final block and drop the state of the blocks on `path` (oldest first)."""
+        """Set `core.final` and drop what is now obsolete. `path` has the newly final blocks, oldest first."""
         core = self.core
         core.final = final
         # At the end of the event, this flag makes the engine adapt the view timeout.
@@ -119,12 +135,13 @@ class Finality:
             core.wanted.pop(header.hash, None)  # cancel any request for this block
         if self.missing is not None and self.missing.height <= core.final.number:
             self.missing = None
-        self.checkpoints.on_final(path)
+        self.checkpoints.on_final(path)  # signs any CHECKPOINT that is due at these heights
 
     def _finalize_one(self, header: Header, descendants: tuple[Header, ...], proof: FinalityProof) -> None:
         """Adopt and finalise one block. `descendants` lead from it to the block that the COMMITs name.
 
-        With more than `window` descendants, the block gets no certificate of its own (PBFT-25).
+        Only the COMMITs and their view are taken from `proof`, which may be a higher block's. A certificate may hold at
+        most `window` headers (PBFT-25), so a block with more descendants becomes final without one.
         """
         core = self.core
         certificate = b""
@@ -144,7 +161,7 @@ class Finality:
         This happens if the node crashed before it stored the view, or the chain was copied without PBFT's records.
         """
         core = self.core
-        # PBFT-74: skip the block from which this committee started. Its certificate, if any, is an earlier committee's.
+        # PBFT-74: this committee took over above height `start`. A certificate at that height is an earlier one's.
         certificate = core.chain.certificate(core.final.hash) if core.final.number > core.start else b""
         if certificate:
             self._follow_view(core.final, core.codec.decode_finality(core.final, certificate))
@@ -158,6 +175,7 @@ class Finality:
         top = proof.top
         if proof.view > core.view or (proof.view == core.view and not core.active):
             # PBFT-37: a quorum committed in that view, so we may enter it without its NEW-VIEW, with `top` as base.
+            # A block below our last final one cannot serve as a base.
             if top.number >= core.final.number:
                 enter_view(core, proof.view, base_height=top.number, base_hash=top.hash, new_view=None)
         elif proof.view == core.view and top is header and header.hash == core.final.hash and self._tip_is_stale():

@@ -1,14 +1,21 @@
-"""The approvals that one node holds for the next term (TERM-10 to TERM-14, TERM-19).
+"""Collects the signatures that authorise a change of validators (TERM-10 to TERM-14 and TERM-19 of spec/terms.md).
 
-A *term* is the period of one validator set; a *record* describes a proposed next set, and an *approval* is a dated,
-expiring signature for it. Approvals are *complete* if they include a quorum of the current set, a quorum of the
-proposed set and every *newcomer* (a validator only in the latter). A leader may then propose the *border*, the block
-that ends the term. A *withdrawal* cancels its signer's earlier approvals. An approval is *dated ahead* if its time of
-issue is over `DRIFT_S` in the future. TERM-n are rules of spec/terms.md.
+A *term* is the period of one validator set, and a *record* describes a proposed next set. An `Approval` is one
+signature for a record, with times of issue and expiry. They travel in *messages*: an `Approvals` has a record and, in
+`signed`, approvals of it. A record is *backed* once a current validator has signed for it.
 
-An `Approvals` *message* has one record and, in `signed`, approvals of it. A withdrawal is an `Approval` with an expiry
-of 0, so `unexpired` drops it. `term.committee.numbers` has the current validators' ids as keys, and `seats_of` returns
-the voting weight that some signers have among them.
+Approvals are *complete* if their signers include a quorum of the current set, a quorum of the proposed set, and every
+*newcomer* (a validator only in the latter). To replace D by E among A, B, C and D, those of A, B, C and E suffice. A
+leader may then propose the *border*, the block that ends the term.
+
+Completeness depends only on the signers. But a single approval may not count at present, because it is:
+
+- expired;
+- *withdrawn*: its signer has since issued a withdrawal, an `Approval` with expiry 0. That cancels its earlier approvals
+  of all records. `unexpired` always drops the withdrawal itself;
+- *dated ahead*: issued over `DRIFT_S` in this node's future.
+
+Honest nodes differ on the last two, so these stop a node from proposing a border, but not from voting for one.
 """
 
 from collections import deque
@@ -22,14 +29,15 @@ from raclette.protocols.terms.record import LIFETIME_S, MARGIN_S, Approval, Appr
 DRIFT_S = 60
 # The most records remembered as having unusable parameters. Any peer can replay them, and the check is expensive.
 UNUSABLE_MAX = 128
-# Ranks of complete approvals; each implies those before. The approvals are still complete without the expired ones
-# (`_UNEXPIRED`), also without the withdrawn ones (`_STANDING`), and also without those that are dated ahead or about to
-# expire (`_DUE`).
+# The *rank* of a complete message says what it is good for now. Each rank implies those before. It stays complete:
+# - `_UNEXPIRED`: without its expired approvals. This node may vote for the border.
+# - `_STANDING`: also without the withdrawn ones. The change counts as approved.
+# - `_DUE`: also without those that `_proposable` drops. This node may propose the border.
 _UNEXPIRED, _STANDING, _DUE = 1, 2, 3
 
 
 class Proposal(NamedTuple):
-    """A record with the approvals that count. `shortfall` says what delays its border, or is empty."""
+    """A record with its unexpired, unwithdrawn approvals. `shortfall` describes the missing ones; "" if complete."""
 
     approvals: Approvals
     shortfall: str
@@ -45,7 +53,7 @@ def _is_dated_ahead(approval: Approval, now: int) -> bool:
 
 
 def _outranks(approval: Approval, stored: Approval, now: int) -> bool:
-    """Return whether `approval` supersedes `stored`, which has the same signer (TERM-12).
+    """Return whether `approval` supersedes `stored`, of the same signer (TERM-12). Unrelated to the ranks above.
 
     The later one wins, but one that is dated ahead loses to any that is not, so a wrong clock binds no validator.
     """
@@ -55,20 +63,26 @@ def _outranks(approval: Approval, stored: Approval, now: int) -> bool:
 class ApprovalBook:
     """The approvals for the term after `term`. Times are seconds since 1970.
 
-    `complete` holds, by record hash, approvals that suffice or once did. They stay until the term ends, since a border
-    may name the record (TERM-14). `withdrawals` holds each validator's latest withdrawal, as a message with that one
-    entry in `signed`. `version` rises with each change.
+    Messages enter by `add`, which silently ignores what does not count; `check` tells a client why beforehand. Single
+    approvals gather in `_latest` and `_joining`, and are copied to `complete` once they suffice.
+
+    The current validators' ids are `term.record.validators`, and also the keys of `term.committee.numbers`. `seats_of`
+    returns the voting weight that some signers have among them.
     """
 
     def __init__(self, term: Term) -> None:
         self.term = term
+        # Record hash -> a complete message. Only one of a higher rank replaces it. It stays even if it expires or is
+        # withdrawn, since a border may name the record (TERM-14).
         self.complete: dict[bytes, Approvals] = {}
+        # Current validator -> a message whose only entry, `signed[0]`, is its latest withdrawal. Unlike an entry of
+        # `_latest`, it outlasts a later approval, since it must go on cancelling older ones in `complete`.
         self.withdrawals: dict[bytes, Approvals] = {}
-        self.version = 0
+        self.version = 0  # rises with each change of the stored approvals
         # Current validator -> its latest approval or withdrawal, with the record. An expired entry stays, so that a
         # replay of an earlier approval cannot take its place.
         self._latest: dict[bytes, tuple[TermRecord, Approval]] = {}
-        # Record hash -> approvals of its newcomers, for records that are in `_latest`.
+        # Record hash -> newcomer -> its latest approval. `keep` maintains a key for exactly the records in `_latest`.
         self._joining: dict[bytes, dict[bytes, Approval]] = {}
         # Hashes of records whose parameters the protocol has rejected.
         self._rejected_records: deque[bytes] = deque(maxlen=UNUSABLE_MAX)
@@ -82,7 +96,7 @@ class ApprovalBook:
         if not term.precedes(record):
             other = f"term {record.number}" + (" of another chain" if record.number == term.number + 1 else "")
             raise Refused("approval-term", f"the approval is for {other}; the next term here is {term.number + 1}")
-        # A record is backed if a current validator has signed for it. Only then may its newcomers approve.
+        # Newcomers may approve only a record that is backed, by a stored approval or by this message.
         backed_hashes = {latest_record.hash for latest_record, _ in self._latest.values()}
         is_backed = record.hash in backed_hashes or seats_of(term.committee, approvals.signers) > 0
         for approval in approvals.signed:
@@ -111,7 +125,7 @@ class ApprovalBook:
                 raise Refused("approval-parameters", str(error)) from None
 
     def add(self, approvals: Approvals, now: int) -> Approvals | None:
-        """Filter verified approvals by date and `keep` them; return the record's complete approvals if they are new.
+        """Store a message with verified signatures. Return the record's entry in `complete` if it changed, else None.
 
         A validator's approval that is dated ahead is left out, because it would outlast a withdrawal (TERM-12).
         A complete message is kept whatever its dates, since a leader may propose its border (TERM-21).
@@ -125,7 +139,7 @@ class ApprovalBook:
         return Approvals(approvals.record, tuple(timely))
 
     def keep(self, approvals: Approvals, now: int) -> Approvals | None:
-        """Record verified approvals. Return the record's complete approvals if they are new, else None.
+        """Do what `add` does, without its filter by date. The engine calls this directly for messages from its disk.
 
         It stores the current validators' approvals, then the newcomers', and then checks whether they are complete.
         """
@@ -136,6 +150,7 @@ class ApprovalBook:
         for approval in approvals.signed:
             if approval.signer in term.committee.numbers:
                 self._add_from_validator(record, approval, now)
+        # Withdrawals and outsiders must not count as signers below.
         valid = (approval for approval in approvals.signed if approval.signer in members and not approval.is_withdrawal)
         approvals = Approvals(record, tuple(valid))
         # Forget the newcomers' approvals of records that no validator's latest approval names any more.
@@ -190,7 +205,7 @@ class ApprovalBook:
         return Approvals(approvals.record, tuple(standing))
 
     def _store_complete(self, approvals: Approvals, now: int) -> Approvals | None:
-        """Store and return the approvals if they are complete and outrank any stored for their record; else None."""
+        """Store and return the message if it is complete and of a higher rank than any stored for its record."""
         record = approvals.record
         stored = self.complete.get(record.hash)
         if not self._is_complete(approvals):
@@ -202,13 +217,13 @@ class ApprovalBook:
         return approvals
 
     def _rank(self, approvals: Approvals, now: int) -> int:
-        """Return the highest rank that the approvals have now, or 0 if they have expired."""
+        """Return the message's rank now: `_DUE`, `_STANDING`, `_UNEXPIRED`, or 0 if too many approvals have expired."""
         standing = self._standing(approvals, now)
         # Each set is a subset of the one before, so the number of sets that are complete is the rank.
         return sum(map(self._is_complete, (approvals.unexpired(now), standing, self._proposable(standing, now))))
 
     def _proposable(self, approvals: Approvals, now: int) -> Approvals:
-        """Return the approvals that are not dated ahead and stay valid for over `MARGIN_S` seconds (TERM-20)."""
+        """Return the `_timely` approvals that last over `MARGIN_S` more seconds, as clocks differ (TERM-20)."""
         return self._timely(approvals, now).unexpired(now + MARGIN_S)
 
     def _is_complete(self, approvals: Approvals) -> bool:
@@ -217,12 +232,13 @@ class ApprovalBook:
         return not self.term.shortfall(approvals.record, approvals.signers)
 
     def _held(self, record: TermRecord) -> Approvals:
-        """Return the validators' latest approvals of the record and those of its newcomers, even if expired."""
+        """Return all that `_latest` and `_joining` hold for the record, including expired entries and withdrawals."""
         backing = [approval for known, approval in self._latest.values() if known.hash == record.hash]
         return Approvals(record, tuple(sorted([*backing, *self._joining.get(record.hash, {}).values()])))
 
     def _hashes_with_rank(self, min_rank: int, now: int) -> list[bytes]:
         """Return the hashes of the records in `complete` that have at least this rank, ascending."""
+        # The cached ranks hold for one version of the book and one second.
         if self._ranks[:2] != (self.version, now):
             self._ranks = self.version, now, {key: self._rank(self.complete[key], now) for key in sorted(self.complete)}
         return [key for key, rank in self._ranks[2].items() if rank >= min_rank]
@@ -239,7 +255,7 @@ class ApprovalBook:
         return self._hashes_with_rank(_DUE, now)
 
     def date_problem(self, approvals: Approvals, now: int) -> str:
-        """Return a message that names the signers whose approvals are dated ahead; empty if the others suffice."""
+        """Return an error text that names the signers whose approvals are dated ahead; empty if the others suffice."""
         timely = self._timely(approvals, now)
         if self._is_complete(timely):
             return ""
@@ -247,7 +263,7 @@ class ApprovalBook:
         return f"the approval of {signers} is dated ahead of this node's clock; correct the clocks and approve again"
 
     def proposals(self, now: int) -> list[Proposal]:
-        """Return the records that have an unexpired approval of a validator, ordered by hash."""
+        """Return the changes under way, complete or not, ordered by record hash."""
         # The records for which some validator's latest approval is neither expired nor withdrawn.
         backed = (known for known, one in self._latest.values() if self._standing(Approvals(known, (one,)), now).signed)
         by_hash = {record.hash: self._held(record) for record in backed}
@@ -265,6 +281,6 @@ class ApprovalBook:
         incomplete = [proposal.approvals for proposal in self.proposals(now) if proposal.shortfall]
         # Forward a withdrawal for `LIFETIME_S`, the default lifetime of an approval. While complete approvals are held,
         # forward all withdrawals: a signer chooses its dates, so even an old one may cancel an unexpired approval.
-        issued_after = -1 if self.complete else now - LIFETIME_S
+        issued_after = -1 if self.complete else now - LIFETIME_S  # -1 precedes every date
         withdrawals = [message for message in self.withdrawals.values() if message.signed[0].issued > issued_after]
         return [*withdrawals, *self.complete.values(), *incomplete]
