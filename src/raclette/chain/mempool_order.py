@@ -1,12 +1,17 @@
 """Inclusion and eviction order of the mempool, kept in two heaps with lazy deletion.
 
-A *lane* holds one sender's transactions. Those without a nonce gap before them are *pending*, the others *queued*. Its
-*head* is the first pending transaction, and its *tail* the one with the highest nonce. Blocks take heads, best first; a
-full pool evicts tails, worst first. A transaction whose nonce is None has a lane of its own, and counts as nonce 0.
+A sender's transactions must execute in nonce order, so they cannot simply be sorted by fee. They form a *lane*, and
+only the ends of lanes compete. If a sender's next nonce is 5, and the pool has its nonces 5, 6 and 9:
 
-Stale heap items are skipped, and a heap is rebuilt when most of it is stale: amortised constant work. Tails are
-maintained only while the pool is full. To read a heap in order without popping it, the code walks it as a binary tree,
-and keeps the unvisited children in a second heap, the *frontier*.
+- 5 and 6 are *pending* (executable), while 9 is *queued* behind a gap.
+- 5 is the *head*. Blocks take heads, best first.
+- 9 is the *tail*. A full pool evicts tails, worst first.
+
+A transaction whose nonce is None has a lane of its own, and counts as nonce 0; hence `nonce or 0` throughout.
+
+A heap item that no longer describes a head or tail is *stale*. Readers skip it, and a heap is rebuilt when most of it
+is stale: amortised constant work. To read a heap in order without popping it, the code walks it as a binary tree, and
+keeps the candidates for the next place in a second heap, the *frontier*.
 
 Equal fees are ordered by arrival. On a chain with free gas, a long lane would then delay all later ones at no cost, so
 lanes *take turns* instead: a new head goes behind all other heads, and its successors rank by the gas ahead of them in
@@ -22,18 +27,20 @@ from typing import TypeAlias
 from raclette.chain.ledger import Transaction
 from raclette.primitives.errors import Misuse
 
-# A heap is rebuilt when it exceeds twice its live entries by this much.
+# A heap is rebuilt when it has this many items more than two per lane. The slack spares small pools frequent rebuilds.
 REBUILD_SLACK = 64
 # Exceeds every turn. The sort key `gas ahead * _TURNS_END + turn` thus compares the gas first.
 _TURNS_END = 1 << 64
 
 
 class Entry:
-    """A mempool transaction and the `fee` that it would pay in the next block.
+    """A mempool transaction and its `fee`, the price per gas that it would pay in the next block.
 
-    `floor` is the lowest fee of this entry and the gapless nonces before it. Eviction ranks by the floor, so that one
-    expensive tail cannot protect a cheap lane. The floor is valid only while the heap of tails is maintained.
-    `in_heads` and `tail_item` record its presence in the heaps. `turn` orders heads of equal fee.
+    - `floor` is the lowest fee from the last nonce gap up to this entry: fees 3, 1, 9 give floors 3, 1, 1. Eviction
+      ranks by it, so that one expensive tail cannot protect a cheap lane. It is invalid while the tails are outdated.
+    - `turn` orders heads of equal fee, lowest first. It equals `arrival` unless lanes take turns (see `rank_head`).
+    - `in_heads` says that the heap of heads has an item for this entry, possibly a stale one.
+    - `tail_item` is the entry's newest item in the heap of tails, or None. Its older items are stale.
     """
 
     __slots__ = (
@@ -69,7 +76,7 @@ class Lane:
 
     def __init__(self, key: bytes, next_nonce: int) -> None:
         self.key = key  # the sender, or the hash of a transaction without a nonce
-        self.next = next_nonce
+        self.next = next_nonce  # the nonce that the chain expects from the sender
         self.end = next_nonce
         # The entries by nonce, their sorted nonces, and their total size and cost.
         self.entries: dict[int, Entry] = {}
@@ -88,7 +95,8 @@ class Lane:
 
 # (-fee, turn, entry): unique by turn, so entries are never compared.
 _HeadItem: TypeAlias = tuple[int, int, Entry]
-# (is pending, floor, -arrival, serial number, entry): unique by serial number.
+# (is pending, floor, -arrival, serial number, entry): the smallest is evicted first. One entry can have several items,
+# so the serial number keeps them unique.
 _TailItem: TypeAlias = tuple[bool, int, int, int, Entry]
 
 
@@ -99,7 +107,11 @@ def is_pending(entry: Entry) -> bool:
 
 
 class Ranking:
-    """The order of a pool's lanes. The pool reports new heads and tails, and increments `version` on each change."""
+    """The two heaps over a pool's `lanes`, which only the pool fills and empties.
+
+    After a change, the pool increments `version` and calls `rank_head` for a new head, `rank_tail` for a changed lane,
+    or `rerank` for changed fees. `in_order` reads the heads; `worst` and `worst_first` read the tails.
+    """
 
     def __init__(self, lanes: Mapping[bytes, Lane], *, takes_turns: bool = False) -> None:
         self._lanes = lanes
@@ -107,17 +119,19 @@ class Ranking:
         self._heads: list[_HeadItem] = []
         self._tails: list[_TailItem] = []
         self._tail_serial = 0
-        # Counts the changes of the pool, so that a stale reading is noticed.
+        # Counts the changes of the pool, so that `in_order` notices one during its iteration.
         self.version = 0
-        # Whether each heap is out of date and must be rebuilt on its next use.
+        # An *outdated* heap gets no updates, and is rebuilt when it is next read. The tails start out so, which saves
+        # their upkeep in a pool that never fills.
         self._heads_outdated, self._tails_outdated = False, True
-        # Whether the tails have been used since they were last rebuilt.
+        # Whether `worst` has been called since `rank_tail` last rebuilt the tails.
         self._tails_used = False
 
     def in_order(self, skip: Container[bytes], min_fee: int = 0) -> Iterator[Transaction]:
         """Yield executable transactions by fee and nonce, except those in `skip`, down to the fee `min_fee`.
 
-        Raises Misuse if the pool changes during iteration.
+        `skip` holds hashes; a skipped transaction's successors are still yielded. If lanes take turns, `min_fee` is
+        compared with the fee capped at 0. Raises Misuse if the pool changes during iteration.
         """
         if self._heads_outdated:
             self._rebuild_heads()
@@ -144,7 +158,8 @@ class Ranking:
             successor = lane.entries.get(nonce + 1)
             if successor is not None:
                 if self._takes_turns:
-                    # Add this transaction's gas to the gas ahead, which is kept in the high bits of the turn.
+                    # Here `turn` packs (gas ahead in the lane, the head's turn); see `_TURNS_END`. A transaction
+                    # without gas counts as 1, so that its successor still ranks behind the other lanes' heads.
                     next_turn = turn + (transaction.gas or 1) * _TURNS_END
                     heappush(frontier, (-min(successor.fee, 0), next_turn, -1, successor))
                 else:
@@ -156,7 +171,7 @@ class Ranking:
                 raise Misuse("the pool changed while its candidates were read")
 
     def rank_head(self, entry: Entry) -> None:
-        """Register the entry as its lane's first executable one."""
+        """Register the entry as its lane's head. If lanes take turns, it gets the last turn."""
         if self._takes_turns:
             entry.turn = self._last_turn = self._last_turn + 1
         if not entry.in_heads and not self._heads_outdated:
@@ -198,17 +213,18 @@ class Ranking:
             self._tails_used = False
             self._rebuild_tails()
         entry = lane.entries[lane.nonces[-1]]
-        # Push a new item only if the tail's rank has changed. That makes its old item stale.
+        # Push a new item only if the tail's rank, (is pending, floor), has changed. That makes its old item stale.
         if entry.tail_item is None or entry.tail_item[:2] != (is_pending(entry), entry.floor):
             heappush(self._tails, self._make_tail_item(entry))
 
     def _make_tail_item(self, entry: Entry) -> _TailItem:
+        """Set the entry's `tail_item`, and return it for the caller to add to the tails."""
         self._tail_serial += 1
         entry.tail_item = (is_pending(entry), entry.floor, -entry.arrival, self._tail_serial, entry)
         return entry.tail_item
 
     def worst(self) -> Entry | None:
-        """Return the tail to evict first: queued before pending, then lowest fee, then newest."""
+        """Return the tail to evict first: queued before pending, then lowest floor, then newest; None if empty."""
         if self._tails_outdated:
             for lane in self._lanes.values():
                 for nonce in lane.nonces:
@@ -247,7 +263,8 @@ class Ranking:
                     continue
             if index:  # index 0 is `first`, which was yielded above
                 yield entry
-            # Evicting this entry would make the one before it the lane's tail.
+            # Evicting this entry would make the one before it the lane's tail. That one enters the frontier as a valid
+            # item only once, so 0 will do as its serial number.
             position = bisect_left(lane.nonces, nonce)
             if position:
                 previous = lane.entries[lane.nonces[position - 1]]

@@ -1,9 +1,15 @@
 """Consistency check of a whole database, for `raclette db check`.
 
-`verify_blocks` checks the blocks; this module adds the states. The *base* is the block whose state is on disk, both
-*flat* (a plain key-value table) and as a Merkle trie. Older states follow from *undo records*, which hold the values
-that each block overwrote, and from the optional *history*, which holds the same values in one row per key and block. A
-*problem* is one line of text for the operator.
+Each header has the Merkle root of the state after its block, so a damaged state shows when that root is recomputed.
+Only one state is stored whole: that of the *base* block, which may be below the head. The check has three steps:
+
+1. `verify_blocks.py` checks the blocks.
+2. `_verify_base` checks both stored forms of the base's state: the *flat* key-value table, and the Merkle trie.
+3. `_verify_past` undoes one block after another in memory, and compares each result with the parent's state root.
+
+Undoing a block needs the values that it overwrote, as `Changes`: key -> old value, or None if the key was absent. They
+come from the block's *undo record*, or from the optional *history*, which has one row per key and block and can reach
+further back. Both are in `Table.UNDO`. Each function yields *problems*: lines of text for the operator.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -49,8 +55,8 @@ def verify_chain(
     kept, headers_below = read_kept(archive.store), windows.headers_below
     if kept.block > base.number or kept.header > max(0, kept.block - headers_below):
         yield problem(Table.META, FIRST_BLOCK_KEY, "blocks or headers that are still needed are marked as pruned")
-    is_linked = yield from BlockCheck(archive, genesis, head, base, plan).verify()
-    if is_linked:  # the head's branch has no missing header
+    has_all_headers = yield from BlockCheck(archive, genesis, head, base, plan).verify()
+    if has_all_headers:  # on the branch of the head
         plan.progress("the state", 0, None)
         yield from _verify_base(archive, genesis, base, reward_of, plan)
 
@@ -61,11 +67,12 @@ def _verify_base(
     """Check the flat state against the base's state root and stored trie; then, if possible, the older states."""
     state = dict(archive.store.scan(Table.STATE))
     if archive.store.get(Table.META, BORROWED_KEY) is not None:
-        # A fork of another chain stores only its changes; the accounts and the code that they refer to may be remote.
+        # This chain *borrows* a remote chain's state, and stores only its own changes. A slot's account or an account's
+        # code may thus be rightly absent, so check only that stored code matches its hash.
         yield from verify_beyond_root({key: value for key, value in state.items() if is_code(key)})
     else:
         yield from verify_beyond_root(state)
-    nodes = nodes_of_state(state)
+    nodes = nodes_of_state(state)  # the trie that the flat state implies: path -> encoded node
     if root_of_nodes(nodes) != base.header.state_root:
         actual_root = root_of_nodes(nodes).hex()
         yield f"table {Table.STATE.value}: its root is {actual_root}, but block {base.number} has another state root"
@@ -77,15 +84,19 @@ def _verify_base(
     has_all_nodes = not unseen_nodes
     for path in unseen_nodes:
         yield problem(Table.TRIE, path, "missing")
-    if has_all_nodes:
+    if has_all_nodes:  # undoing blocks starts from the stored trie
         yield from _verify_past(archive, genesis, base, reward_of, plan)
 
 
 def verify_beyond_root(state: Mapping[bytes, bytes]) -> Iterator[str]:
     """Yield the problems of a flat state that its root does not reveal: those of code, slots and empty values.
 
-    In a flat state, an account with storage must have the placeholder `HAS_STORAGE` as its root (a *stub* root).
-    An account's key is its address. Keys of code and slots begin with a tag byte, then the hash or the address.
+    The root does not cover code, nor slots whose account claims to have no storage. These entries are checked:
+
+    - tag byte + code hash -> code.
+    - tag byte + address + slot number -> the value of a contract's storage slot.
+    - address -> RLP of (nonce, balance, storage root, code hash). Only the trie has the real storage root. Here it is
+      `EMPTY_ROOT`, or for an account with storage the placeholder `HAS_STORAGE`, which `has_stub_root` tests for.
     """
     for key, value in state.items():
         if not value:
@@ -95,6 +106,7 @@ def verify_beyond_root(state: Mapping[bytes, bytes]) -> Iterator[str]:
         elif is_slot(key) and not has_stub_root(state.get(key[1 : 1 + ADDRESS_BYTES], b"")):
             yield problem(Table.STATE, key, "a storage slot that its account's record does not cover")
         elif len(key) == ADDRESS_BYTES and not value.endswith(_PLAIN_ACCOUNT_END) and is_account(value):
+            # An account with storage or code; the last HASH_BYTES of `value` are its code hash.
             if root_in(value) not in (EMPTY_ROOT, HAS_STORAGE):
                 yield problem(Table.STATE, key, "the record has a storage root in place of the placeholder")
             if value[-HASH_BYTES:] != _EMPTY_CODE_HASH and code_key(value[-HASH_BYTES:]) not in state:
@@ -104,27 +116,29 @@ def verify_beyond_root(state: Mapping[bytes, bytes]) -> Iterator[str]:
 def _verify_past(
     archive: Archive, genesis: Header, base: Base, reward_of: Callable[[Header], Reward] | None, plan: CheckPlan
 ) -> Iterator[str]:
-    """Check that undo records and history rows lead to each parent's state; stop at the first mismatch."""
+    """Check that undo records and history rows lead to each parent's state; stop at a wrong root or damage."""
     # Undo records exist from block `base.undo_from` on, and history rows from `history_from` on (None: no history).
-    # Both are walked from the base downwards; the history skips blocks that changed nothing.
+    # `history` yields (block number, its rows), newest first, and skips blocks that changed nothing. So it is read one
+    # item ahead: `history_changes` wait until the walk reaches `history_block`.
     header, trie, history_from = base.header, base.trie, base.history.first
     history = iter(()) if history_from is None else changes_by_block(archive.store, history_from)
-    next_rows_block, next_rows = next(history, _HISTORY_END)
-    while next_rows_block > base.number:
-        for key in next_rows:
-            yield problem(Table.UNDO, history_row(key, next_rows_block), f"newer than the state (block {base.number})")
-        next_rows_block, next_rows = next(history, _HISTORY_END)
-    # Undo one block at a time, down to the oldest that has either source. Its undo record is used if it has one.
+    history_block, history_changes = next(history, _HISTORY_END)
+    while history_block > base.number:
+        for key in history_changes:
+            yield problem(Table.UNDO, history_row(key, history_block), f"newer than the state (block {base.number})")
+        history_block, history_changes = next(history, _HISTORY_END)
+    # Undo one block at a time, down to the oldest that has either source. Genesis cannot be undone.
+    # At the start of each pass, `trie` is the state after `header`.
     oldest = max(base.undo_from if history_from is None else min(base.undo_from, history_from), genesis.number + 1)
     while header.number >= oldest:
         plan.progress("older states", base.number - header.number, base.number + 1 - oldest)
         rows = Changes()
-        if next_rows_block == header.number:
-            rows = next_rows
-            next_rows_block, next_rows = next(history, _HISTORY_END)
+        if history_block == header.number:
+            rows = history_changes
+            history_block, history_changes = next(history, _HISTORY_END)
         try:
             if header.number >= base.undo_from:
-                reward, overwritten = base.need_undo(header)
+                reward, overwritten = base.need_undo(header)  # `need_…` raises StoreDamaged for a missing row
                 if reward_of is not None and reward != reward_of(header):
                     expected = reward_of(header)
                     yield problem(Table.UNDO, header.hash, f"reward {reward}, the protocol pays {expected}")
@@ -144,6 +158,7 @@ def _verify_past(
             else:
                 yield f"table {Table.UNDO.value}: the state history of block {header.number} {what}"
             return
+        # The matching root says nothing about restored code, which is in no trie.
         for key, value in overwritten.items():
             if is_code(key) and value is not None and code_key(keccak256(value)) != key:
                 yield problem(Table.UNDO, header.hash, f"not the code of hash {key[1:].hex()}")

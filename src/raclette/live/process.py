@@ -1,10 +1,15 @@
 """Assembly of a node process (store, node, transport, host, tracker client, metrics) and of a tracker process.
 
-RPC is a higher layer, so the command line starts it on the result of `prepare_process`.
+The *node* is a state machine without I/O. This module builds it from the configuration file, together with its *host*,
+which connects it to sockets, clock and disk. Each entry point wraps the one before:
 
-The *node* is a state machine without I/O, and its *host* connects it to sockets, clock and disk. A *tracker* is a
-directory server of peers. A *term* is the period of one validator set, and a *border* is its last block. A *reset* is a
-change of validators that operators order without a vote. TERM-n are rules of spec/terms.md.
+- `prepare_process` builds and checks everything, so that a faulty setup fails before any peer sees the node. The
+  command line adds RPC, a higher layer, to its result.
+- `open_process` also listens and dials.
+- `run_node` also waits for a signal to stop.
+
+`open_tracker` and `run_tracker` do the same for a *tracker*, the directory server through which nodes find peers.
+A *term* is the period of one validator set, and TERM-n are rules of spec/terms.md.
 """
 
 import secrets
@@ -92,7 +97,7 @@ class NodeProcess:
 
 
 class PreparedProcess(NamedTuple):
-    """A node without links, and the function that makes it listen and dial."""
+    """A node that has no connections yet, and the function that makes it listen and dial."""
 
     process: NodeProcess
     start: Callable[[], Awaitable[None]]
@@ -112,7 +117,7 @@ def _advertised(config: NodeConfigFile) -> tuple[str, int] | None:
 
 
 def _searcher_factory(config: NodeConfigFile) -> SearcherFactory:
-    """Return the factory of the proof-of-work miner. With `miner_threads` 0, one thread mines on request."""
+    """Return the factory of the proof-of-work miner. `miner_threads` 0 (mine on request) still needs a thread."""
     from raclette.live.miner.driver import Miner  # only miners need it
 
     threads = max(1, config.node.miner_threads)
@@ -175,26 +180,30 @@ def _warn_if_outdated(store: Store, metadata: FolderMetadata | None) -> bool:
 
 
 def _open_checking_votes(config: NodeConfig, store: Store, data_dir: Path, genesis_hash: bytes) -> Node:
-    """Open the node. Mark its voting record as lost if the database is outdated, or another node's (TERM-50).
+    """Open the node, and forbid it to sign if its database may lack votes of its key (TERM-50).
 
-    A validator that lacks some of its stored votes could equivocate. `require_renewal` therefore
-    draws a random *salt*, which the operator sees as part of a *code*. The node signs nothing until a validator change
-    names that code (a *renewal*). The first start after a loss draws the salt, so that two machines cloned from one
-    disk image get different codes.
+    Such a validator could equivocate. `require_renewal` marks its stored votes as lost by writing a random *salt*
+    (`node.record.salt`; empty if nothing is lost). The node shows its operator a *code* with that salt, and signs
+    nothing until a validator change names the code (a *renewal*). A salt is drawn in three cases:
+
+    1. The database is not the one that last ran in this folder, or is an old copy of it.
+    2. This node is a validator, and the database is another node's.
+    3. The database has a salt that no running node drew, as after a restore. Its copies would all share that code.
     """
     # The folder's metadata and the *stamp*, a row of the database, each name the node that last ran there.
+    # Where they are absent, `metadata` is None and `last_node_id` is empty.
     metadata, (last_node_id, _) = read_metadata(data_dir, genesis_hash), read_stamp(store)
     if _warn_if_outdated(store, metadata):
         require_renewal(store)
     node = open_node(config, store)
-    # The ids that the database may belong to. `former_id` is the node's id before a change of its key.
+    # The ids that the database may belong to. `former_id` used the folder earlier, and may return to it. If no owner
+    # is recorded at all, the database counts as this node's.
     owners = (last_node_id or node.node_id,) if metadata is None else (metadata.node_id, metadata.former_id)
     if node.node_id not in owners and node.node_id in node.engine.validators():
         require_renewal(store)
     elif node.record.salt and not is_drawn_by_node(store):
-        # The voting record is already marked as lost, but a command or an earlier release drew the salt: draw anew. An
-        # earlier release that ran here may have shown the old code to the operator, and a renewal that names it may be
-        # under way. In that case the old code stays valid too.
+        # Case 3. If a node has run here, it may have been an earlier release that showed the old code to the operator.
+        # A renewal with that code may be under way, so the old salt then stays valid beside the new one.
         may_be_shown = bool(last_node_id) or has_run(data_dir, genesis_hash)
         require_renewal(store, node.record.salt if may_be_shown else "")
     else:
@@ -211,8 +220,9 @@ async def prepare_process(
     The steps are: open the database and the key, open the node, build transport and host, attach the services (index,
     faucet, metrics, snapshots, tracker client), and test the ports. `cleanup` stops them in reverse order.
 
-    The dry run `node --check` does only this, on a `disk` whose `saves_changes` is False. Raises ConfigError,
-    StoreRefused, StoreDamaged.
+    `disk` gives access to the data folder. The dry run `node --check` passes one whose `saves_changes` is False, and
+    whose `running_pid` is set if a node already runs there. `serves_clients` adds the ports of RPC and the wallet page
+    to the test. Raises ConfigError, StoreRefused, StoreDamaged.
     """
     if config.network.tracker and not config.node.name:
         raise ConfigError("node.name: required when network.tracker is set; choose a name for this node")
@@ -248,7 +258,7 @@ async def prepare_process(
         )
         if disk.saves_changes:
             node = _open_checking_votes(core_config, store, config.node.data_dir, identity.genesis_hash)
-            # Let the ledger (the chain's application) do slow preparations now, before the node has to vote.
+            # An optional hook: the ledger (the chain's application) does slow preparations before the node has to vote.
             optional_members(node.ledger).on_node_start()
         else:
             # Skip the check if a running node holds the database. That node keeps updating the folder's metadata, so
@@ -256,7 +266,8 @@ async def prepare_process(
             if disk.running_pid is None:
                 _warn_if_outdated(store, read_metadata(config.node.data_dir, identity.genesis_hash))
             node = open_node(core_config, store)
-        resets = follow_resets(node, config.node.data_dir)  # applies the reset files in the data folder
+        # Apply the data folder's *resets*: changes of validators that the operators order without a vote.
+        resets = follow_resets(node, config.node.data_dir)
         transport = TlsTransport(
             secret_key,
             identity,
@@ -274,11 +285,11 @@ async def prepare_process(
             tracker=lambda: tracker_id,
             allowed={*map(parse_node_id, config.network.allow)},
         )
-        shared_genesis = config.node.genesis if config.network.share_genesis else None
-        watched_dir = config.node.data_dir if disk.saves_changes else None
+        shared_genesis = config.node.genesis if config.network.share_genesis else None  # a file for RPC clients
+        watched_dir = config.node.data_dir if disk.saves_changes else None  # the host monitors its free space
         settings = HostSettings(
-            config.node.name,
-            config.node.gate_threads,
+            name=config.node.name,
+            gate_threads=config.node.gate_threads,  # they verify signatures outside the event loop
             data_dir=watched_dir,
             peer_budget=config.limits.peer_budget(),
             shared_genesis=shared_genesis,
@@ -303,7 +314,7 @@ async def prepare_process(
             host.faucet = Faucet(host, key, GrantBook(store), config.faucet.limits())
         metrics = MetricsServer.of(make_registry(host, transport, node.view), host)
         cleanup.push_async_callback(metrics.stop)
-        indexing = Indexing(host)
+        indexing = Indexing(host)  # the background work for `host.index`, if there is one
         cleanup.push_async_callback(indexing.stop)
         # The finder exchanges addresses with other validators, so that they can all link with each other.
         host.finder = finder = ValidatorAddresses(node, transport, signer, store)
@@ -313,7 +324,7 @@ async def prepare_process(
             host.watch.stamp_with(Stamper(store, config.node.data_dir, node.node_id, identity.genesis_hash))
         host.start_node()  # only the state machine; the network follows in `_start`
         if config.node.keep_blocks and disk.saves_changes and isinstance(store, RocksStore):
-            compaction = Compaction(host, store)
+            compaction = Compaction(host, store)  # frees the disk space of pruned blocks
             cleanup.push_async_callback(compaction.stop)
             compaction.start()
         if config.network.share_genesis:
@@ -325,11 +336,11 @@ async def prepare_process(
                 identity,
                 node.engine.validators,
                 transport,
-                config.peers,
-                config.network.tracker,
-                [reset.encode() for reset in resets],
-                partial(_was_validator, node),
-                snapshots,
+                configured=config.peers,
+                tracker=config.network.tracker,
+                resets=[reset.encode() for reset in resets],
+                was_validator=partial(_was_validator, node),
+                snapshots=snapshots,
             )
         tracker = _tracker_client(config, host, node, transport, signer, store)
         if tracker is not None:
@@ -337,8 +348,8 @@ async def prepare_process(
         addresses = addresses_of(config, serves_clients=serves_clients)
         # Only a dry run warns here of an address that the machine lacks. A real start warns when it listens.
         check_addresses(addresses, allow_in_use=disk.running_pid is not None, warns=not disk.saves_changes)
-        # Warn of unsafe protocol parameters: those of genesis, or the current term's once the term has changed. A term
-        # with a `problem` is one that this release cannot follow.
+        # Warn of unsafe protocol parameters: those of genesis, or the current term's once a term has ended (`borders`
+        # lists those ends). A term with a `problem` is one that this release cannot follow.
         parameters, terms = database.genesis.protocol_parameters, node.view.terms()
         if terms is not None and terms.borders and not terms.current.problem:
             parameters = terms.current.record.parameters
@@ -352,7 +363,8 @@ async def _start(process: NodeProcess, metrics: MetricsServer, finder: Validator
     """Listen and dial. Checks belong in `prepare_process`; only a port that was taken since then fails here."""
     config, node, transport = process.config, process.node, process.transport
     await process.host.start()
-    if node.record.silence.is_replaced:  # another machine has taken over this validator's key
+    # A renewal has moved this validator to another machine. Peers keep one link per key, so leave it to that one.
+    if node.record.silence.is_replaced:
         await transport.stop()
     if config.metrics.listen:
         await metrics.start(*parse_host_port(config.metrics.listen), awaits_address=True)
@@ -373,7 +385,7 @@ def _was_validator(node: Node, node_id: bytes) -> bool:
 def _dial_limit(config: NodeConfigFile) -> int:
     """Return the maximum of peers to dial, which always suffices for the configured peers and the tracker."""
     configured = {peer.node_id for peer in config.peers}
-    return max(config.network.max_peers, len(configured)) + bool(config.network.tracker)
+    return max(config.network.max_peers, len(configured)) + (1 if config.network.tracker else 0)
 
 
 def _connect(config: NodeConfigFile, host: LiveHost, transport: TlsTransport, tracker: TrackerClient | None) -> None:
@@ -429,8 +441,8 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
                 transport.bootstrap = Bootstrap(
                     config.tracker.genesis,
                     identity,
-                    tuple,  # returns the validators, of which a tracker knows none
-                    transport,
+                    validators=lambda: (),  # a tracker knows none
+                    links=transport,
                     tracker=str(address),
                     nodes=partial(_listed_addresses, machine),
                 )

@@ -5,9 +5,16 @@ anything, it checks that one peer's headers form a hash chain from its own last 
 the *proof*. The node notes each hash (32 bytes a block), and up to the trusted block, sync imports only those blocks.
 The requests are ordinary ones, so peers of any version can answer.
 
-The operator names the trusted block in the node's configuration, and `sync_handler.py` runs the proof. It applies only
-to protocols with *terms*, in which the validators change their own set by signed *approvals*. Times are in nanoseconds.
-`mark` labels a rare branch that randomised tests must reach.
+An *attempt* asks one peer for all these headers, oldest first. `PastProof` is in one of four states:
+
+- idle: `look` starts an attempt if a suitable peer is connected. `sync_handler.py` calls it on a peer's status message.
+- asking (`_peer` is set): `answered` extends the hash chain. After a timeout, `fired` starts over with the next peer.
+- paused (`_is_paused`): the headers did not lead to the trusted block. `fired` ends the pause.
+- proven (`is_proven`), for good: `allows` now tells which blocks may be imported.
+
+The operator names the trusted block in the node's configuration. That needs a protocol with *terms*, one in which the
+validators change their own set by signed *approvals*. Peers are node ids, and times are in nanoseconds. `mark` labels a
+rare branch that randomised tests must reach.
 """
 
 import re
@@ -30,10 +37,11 @@ from raclette.protocols.terms import Approvals, has_terms
 
 # The prefix by which the node routes timers to `PastProof.fired`.
 OWNER = "trust"
-# The proof's request ids begin here. The frame decoder (`gate.py`) ignores the certificates in their answers.
+# Request ids from here on are reserved for the proof, which routes their answers to `PastProof.answered`. The frame
+# decoder (`gate.py`) drops the certificates in these answers, since the hashes alone prove the headers.
 FIRST_REQUEST = 1 << 62
-# A peer's timeout for the whole proof is TIMEOUT, plus TIMEOUT_PER_HEADER for each header that it has delivered. Both
-# double whenever a peer times out, at most DOUBLINGS_MAX times.
+# An attempt may take TIMEOUT, plus TIMEOUT_PER_HEADER for each hash so far, so a peer cannot stall it by trickling
+# headers. In case the network is slow, each timeout doubles both for all later attempts, at most DOUBLINGS_MAX times.
 TIMEOUT, TIMEOUT_PER_HEADER, DOUBLINGS_MAX = 10 * SECOND, 5 * MILLISECOND, 4
 # The pause before the next attempt, after a peer's headers did not lead to the trusted block.
 PAUSE = SECOND
@@ -100,20 +108,22 @@ class PastProof:
     ) -> None:
         self.trusted, self._out, self._links, self._on_proven = trusted, out, links, on_proven
         self.is_proven = False
-        self._base = chain.finalized
-        # The concatenated block hashes from `_base` on. Until the proof is complete, they are one peer's claim.
+        self._base = chain.finalized  # the header from which every attempt starts
+        # Concatenated hashes: the i-th is that of block `_base.number + i`. Until `is_proven`, only one peer's claim.
         self._hashes = bytearray()
-        # The peer that is being asked, since the time `_began`. `_request` is the id of the last request.
+        # The current attempt asks `_peer`, and started at `_began`. `_doublings` counts the timeouts, up to its limit.
+        # `_request` is the id of the last request; answers to earlier ones are ignored.
         self._peer: bytes | None = None
         self._began, self._doublings, self._request = 0, 0, FIRST_REQUEST
         self._is_paused = False
         # Peer -> when it was last chosen.
         self._last_tried_at: dict[bytes, int] = {}
-        # The peers with an unanswered request, also of an attempt that timed out. Only `sync_handler.py` consults this.
+        # The peers from which an answer is expected, for `is_owed` in `sync_handler.py`. One that timed out stays in
+        # the set, since its answer may still come.
         self.owing: set[bytes] = set()
 
     def allows(self, header: Header) -> bool:
-        """Return whether the block may be imported: the proof is complete, and contains it or ends below it."""
+        """Return whether the block may be imported: none before the proof, then the proven and all higher ones."""
         start = (header.number - self._base.number) * HASH_BYTES
         is_above = header.number > self.trusted.number
         return self.is_proven and (is_above or self._hashes[start : start + HASH_BYTES] == header.hash)
@@ -123,13 +133,15 @@ class PastProof:
         # An attempt whose peer has disconnected no longer counts as running.
         if self.is_proven or self._is_paused or self._peer in self._links.all():
             return
+        # Forget disconnected peers.
         self._last_tried_at = {peer: at for peer, at in self._last_tried_at.items() if peer in self._links}
         self.owing.intersection_update(self._links)
         # A peer's status gives its `height`, and its `first` block that is not pruned.
-        tips = ((peer, tip) for peer in self._links if (tip := self._links.status(peer)))
+        statuses = ((peer, tip) for peer in self._links if (tip := self._links.status(peer)))
         candidates = [
-            peer for peer, tip in tips if tip.height >= self.trusted.number and tip.first <= self._base.number + 1
+            peer for peer, tip in statuses if tip.height >= self.trusted.number and tip.first <= self._base.number + 1
         ]
+        # The time -1 puts untried peers first. Without a candidate, the proof stays idle.
         self._peer = min(candidates, key=lambda peer: self._last_tried_at.get(peer, -1), default=None)
         if self._peer is not None:
             self._began = self._last_tried_at[self._peer] = self._out.now
@@ -140,12 +152,13 @@ class PastProof:
         """Send the next request, and extend the attempt's deadline for the headers received so far."""
         self._request += 1
         self.owing.add(peer)
-        # Request the headers that follow the last hash so far (the locator), on the branch of the trusted block.
+        # The second argument lists hashes that we have. The peer sends the headers after it, towards `target`.
         request = GetHeaders(
             self._request, (bytes(self._hashes[-HASH_BYTES:]),), count=HEADERS_PER_REQUEST_MAX, target=self.trusted.hash
         )
         self._out.transmit((peer,), Lane.BLOCKS, wire.encode_get_headers(request), "get-headers")
         timeout = (TIMEOUT + TIMEOUT_PER_HEADER * (len(self._hashes) // HASH_BYTES)) << self._doublings
+        # This replaces the running timer of that name.
         self._out.set_timer(OWNER, "next", max(0, self._began + timeout - self._out.now))
 
     def answered(self, peer: bytes, answer: Headers) -> None:

@@ -1,16 +1,17 @@
 """The declaration in which a protocol states what other packages need to know about it.
 
-A protocol's module exports one as `DECLARATION`. Every field has a default. Other packages read these fields and do not
-compare protocol names.
+The node, the simulator and the *explorer* (a chain's web interface) must work with any protocol, including a user's.
+So they never compare protocol names, but read the `DECLARATION` that its module exports. Every field has a default:
 
-Terms:
+    DECLARATION = Declaration(fixed_committee=True, claim=less_than_a_third("Castro and Liskov 1999"))
 
-- A *liar* is a Byzantine node, and a *claim* a protocol's statement of how many it tolerates.
+- A *liar* is a Byzantine node, and a *claim* (`FaultTolerance`) a protocol's statement of how many it tolerates.
 - A *seat* is a unit of voting weight. An *enrolled* node (`Member`) is registered to vote with an account's stake.
 - A *scenario* describes a simulated run. The *exam* is a protocol's conformance test.
-- The *explorer* is the web interface of a chain. It passes the engine's status as `consensus_state`.
-- `hybrid` is the protocol in which mining elects committees, each of which runs a BFT protocol for one *day*.
-- `Pending` is the event that asks an engine for a block; a *patient* one says not to suspect the leader yet.
+- An *election* is a vote among several candidate blocks of one height.
+- `hybrid` is the protocol in which mining chooses committees, each of which runs a BFT protocol for one *day*.
+
+In callbacks, `parameters` are the protocol's settings, and `consensus_state` (or `state`) is its engine's `status()`.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -34,9 +35,12 @@ Check: TypeAlias = Callable[[Collection[int], int, Sequence[int], Values], str]
 class FaultTolerance(NamedTuple):
     """The Byzantine faults that a protocol claims to tolerate.
 
-    `text` states the claim and its source. `check(liars, voters, power, parameters)` says how the Byzantine nodes with
-    the numbers `liars` exceed it, or returns "". Nodes below `voters` take part in consensus; `power` is the relative
-    voting power of each node: its stake if the protocol enrols nodes, else its hash power or seats (equal if empty).
+    `text` states the claim and its source. `check(liars, voters, power, parameters)` returns "" if a scenario is within
+    the claim, and otherwise a message that says how it exceeds it. Nodes are numbered from 0:
+
+    - `liars`: the numbers of the Byzantine nodes.
+    - `voters`: a count; nodes 0 to `voters - 1` take part in consensus, and the others only follow.
+    - `power`: by node number, the stake if the protocol enrols nodes, else hash power or seats. Empty means equal.
     """
 
     text: str
@@ -62,47 +66,50 @@ class Declaration:
         description: One line for lists; by default the first line of the module's docstring.
         research: It implements a research design: no published proof covers it, only the argument of its specification.
         parameter_notes: For parameters whose names mislead, the note that a simulation prints if its scenario sets one.
-        seals: Blocks carry proof of work; `make_engine` accepts `seal_check`.
+        seals: Blocks carry proof of work. The module's `make_engine` must accept `seal_check`, which verifies it.
         enrolls: Votes are weighted by the stake of enrolled nodes (`chain.validator_registry`).
         vote_weights: `vote_weights(parameters, members)` returns the enrolled nodes' weights by node id, or None if
             they are proportional to stake.
         enroll_delay_max: The most blocks after which an enrolment takes effect.
         final_by_work: There are no votes; a block is as safe as the work on top of it.
         fixed_committee: Genesis names the validators, with one vote each unless it sets `weights`.
-        nests: A committee of `hybrid` can run it (`engine.nesting`); for built-in protocols only. It has the parameters
-            `weights`, `alternate` and `clock_drift_s`, a cap beside its `leader_timeout`, and a module
-            `promise_reader` with `READER`.
-        draft: `draft(parameters, chain, parent, node_id, now_s)` plans the block after `parent`, where blocks need
-            only a nonce; `Blockchain` then lets a program mine on any block.
+        nests: A committee of `hybrid` can run it (`engine.nesting`); for built-in protocols only. It must have
+            the parameters `weights` (seats), `alternate` (spreads out a leader's turns), `clock_drift_s`, and an upper
+            limit for the growth of its `leader_timeout`. Its module `promise_reader` must export `READER`, with which
+            the node checks outgoing votes against the stored ones.
+        draft: `draft(parameters, chain, parent, node_id, now_s)` plans the block after `parent`, for protocols whose
+            blocks need only mining. With it, users of the library's class `Blockchain` can mine on any parent.
         liars: `liars(n)` returns how many of n nodes may be Byzantine. By default fewer than a third, or none if the
             parameters say `bears_liars = False`.
-        claim: A bound that scenarios check instead of `liars`, for claims about stake or hash power or with a source.
+        claim: If set, scenarios are checked against it instead of `liars`. Unlike that count, it can weigh stake or
+            hash power, and cite a source.
         exam: Parameters that make blocks come soon, one set for each run of `raclette exam`.
-        explore: Parameters for `raclette lab explore`: logs and windows so short that two blocks move them.
+        explore: Parameters for `raclette lab explore`, whose runs have very few blocks. They shorten logs and windows
+            so that two blocks suffice to advance them.
         no_timeouts: Parameters for benchmarks and experiments: no timer fires in ten minutes without faults.
         fit: `fit(nodes, chosen)` returns parameters that `raclette lab compare` adds so that one Byzantine node is
             within the claim. `chosen` are the parameters that are already set.
-        leader_timeout: A parameter in ms, and the multiple of it after which a silent leader is replaced. By default
-            the first parameter whose name ends in "timeout_ms" or "patience_ms".
-        effort: CPU seconds of `raclette lab compare` for ten replicas, and the power of their number by which they
-            grow.
+        leader_timeout: (name of a parameter in ms, factor): ("delta_ms", 3) says that a silent leader is replaced after
+            3 * delta_ms. None means the first parameter ending in "timeout_ms" or "patience_ms", with the factor 1.
+        effort: (seconds, exponent), by which `raclette lab compare` estimates its CPU time for n replicas as
+            proportional to about seconds * (n / 10) ** exponent.
         explanation: A paragraph for the explorer on how blocks are decided, for readers who are new to consensus.
         signing: The explorer's caption of the table of signatures.
         proposer: `proposer(header, known)` returns the id of the node that made a block, or b"". `known` are candidate
             ids, for headers that hold only a prefix.
-        election: `election(chain_id, header, certificate)` returns voters by block hash, where several blocks of one
-            height get votes.
+        election: `election(chain_id, header, certificate)` returns the voters' ids by candidate's hash. None if the
+            protocol has no elections.
         election_weights: `election_weights(consensus_state, members)` returns the weights by node id in such an
             election, from the enrolled nodes at the parent.
         election_rules: `election_rules(consensus_state)` describes such elections under the chain's parameters.
         draw: `draw(history, header)` returns a block's committee (the next one's for None), where stake draws one for
             each block. `history` is a view of the node's chain (`protocols.committee_reports`).
-        rotation: `rotation(history)` returns the latest committees, where mining elects them.
-        day: The number of the committee that ordered a block, where committees take turns; else 0.
-        votes_needed: `votes_needed(consensus_state, header)` returns the votes that decide, or 0 if the current voters
-            are not those of that block.
-        all_propose: A block needs proposals of a quorum, which a patient `Pending` does not start. Nodes then ask for
-            the empty block that is due at a ledger's deadline without waiting for a leader (`node.consensus.idle`).
+        rotation: `rotation(history)` returns the latest committees, where mining chooses them.
+        day: `day(header)` returns the number of the committee that ordered a block; 0 unless they take turns.
+        votes_needed: `votes_needed(consensus_state, header)` returns the quorum for that block, or 0 if it is unknown
+            because the voters have changed since.
+        all_propose: A block needs proposals from a quorum, not from one leader. When an empty block is due at a
+            deadline, nodes then demand it at once, without the grace period for a leader (`node.consensus.idle`).
         leaders_decide: Only leaders get the deciding votes, so the other validators need their announcement of a block.
     """
 
@@ -141,18 +148,19 @@ class Declaration:
     day: Callable[[Header], int] = lambda header: 0
     votes_needed: Callable[[Values, Header], int] = lambda state, header: state.get("quorum", 0)
 
+    # Traits that change how the node asks for blocks and announces them.
     all_propose: bool = False
     leaders_decide: bool = False
 
 
 def check_third(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
-    """Return an error text unless fewer than a third of the validators are Byzantine; see `FaultTolerance.check`."""
+    """Return an error text unless fewer than a third of the validators are Byzantine, regardless of `power`."""
     # A scenario may give `validators` as a count: only that many nodes, the first ones, are then validators.
     validators = parameters.get("validators")
     voters = validators if isinstance(validators, int) else voters
-    faults = (voters - 1) // 3
+    tolerated = (voters - 1) // 3
     faulty = sum(1 for node in liars if node < voters)
-    return f"{faulty} of {voters} replicas are Byzantine; at most f = {faults} may be" if faulty > faults else ""
+    return f"{faulty} of {voters} replicas are Byzantine; at most f = {tolerated} may be" if faulty > tolerated else ""
 
 
 def less_than_a_third(source: str) -> FaultTolerance:
@@ -161,7 +169,7 @@ def less_than_a_third(source: str) -> FaultTolerance:
 
 
 def at_most_one_in(parts: int, nodes: str, bound: str, condition: str) -> FaultTolerance:
-    """Return the claim that 1 / `parts` of the voting power may be Byzantine.
+    """Return the claim that up to 1 / `parts` of the voting power may be Byzantine.
 
     The other arguments are phrases for messages: `nodes` names the voters ("holders"), `bound` the fraction ("a sixth
     of the stake"), and `condition` qualifies the claim.
@@ -172,8 +180,8 @@ def at_most_one_in(parts: int, nodes: str, bound: str, condition: str) -> FaultT
         faulty = [amounts[node] for node in liars if node < len(amounts)]
         if parts * sum(faulty) <= sum(amounts):
             return ""
-        held = f", with {100 * sum(faulty) / sum(amounts):.4g}% of the votes" if len(set(amounts)) > 1 else ""
-        return f"{len(faulty)} of {voters} {nodes} are Byzantine{held}; the protocol tolerates at most {bound}"
+        share_text = f", with {100 * sum(faulty) / sum(amounts):.4g}% of the votes" if len(set(amounts)) > 1 else ""
+        return f"{len(faulty)} of {voters} {nodes} are Byzantine{share_text}; the protocol tolerates at most {bound}"
 
     return FaultTolerance(f"{bound}, {condition}", check)
 

@@ -5,11 +5,17 @@ organisers may send, and they can fill blocks for free. Balances (stakes, reward
 writes its height and time to the state, so that the mempool, which sees no block, can check the election's phase. A
 leader can censor votes, hurry an election that closes at a height, and delay a timed one or skip its reveal phase.
 
-An election is *open* (public votes), *sealed* (commit and reveal) or *secret* (encrypted ballots, whose sum trustees
-decrypt; SEC-n are rules of spec/belenios.md). A *timed* one ends its phases by block timestamps instead of heights. An
-*obstacle* is the pair (reason code, message) that says why an action fails. The *roll* is the validator registry, which
-an account with stake *enters* by a transaction to `ROLL_ADDRESS`. A transaction's `detail` is its decoded Ethereum
-form. An *organiser* may open elections, and has a flag in the state under `organiser_key`.
+An *organiser*, an account with a flag under `organiser_key`, creates elections. Their votes are public, *sealed*
+(commit and reveal), or *secret* (encrypted, and trustees decrypt only the sum; SEC-n are rules of spec/belenios.md).
+An election changes its phase at `opens`, `closes` and `reveals`: heights, or block timestamps if it is *timed*.
+
+A transaction passes three stages: `read` checks its form, `admit` lets it into the mempool, and `execute` applies it.
+The last two ask for its *obstacle*: the (reason code, message) of why it would fail in a given state. Its Ethereum
+fields are in `transaction.detail`, and the recipient `detail.to` selects what it does:
+
+- `POLL_ADDRESS`: an action in an election.
+- `ROLL_ADDRESS`: a change of the *roll*, which is the registry of validators, not of voters.
+- The address that `changes_permissions` recognises: a grant or revocation of permissions.
 
 Besides the initial accounts in `alloc` ({address: {"balance", "name", "publicKey", "node"}}), genesis may have in
 `config.ledger`:
@@ -19,7 +25,7 @@ Besides the initial accounts in `alloc` ({address: {"balance", "name", "publicKe
                    "opens": 1, "closes": 100, "reveals": 120, "organiser": address}, ...]
 
 `opens` defaults to 0 and `closes` to never; `reveals` makes an election sealed; without `organiser` no voters can be
-added. New chains also have these parameters (`FRESH`):
+added. The following are off if absent, so that existing chains keep their behaviour. New chains set them (`FRESH`):
 
 - "keepFailed": true. A failed action is included and uses its nonce. Otherwise a duplicate vote leaves its nonce unused
   and blocks the sender's later transactions.
@@ -27,9 +33,9 @@ added. New chains also have these parameters (`FRESH`):
   (`node.consensus.idle`). Otherwise an idle chain never reaches it.
 - "everyScript": true. Texts may contain any character except terminal controls. Otherwise validity depends on Python's
   Unicode version, and nodes may disagree.
-- "rules": 3. From 2, the election limit counts unclosed elections per organiser, look-alike choices are refused, and a
-  tally cannot overwrite an account. Otherwise a chain has at most 1,000 elections in total. From 3, a transaction can
-  open a timed election.
+- "rules": 3. The version of the election rules. Version 1 allows 1,000 elections in total. From 2, the limit counts
+  unclosed elections per organiser, look-alike choices are refused, and a tally cannot overwrite an account. From 3, a
+  transaction can open a timed election.
 - "secretBallots": true. With `rules` 3, the chain has elections whose ballots stay secret (`secret`).
 - "corrections": true. The organiser of such an election can extend it, cancel it, and remove unused voting links
   (the URLs that give voters their accounts).
@@ -100,7 +106,8 @@ FRESH: Mapping[str, Any] = MappingProxyType(
         "corrections": True,
     }
 )
-# Reason codes of unauthorised senders. The mempool refuses their transactions, though a block could include them.
+# Obstacles that any stranger can cause. Even with `keepFailed`, the mempool admits them only from organisers, since
+# transactions are free.
 _UNAUTHORISED = frozenset({"unknown-election", "not-enrolled", "no-organiser", "no-stake"})
 
 
@@ -120,7 +127,11 @@ IDLE_SECONDS, RULES, CORRECTIONS = "idle_seconds", "rules", "corrections"
 
 
 class Poll(Accounts):
-    """Election ledger with open votes, commit and reveal, and secret ballots. Implements `chain.ledger.Ledger`."""
+    """The election ledger. Implements `chain.ledger.Ledger`; its fields hold only genesis parameters, never state.
+
+    `Accounts` supplies `chain_id`, `decode` (which calls `read`), balances and nonces (`open_accounts`, `next_nonce`),
+    the validator registry (`enter`, `obstacle_to_enter`) and `changes_permissions`.
+    """
 
     name = "poll"
 
@@ -136,19 +147,18 @@ class Poll(Accounts):
         parameters = parameters or {}
         check_keys(parameters, PARAMETERS, "config.ledger")
         super().__init__(chain_id, base_fee, gas_limit)
-        self._organisers = read_organisers(parameters)
-        self._elections = read_elections(parameters)
+        self._organisers = read_organisers(parameters)  # None: all accounts of `alloc`
+        self._elections = read_elections(parameters)  # those of genesis, as (election, voters)
         self._keeps_failed = read_flag(parameters, "keepFailed")
         self._every_script = read_flag(parameters, "everyScript")
         self._rules = read_rules(parameters)
-        self.idle_seconds = read_idle_seconds(parameters)
+        self.idle_seconds = read_idle_seconds(parameters)  # 0 if genesis does not set it
         self._has_deadlines = read_flag(parameters, "deadlineBlocks")
         self._has_secret_ballots = read_secret_ballots(parameters)
         self._has_corrections = read_flag(parameters, CORRECTIONS)
         # Query name -> (handler, number of arguments).
         self.queries = {**QUERIES, **SECRET_QUERIES} if self._has_secret_ballots else QUERIES
-        # Genesis may restrict by permissions who sends or organises; otherwise the rules are None. It must not name
-        # organisers both by permission and in `organisers`.
+        # Who may send or organise; None if genesis has no permissions. `elections` allows the one to `organise`.
         self.permission_rules = read_permissions(parameters, is_invited=self.is_invited, elections=True)
         check_organisers_named_once(self.permission_rules, parameters)
 
@@ -157,7 +167,7 @@ class Poll(Accounts):
         state = DictState({})
         accounts = self.open_accounts(alloc, state)  # writes balances and names, and returns the addresses
         if self._rules >= 2:
-            state.set(COUNT_KEY, bytes(8))  # `has_rules_2` tests whether this record exists
+            state.set(COUNT_KEY, bytes(8))  # a count of 0; code that sees only the state tests for it (`has_rules_2`)
         if self._has_deadlines:
             start_deadlines(state)
         for organiser in accounts if self._organisers is None else self._organisers:
@@ -176,6 +186,7 @@ class Poll(Accounts):
 
     @staticmethod
     def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
+        """Return the gas of such a transaction, by `actions.gas_for`. Gas is free, and only limits a block's size."""
         return gas_for(to, data, access_list)
 
     def read(self, detail: EthereumTransaction, sender: bytes) -> Action | SecretAction:
@@ -194,7 +205,7 @@ class Poll(Accounts):
         # A secret ballot (`Cast`) is signed for one nonce, so that it cannot be replayed in a later transaction.
         if isinstance(action, Cast) and action.nonce != detail.nonce:  # SEC-13
             raise Refused("bad-action", f"poll: the ballot is for nonce {action.nonce}, not {detail.nonce}")
-        # `Open` is the action that creates an open or a sealed election.
+        # `Open` is the action that creates an election with public or sealed votes.
         if isinstance(action, Open) and action.election.is_timed and self._rules < 3:
             raise Refused("bad-action", f"poll: a timed election needs rules 3, and this chain has {self._rules}")
         if isinstance(action, Open) and not self._every_script:
@@ -217,7 +228,10 @@ class Poll(Accounts):
         return action is not None and is_invited(action, transaction.sender, state)
 
     def slow_check(self, transaction: Transaction, state: StateReader) -> Callable[[], object] | None:
-        """Return a function that verifies and caches the action's proofs, in any thread; None if none is needed."""
+        """Return a job that verifies a secret action's proofs; None if none is needed.
+
+        The node may run it in any thread. It caches the verdict, so that later checks of the action are fast.
+        """
         action = self._secret_action(transaction)
         return None if action is None else pending_check(action, transaction.sender, state)
 
@@ -248,17 +262,22 @@ class Poll(Accounts):
         is_organiser = state.get(organiser_key(transaction.sender)) is not None
         # The sender's pending transactions with lower nonces may still open the election or enrol the sender. So an
         # organiser can submit an election and its own vote together.
-        if is_organiser and detail.nonce > next_nonce and reason in ("unknown-election", "not-enrolled"):
+        has_predecessors = detail.nonce > next_nonce
+        if is_organiser and has_predecessors and reason in ("unknown-election", "not-enrolled"):
             return Standing(next_nonce, funds=0, cost=0)
         if self._keeps_failed and (is_organiser or reason not in _UNAUTHORISED):
             return Standing(next_nonce, funds=0, cost=0, futile=obstacle)
         raise Refused(*obstacle)
 
     def check_after(self, transaction: Transaction, earlier: Sequence[Transaction], state: StateReader) -> None:
-        """Raise Refused if the action fails after the sender's `earlier` ones. Does nothing with `keepFailed`."""
+        """Raise Refused if the action would fail after `earlier`, the sender's pending transactions.
+
+        With `keepFailed` nothing is checked, since a failing action then blocks no later nonce.
+        """
         if self._keeps_failed:
             return
-        height, scratch_state = read_height(state) + 1, StateJournal(state)  # buffers writes; `state` is untouched
+        height = read_height(state) + 1
+        scratch_state = StateJournal(state)  # buffers writes; `state` is untouched
         for pending in earlier:
             self._run(pending, scratch_state, height)
         obstacle = self._obstacle(transaction, scratch_state, height)
@@ -293,6 +312,7 @@ class Poll(Accounts):
     def _execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
+        """Do the part of `execute` around which the decorator checks senders and applies changes of permissions."""
         if self._rules >= 3:
             advance_time(state, context.timestamp)  # first, so that the actions see this block's time
         result = run_in_order(context, transactions, lambda one: self._run(one, state, context.number), strict=strict)

@@ -1,18 +1,24 @@
 """Whether a node's database has every vote of its key. A node without that voting record does not sign (TERM-50).
 
-A validator that has forgotten its votes, as after a restore from a backup, could contradict them. A database can be:
+A validator that has forgotten its votes, as after a restore from a backup, could contradict them. Votes count only
+within a *term*, the period of one validator set, so it can safely sign again in a term that begins after the loss:
 
-- *lost*: marked with a *salt*, a random string drawn after the loss. The salt and the start of the node id form a
-  *code*, which the node shows its operator. The node does not sign until a *renewal*: the validators begin a new *term*
-  (the period of one validator set) whose definition, `term.record`, lists that code.
-- *replaced*: a renewal has given the key's *seat*, its place among the validators, to another database (TERM-55).
-- *new*: created empty. It notes its first signatures; any other signature of its key proves a loss (TERM-53).
-- *waived*: the operator has ordered it to sign anyway, by `raclette db sign-again`.
+1. The database is marked as *lost* with a fresh random string, the *salt*. The node stops signing.
+2. The node shows its operator a *code*: the salt and the start of the node id.
+3. The validators begin a term that lists the code in `term.record.codes` (a *renewal*; `term.record` is the term's
+   definition, not a voting record). No term from before the loss can know the salt, so the node signs again.
+
+The salt stays stored; `silence_of` works out from the terms whether it still applies. A database can also be:
+
+- *replaced*: a renewal has given the key's *seat*, its place among the validators, to a database with another salt.
+  This one must not sign (TERM-55).
+- *new*: created empty, so its key may have signed elsewhere. It signs, but notes its first signatures; any other
+  signature of its key makes it lost (TERM-53).
+- *waived*: the operator has ordered it to sign without a renewal, by `raclette db sign-again`.
 
 The host, which runs the deterministic node, marks a database when it creates or restores it. It also draws the random
-bytes, since the node's own would repeat. All marks are rows of the table `meta`, so backups omit them, while a node
-that rejoins from a snapshot keeps them. An unmarked database is taken to have all its votes.
-TERM-n are rules of spec/terms.md.
+bytes, since the node's seeded generator would repeat. All marks are rows of the table `meta`, which backups omit and
+the installation of a snapshot keeps. An unmarked database is taken to have all its votes. TERM-n: see spec/terms.md.
 """
 
 from collections.abc import Iterable, Iterator
@@ -36,7 +42,8 @@ from raclette.store.contract import Batch, Reader, Store, Table
 
 # The salt of a lost database. The node signs again only once a term lists a code with it.
 LOST_KEY = b"node/record-lost"
-# The salts that a running node has drawn or kept, and so may have shown to its operator, separated by spaces.
+# The salts of the last `draw_code`, which the operator may have seen, separated by spaces. They count only while they
+# include the salt in LOST_KEY; a later `mark_lost` thus voids them.
 SHOWN_KEY = b"node/record-shown"
 # Marks a new database. It holds RANDOM_BYTES for a later salt, then the first PREFIX_BYTES of each signed digest.
 NEW_KEY = b"node/record-new"
@@ -45,14 +52,14 @@ WAIVED_KEY = b"node/record-waived"
 # The time of the first start after `db sign-again`, in seconds. The waiver covers the votes for blocks until then.
 WAIVED_AT_KEY = b"node/record-waived-at"
 RANDOM_BYTES, PREFIX_BYTES = SALT_BYTES, 8
-# TERM-53: a database stops being new after so many signatures.
+# TERM-53: a database stops being new after so many signatures. This bounds the row NEW_KEY and its extra flushes.
 NEW_SIGNATURES_MAX = 256
 
 
 class Silence(NamedTuple):
     """Why a database must not sign: it awaits a renewal with its `salt`, or another database has its seat.
 
-    `any(silence)` is False if it may sign.
+    At most one field is set. `Silence()`, with neither, means that it may sign; `any(silence)` tests the two fields.
     """
 
     salt: str = ""
@@ -80,7 +87,7 @@ def mark_new(store: Store, random: bytes) -> None:
 
 
 def salt_of(random: bytes) -> str:
-    """Return random bytes as a salt, with which the code of a renewal begins."""
+    """Return random bytes as a salt. The "r" keeps a code from being read as a number."""
     return "r" + random[:RANDOM_BYTES].hex()
 
 
@@ -135,8 +142,8 @@ def _own_salts(store: Reader) -> set[str]:
 def silence_of(store: Reader, node_id: bytes, terms: Terms | None = None) -> Silence:
     """Return why the database must not sign in the last of `terms` (TERM-51, TERM-55); `Silence()` if it may."""
     salt = (store.get(Table.META, LOST_KEY) or b"").decode()
-    own = _own_salts(store)
-    known_salts = own | _salts(store, WAIVED_KEY)
+    own_salts = _own_salts(store)
+    known_salts = own_salts | _salts(store, WAIVED_KEY)
     # Replay the renewals, oldest first. One for another database of this key takes the seat away; one for this database
     # gives it back.
     is_lost, is_replaced = bool(salt), False
@@ -144,11 +151,12 @@ def silence_of(store: Reader, node_id: bytes, terms: Terms | None = None) -> Sil
         codes = term.record.codes
         if any(replaces(code, node_id, known_salts) for code in codes):
             is_replaced = True
-        # A full code names salt and node. The short form `Code(salt)` names no node, so it would not silence another
-        # database with this key. It therefore counts only while the record is lost: if it revived a replaced
-        # database, two would sign.
-        elif any(Code.of(one, node_id) in codes or (is_lost and Code(one) in codes) for one in own):
+        # `Code.of` names salt and node. The older form `Code(salt)` names no node, so it does not silence another
+        # database with this key. It therefore counts only while this one is lost: if it revived a replaced database,
+        # two would sign.
+        elif any(Code.of(own, node_id) in codes or (is_lost and Code(own) in codes) for own in own_salts):
             is_lost = is_replaced = False
+    # Lost outranks replaced: such a database cannot tell whether the other code is older than its loss.
     return Silence(salt) if is_lost else Silence(is_replaced=is_replaced)
 
 
@@ -158,10 +166,10 @@ def replaces(code: Code, node_id: bytes, known_salts: set[str]) -> bool:
 
 
 def claims_in(content: object, engine: Engine) -> Iterator[Claim]:
-    """Yield those claims (author, digest, signature) of a verified network frame that only an engine can have made.
+    """Yield the signatures, as (author, digest, signature), in a peer's verified message for `notice_loss`.
 
-    Approvals of a validator change are skipped, since operators' commands sign them too. So are a `Handover` and the
-    certificate of a *border*, a term's last block, which contain approvals.
+    Approvals of a validator change are skipped: operators' commands sign them too, so an unknown one proves no loss.
+    So are the certificate of a *border* (a term's last block) and its announcement, `Handover`, which contain them.
     """
     if isinstance(content, wire.ConsensusMessage) and not isinstance(content.message, Approvals | Handover):
         yield from content.message.claims()
@@ -184,7 +192,11 @@ def _block_in(event: Event) -> CarriesBlock | None:
 class VotingRecord:
     """The state of one node's voting record, and a wrapper of its `Signer` that notes a new database's signatures.
 
-    `silence` is a cached result of `silence_of`, which `look` refreshes. `out` collects the node's output for the host.
+    It detects a loss in two ways. `notice_loss` compares peers' messages with the signatures noted while `is_new`.
+    `notice_unknown_vote` has the engine compare them with its stored votes, and also works for older databases.
+
+    `sign` itself never refuses: the node must ask `may_sign`. `silence` caches `silence_of`, and ignores renewals until
+    `look` has been given the terms. `out` supplies the time, and takes requests to flush the store.
     """
 
     def __init__(self, store: Store, out: Outbound, signer: Signer, protocol: Protocol) -> None:
@@ -216,7 +228,7 @@ class VotingRecord:
         if self.is_new and digest[:PREFIX_BYTES] not in self._signed:
             self._signed.append(digest[:PREFIX_BYTES])
             self.is_new = len(self._signed) < NEW_SIGNATURES_MAX
-            row = self._random + b"".join(self._signed) if self.is_new else None
+            row = self._random + b"".join(self._signed) if self.is_new else None  # None deletes the mark
             self._store.write(Batch((Table.META, NEW_KEY, row)))
             self._out.promise()  # makes the host flush the store before it sends the next frame
         return self._signer.sign(digest)

@@ -1,20 +1,23 @@
 """Health checks of a node: evaluates the rules of `condition_rules.py` and reports problems that start or end.
 
-The host collects `Facts` about once a second and calls `Conditions.look`. Rules are sorted by severity; the first
-active one is the node's health state. Without one, also on an idle chain, the state is `level` for programs and
-`healthy` in text.
+Operators need one word for a node's health, which must not flap when a peer restarts or blocks come in a burst. About
+once a second the *host*, the process that runs the node, measures `Facts` and calls `Conditions.look`:
 
-A *condition* is a reported problem. It starts after its rule has matched for `begins_after` ns, and ends after the rule
-has not matched for `ends_after` ns. A rule may also use other thresholds while its condition is active
-(`FactHistory.stands`). This hysteresis hides peer restarts and bursts of blocks.
+1. Each `Rule` reads these facts and a `FactHistory`. It *matches* if it returns the description of a problem.
+2. A rule that has matched for `begins_after` ns gets an active `Condition`, which is then said to *stand*. The
+   condition ends once the rule has not matched for `ends_after` ns.
+3. Rules are sorted by severity, and the name of the first active condition is the health state (`Conditions.word`).
+   Without one, also on an idle chain, the state is "level" for programs and "healthy" in text.
 
 A new health state needs a field of `Facts` with a neutral default, a rule at the position of its severity, a row in
 docs/reference/health-rules.md, and an alert in examples/raclette-alerts.yml.
 
-The *host* is the process that runs the node. A *seat* is a unit of voting weight. A *term* is the period of one
-validator set. Validators choose the next set by signed *approvals* of a *proposal*; in a *reset*, the operators impose
-it. A *renewal* is such a change that lets a node sign again after it has lost its *voting record*, its stored votes.
-The *tracker* is the server that lists peers' addresses.
+Words in the facts:
+
+- A *seat* is a unit of voting weight, and a *link* a connection to a peer. The *tracker* lists peers' addresses.
+- A *term* is the period of one validator set. Validators choose the next set by signed *approvals*; in a *reset*, the
+  operators impose it.
+- A *renewal* is a change of term that lets a node sign again after it has lost its *voting record*, its stored votes.
 """
 
 from collections import deque
@@ -26,7 +29,7 @@ from raclette.primitives.units import SECOND
 
 # The state without problems: as programs get it (JSON, RPC, metrics, probes), and as text shows it.
 LEVEL, HEALTHY = "level", "healthy"
-JOINING = "joining"
+JOINING = "joining"  # also the state before the first evaluation
 # A node's roles where validators change by approvals, with their texts.
 ROLES = {
     "validator": "validator",
@@ -56,9 +59,10 @@ class Fork(NamedTuple):
 
 
 class OpenReset(NamedTuple):
-    """A reset whose `term` has no final block here. It begins above `block`, and `is_reached` once it has begun.
+    """A reset that has not led to a final block on this node yet.
 
-    `refusal` says why the node cannot follow it; with `lacks_earlier`, an earlier reset would mend that.
+    It begins the term numbered `term` above the height `block`; `is_reached` says that this node has entered that term.
+    `refusal` is empty, or says why the node cannot follow it. `lacks_earlier`: the cause is a missing earlier reset.
     """
 
     term: int
@@ -94,16 +98,18 @@ class LeaderChanges(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """Snapshot of a node. Times in nanoseconds; counts since the process started. Defaults show no problem."""
+    """Snapshot of a node. Times in nanoseconds; counts since the process started. Defaults show no problem.
+
+    Values of type `bytes` are node ids. Most fields are read only by the rules.
+    """
 
     now: int = 0
     # Why the node stopped itself (empty while it runs), and the description of database damage if that is the cause.
     failure: str = ""
     damage: str = ""
-    # Heights of the head, the last final block, and the highest block that peers credibly claim.
-    height: int = 0
-    final: int = 0
-    highest: int = 0
+    height: int = 0  # of this node's head
+    final: int = 0  # height of its last final block
+    highest: int = 0  # the greatest height that peers credibly claim
     # The number of the block that the operator trusts, while no peer has shown the headers that lead to it.
     unproven: int | None = None
     # The lowest block that a peer with a longer chain has not pruned.
@@ -126,7 +132,7 @@ class Facts:
     waits: bool = False
     # Whether an empty block is due on the head: by the idle interval, for the ledger, or because miners never pause.
     is_block_due: bool = False
-    # If a time on this machine's clock makes that block due: how long ago that time was. Otherwise None.
+    # If that block is due because a deadline has passed: how long ago, by this machine's clock. Otherwise None.
     late_by_clock: int | None = None
     # How much longer than usual a due block may take under this protocol; None if there is no limit.
     patience: int | None = 0
@@ -135,19 +141,16 @@ class Facts:
     # The node ids of the validators, and whether committees are drawn from them by lot.
     voters: tuple[bytes, ...] = ()
     draws: bool = False
-    # Whether this node is an active validator that signs; whether its configuration expects that; its count of votes.
-    has_vote: bool = False
-    wants_vote: bool = False
+    has_vote: bool = False  # this node can vote now: it is a validator, is active, and signs
+    wants_vote: bool = False  # its configuration expects it to vote, so the lack of `has_vote` is a problem
     votes_cast: int = 0
-    # Whether this node has a seat, active or not; the seats of each validator; and which validators are linked.
-    has_seat: bool = False
-    seats: Mapping[bytes, int] = field(default_factory=dict)
-    linked: frozenset[bytes] = frozenset()
+    has_seat: bool = False  # it is among `voters`, even if it is inactive or does not sign
+    seats: Mapping[bytes, int] = field(default_factory=dict)  # by validator
+    linked: frozenset[bytes] = frozenset()  # the `voters` to which it has a link
     # The setting `active` of node.toml. If it is false, the node only follows the chain.
     is_active: bool = True
-    # Whether this node signs, and the linked validators that say that they do not.
-    signs: bool = True
-    silent: tuple[bytes, ...] = ()
+    signs: bool = True  # False if the node withholds all votes, as after the loss of its voting record
+    silent: tuple[bytes, ...] = ()  # the linked validators that report the same of themselves
     # The current term's number, and this node's key in `ROLES`; None and "" under protocols without terms.
     term: int | None = None
     role: str = ""
@@ -171,10 +174,10 @@ class Facts:
     fork: Fork | None = None
     # Node id -> its label in messages: its name and, if it is unreachable or does not sign, the reason.
     names: Mapping[bytes, str] = field(default_factory=dict)
-    # For a validator: the unlinked validators, the reachable votes (its own if it signs), and the quorum.
-    unlinked: tuple[bytes, ...] = ()
-    reach: int = 0
-    quorum: int = 0
+    # For a validator: whether it can reach a quorum.
+    unlinked: tuple[bytes, ...] = ()  # the validators to which it has no link
+    reach: int = 0  # the voting weight that it can reach, with its own if it signs
+    quorum: int = 0  # the weight that a decision needs
     # How many leaders the protocol has given up, and since which height.
     turn: LeaderChanges = field(default_factory=LeaderChanges)
     # The id of the node that used the data folder before, and the highest final block that the folder has held.
@@ -189,10 +192,9 @@ class Facts:
     head_lead: int = 0
     # Total time for which the event loop was stalled.
     stood_still: int = 0
-    # Peers whose link is busy with a transfer; bytes in all send queues; links cut so far because a peer did not read.
-    busy_links: tuple[bytes, ...] = ()
-    queued_bytes: int = 0
-    cut_links: int = 0
+    busy_links: tuple[bytes, ...] = ()  # the peers whose link is busy with a transfer
+    queued_bytes: int = 0  # in all send queues
+    cut_links: int = 0  # links closed so far because the peer did not read
     # This node's reset, until its term has a final block.
     reset: OpenReset | None = None
     # The peers that the tracker lists, while this node has no link with any.
@@ -212,14 +214,13 @@ class FactHistory(NamedTuple):
     # The facts of LOOKBACK ago. While the history is shorter, they are the oldest ones, and `is_long` is False.
     then: Facts
     is_long: bool
-    # The facts of the first evaluation, and whether the node has been in sync at any time since.
-    first: Facts
-    was_level: bool
-    # `voted` are the facts when the node last voted, was behind or began a term. `unvoted` counts the evaluations since
-    # then that have seen new final blocks.
+    first: Facts  # of the first evaluation
+    was_level: bool  # the node has been in sync with its peers at some time; it need not have had the state `LEVEL`
+    # These two reveal a validator that does not vote while the chain grows. `voted` are the facts when it last voted or
+    # had an excuse (it was behind, or a term began). `unvoted` counts the later evaluations that saw new final blocks.
     voted: Facts
     unvoted: int
-    # Whether this rule's condition is active.
+    # Whether this rule's condition is active. A rule can thus use one threshold to begin and another to end.
     stands: bool
     # For how long (ns) a block has been due, or a transaction has waited, without progress.
     overdue: int = 0
@@ -229,8 +230,10 @@ class FactHistory(NamedTuple):
 class Rule:
     """A health rule: `tell` returns a description of the problem, or None.
 
-    `is_ready`: load balancers may keep sending clients. `helps` is the default advice, which `advise` may override.
-    With `at_first`, a node that was never in sync reports the problem without delay.
+    - `name` is the health state that it causes.
+    - `helps` is the advice to the operator, unless `advise` returns a more specific one.
+    - `is_ready` says that load balancers may keep sending clients despite this problem.
+    - `at_first` waives the delay `begins_after` until the node has been in sync for the first time.
     """
 
     name: str
@@ -248,7 +251,7 @@ class Rule:
 
 
 class Condition(NamedTuple):
-    """A problem that is active since `since` (ns, the host's clock)."""
+    """A problem that is active since `since` (ns, the host's clock). `detail` is its rule's latest description."""
 
     name: str
     since: int
@@ -351,7 +354,7 @@ class Conditions:
         elif facts.final > before.final:
             self._unvoted += 1
         has_advanced = facts.height != before.height if facts.is_mined else facts.final != before.final
-        self._overdue = self._overdue + elapsed if _needs_block(facts) and not has_advanced else 0
+        self._overdue = self._overdue + elapsed if _is_block_expected(facts) and not has_advanced else 0
         self._time += elapsed
         self._first = self._first or facts
         self._facts.append((self._time, facts))
@@ -361,9 +364,9 @@ class Conditions:
         return elapsed
 
 
-def _needs_block(facts: Facts) -> bool:
-    """Return whether a block is due for any reason. The peers' clocks decide, if they are known."""
-    # The block is not due yet if our clock is further ahead of the peers' than the block is late.
+def _is_block_expected(facts: Facts) -> bool:
+    """Return whether a transaction waits or an empty block is due."""
+    # Judge a deadline by the peers' clocks, if known: 3 s late on a clock that is 5 s ahead of theirs is still early.
     is_early = facts.late_by_clock is not None and facts.late_by_clock < (facts.clock_offset or 0)
     return facts.waits or (facts.is_block_due and not is_early)
 

@@ -1,9 +1,16 @@
 """Old snail blocks in the engine's archive, each with its work and committee schedule (HYB-5, HYB-52).
 
-Snail blocks form the proof-of-work chain that elects a committee for each *day* (term of office). A block *settles* a
-day's *end* when it fixes the last block that this committee ordered. `committee_schedule` defines the stored types. The
-*archive* is key-value storage that is read on demand; putting None deletes a key. The *log* is the chain that the
-committees order, and an *entry* is a log block as its committee signs it. HYB-n are rules of spec/hybrid.md.
+In the protocol `hybrid`, a slow proof-of-work chain, the *snail chain*, elects the committees that order the *log*, the
+chain with the transactions. Old snail blocks leave memory for the *archive*, a key-value store in which putting None
+deletes a key. Each is stored with the `Schedule` of committees after it, so that no replay from genesis is needed.
+
+Many schedules share the following two parts. So each is stored once, under a snail block's hash as its *name*:
+
+- A *day* (`Day`) is one committee's term of office. It is named by the block that elected the committee.
+- An *end* (`EndedDay`) says which log block was a day's last. It is named by the block that *settled* (fixed) that.
+  Ends form a linked list: `before` is the previous end, and `jump` skips further back, for fast searches.
+
+In a record, an empty name stands for None. HYB-n are rules of spec/hybrid.md.
 
 Records of blocks, days and ends never change, and refer only to records that were written before them. The *index*
 (the keys number/) always holds one branch without gaps. So a crash between any two writes leaves a consistent archive.
@@ -18,7 +25,6 @@ Records of blocks, days and ends never change, and refer only to records that we
 | first          | the lowest number that is not pruned; absent while none is                             |
 
 A node that prunes its log deletes old blocks with their index. Days and ends stay, since schedules refer to them.
-A day is named by the hash of the block that elected it, an end by that of the block that settled it.
 """
 
 from collections.abc import Callable, Iterator
@@ -46,7 +52,7 @@ T = TypeVar("T")
 
 
 class TreeBlock(NamedTuple):
-    """A block of the tree, with its decoded body (None for genesis) and the committee schedule after it."""
+    """A snail block of any branch, with its decoded body (None for genesis) and the committee schedule after it."""
 
     block: Block
     body: Body | None
@@ -67,7 +73,8 @@ class SnailArchive:
         self._tree_blocks: dict[bytes, TreeBlock] = {}
         self._days: dict[bytes, Day] = {}
         self._ends: dict[bytes, EndedDay] = {}
-        # The index has the blocks from this number on.
+        # The index covers the block numbers `self.first` to `height`, and is empty if `height` is `self.first - 1`.
+        # It starts at 1, since genesis is not archived.
         self.first = int.from_bytes(records.get(FIRST) or b"\x01")
         self.height = self._find_height()
 
@@ -89,15 +96,15 @@ class SnailArchive:
             self.height -= 1
 
     def note_side(self, number: int, block_hash: bytes) -> None:
-        """Record an archived block that the index will not have, so that `prune` finds it."""
+        """Record an archived block that is not on the head's branch, so that `prune` finds it."""
         key = SIDE + number.to_bytes(8, "big")
         if block_hash not in (side_hashes := self._records.get(key) or b""):
             self._records.put(key, side_hashes + block_hash)
 
     def prune(self) -> None:
-        """Raise `first` by one, after deleting the blocks just below its old value.
+        """Give up the lowest block number. With `first` at 10, this deletes all blocks numbered 9 and sets it to 11.
 
-        Deletion lags by one call, so the next call completes one that a crash has interrupted.
+        Deletion lags by one call, so a crash never damages a block from `first` on, and the next call completes it.
         """
         # Both values are concatenated block hashes; the index's has only one.
         keys = (SIDE + (self.first - 1).to_bytes(8, "big"), _number_key(self.first - 1))
@@ -114,12 +121,16 @@ class SnailArchive:
 
     def _find_height(self) -> int:
         """Find the end of the index by exponential and binary search."""
+        # The height is at least `low`, and after the first loop it is below `high`.
         low, high = self.first - 1, self.first
         while self._records.get(_number_key(high)) is not None:
             low, high = high, 2 * high
         while high - low > 1:
             middle = (low + high) // 2
-            low, high = (low, middle) if self._records.get(_number_key(middle)) is None else (middle, high)
+            if self._records.get(_number_key(middle)) is None:
+                high = middle
+            else:
+                low = middle
         return low
 
     # --- blocks ---------------------------------------------------------------------------------------------------
@@ -144,12 +155,12 @@ class SnailArchive:
         """Archive a block whose parent is archived, and release the earlier days that its schedule holds in memory."""
         for key, value in _encode(tree_block):
             self._records.put(key, value)
-        # `past` heads a linked list of ended days: `before` is the previous one, and `jump` skips further back. If it
-        # is newly stored, replace these references with the names under which `_load_ended_day` loads them.
-        past = tree_block.schedule.past
-        if past is not None and past.stored is None:
-            past.unlink(
-                StoredLinks(tree_block.block.hash, _name_of(past.before), _name_of(past.jump), self._load_ended_day)
+        # An end without `stored` links was settled by this block. `unlink` replaces its references to earlier ends by
+        # their names, in place, so that they can leave memory and be loaded on demand.
+        end = tree_block.schedule.past
+        if end is not None and end.stored is None:
+            end.unlink(
+                StoredLinks(tree_block.block.hash, _name_of(end.before), _name_of(end.jump), self._load_ended_day)
             )
 
     def compare(self, tree_block: TreeBlock) -> None:
@@ -172,23 +183,29 @@ class SnailArchive:
     def _load(self, cache: dict[bytes, T], prefix: bytes, name: bytes, decode: Callable[[bytes, bytes], T]) -> T:
         """Return a decoded record through its cache, which drops the least recently used."""
         # Popping and reinserting moves the record to the dict's end.
-        record = cache[name] = cache.pop(name, None) or self._read(prefix + name, lambda value: decode(name, value))
+        record = cache.pop(name, None) or self._read(prefix + name, lambda value: decode(name, value))
+        cache[name] = record
         if len(cache) > CACHED_MAX:
             del cache[next(iter(cache))]
         return record
 
-    def _load_day(self, election: bytes) -> Day:
-        if election == self._first_day.snail_hash:
+    def _load_day(self, day_name: bytes) -> Day:
+        if day_name == self._first_day.snail_hash:
             return self._first_day
-        return self._load(self._days, DAY, election, _decode_day)
+        return self._load(self._days, DAY, day_name, _decode_day)
 
     def _load_ended_day(self, name: bytes) -> EndedDay | None:
         return self._load(self._ends, END, name, self._decode_end) if name else None
 
     def _decode_tree_block(self, block_hash: bytes, value: bytes) -> TreeBlock:
-        # `day` is the newest elected day, and `before` its predecessor unless that has ended. The entries are their
-        # highest recorded ones. `complaints` are the members who say that `day` orders nothing, `since` is the height
-        # from which its length counts, and `past` is the latest ended day.
+        """Decode a record block/HASH, as `_encode` writes it. After the block and its total work come:
+
+        - `day`, `before`: the names of the newest elected day, and of its predecessor unless that has ended.
+        - `entry`, `entry_before`: for each of the two, the highest log block that the snail chain has recorded, if any.
+        - `complaints`: the members of `day` who say that it orders nothing.
+        - `since`: the snail height from which the length of `day` counts.
+        - `past`: the name of the latest end.
+        """
         encoded, work, day, before, entry, entry_before, complaints, since, past = rlp.decode_list(value, 9)
         block = _decode_block(block_hash, encoded)
         schedule = Schedule(
@@ -206,12 +223,12 @@ class SnailArchive:
         return TreeBlock(block, body, schedule, bytes_to_int(work, size_max=WORK_BYTES_MAX))
 
     def _decode_end(self, name: bytes, value: bytes) -> EndedDay:
-        election, log_number, block_hash, forced, settled_at, same_since, before, jump = rlp.decode_list(value, 8)
-        day = self._load_day(as_bytes(election))
-        past = EndedDay(
-            day, End(day.number, bytes_to_int(log_number), as_bytes(block_hash), bool(forced), bytes_to_int(settled_at))
-        )
-        # The first of the consecutive days that ended with this same log block.
+        """Decode a record end/HASH. `forced` means that the committee did not end its day in time itself."""
+        day_name, log_number, log_hash, forced, settled_at, same_since, before, jump = rlp.decode_list(value, 8)
+        day = self._load_day(as_bytes(day_name))
+        end = End(day.number, bytes_to_int(log_number), as_bytes(log_hash), bool(forced), at=bytes_to_int(settled_at))
+        past = EndedDay(day, end)
+        # The number of the first of the consecutive days that ended with this same log block.
         past.same_since = bytes_to_int(same_since)
         past.unlink(StoredLinks(name, as_bytes(before), as_bytes(jump), self._load_ended_day))
         return past
@@ -230,17 +247,17 @@ def _name_of(past: EndedDay | None) -> bytes:
 
 
 def _encode(tree_block: TreeBlock) -> Iterator[tuple[bytes, bytes]]:
-    """Yield the keys and values of a block's records; the block's own is the last."""
+    """Yield the keys and values of a block's records; its own comes last, since it refers to the others."""
     name = tree_block.block.hash
     number, day, before, entry, entry_before, complaints, since, past = tree_block.schedule
     # A day is stored only with the block that elected it, and an end only with the block that settled it.
     if day.snail_hash == name:
         yield DAY + name, rlp.encode([int_to_bytes(day.number), int_to_bytes(day.elected), list(day.seats)])
-    if past is not None and past.end.at == number:
-        _, log_number, block_hash, forced, settled_at = past.end
+    if past is not None and past.end.at == number:  # `at` is the number of the settling snail block
+        _, log_number, log_hash, forced, settled_at = past.end
         end = [
             int_to_bytes(log_number),
-            block_hash,
+            log_hash,
             int_to_bytes(int(forced)),
             int_to_bytes(settled_at),
             int_to_bytes(past.same_since),
@@ -272,6 +289,7 @@ def _decode_block(block_hash: bytes, encoded: Item) -> Block:
     return block
 
 
-def _decode_day(election: bytes, value: bytes) -> Day:
+def _decode_day(day_name: bytes, value: bytes) -> Day:
+    """Decode a record day/HASH. `elected` is the electing block's number, and `seats` has one node id per vote."""
     number, elected, seats = rlp.decode_list(value, 3)
-    return Day(bytes_to_int(number), bytes_to_int(elected), election, tuple(map(as_bytes, as_list(seats))))
+    return Day(bytes_to_int(number), bytes_to_int(elected), day_name, tuple(map(as_bytes, as_list(seats))))

@@ -1,8 +1,16 @@
 """Buffer for Mysticeti vertices whose parents have not arrived yet.
 
 A *vertex* is one replica's proposal for a round. It refers to earlier vertices, its *parents*, each by a `Ref` (round,
-author, digest), and enters the `Graph` only after them. A vertex is *waiting* if it is in this buffer, and *missing* if
-it is referred to but has not been received. `vertex_requests` asks peers for the missing ones.
+author, digest), and enters the `Graph` only after them. The network delivers in any order, so a vertex outside the
+graph can be:
+
+- *waiting*: received, and held here until its parents are in the graph.
+- *missing*: referred to, but not held. `vertex_requests` asks peers for those that `wanted` or `missing_below` list.
+
+If C refers to B and B to A, and only C and B have come, they wait and A is missing. Adding A then yields A, B, C.
+
+A Byzantine author can refer to vertices that do not exist. So the buffer, the parents that it tracks and the requests
+are all limited. `PARENTS_MAX` is the most references in one message, be it a vertex or a request.
 """
 
 from collections import Counter
@@ -24,7 +32,8 @@ class Arrivals:
         self._waiting: dict[Ref, Vertex] = {}
         # Waiting vertex -> sending replica -> when (ns) `missing_below` last searched the vertex for that sender.
         self._searched_at: dict[Ref, dict[int, int]] = {}
-        # Parent that is not in the graph (missing, or itself waiting) -> ordered set of the vertices that wait for it.
+        # The *tracked* parents, each missing or itself waiting -> the vertices to examine again when it enters the
+        # graph. Here and below, a dict with None values is an ordered set, which keeps runs deterministic.
         self._children: dict[Ref, dict[Ref, None]] = {}
 
     def __contains__(self, ref: Ref) -> bool:
@@ -53,8 +62,8 @@ class Arrivals:
     def missing_below(self, top: Ref, sender: int, now: int, interval_ns: int) -> list[Ref]:
         """Return the missing ancestors of `top`, which the replica that sent `top` must have.
 
-        `sender` is that replica's number. Each waiting vertex is searched at most once per `interval_ns` for each
-        sender. The result is limited to `PARENTS_MAX`, the most references that fit into one message.
+        `sender` is that replica's number. A waiting vertex that was searched for it within `interval_ns` is not
+        searched again, so a repeated call may return fewer ancestors or none. At most `PARENTS_MAX` are returned.
         """
         missing: dict[Ref, None] = {}
         stack = [top] if top in self._waiting else []
@@ -73,8 +82,9 @@ class Arrivals:
     def is_needed(self, ref: Ref, final_refs: Container[Ref]) -> bool:
         """Return whether a final block, or a waiting vertex of another author, depends on `ref`.
 
-        The caller uses this to decide whether to accept a second vertex of one author and round. `final_refs` holds the
-        vertices that final blocks name. False means that only the author's own vertices depend on `ref`.
+        An equivocating author can sign any number of vertices for one round. The caller limits these, but accepts all
+        that are needed. The search follows the tracked children of `ref`, transitively. `final_refs` holds
+        the vertices that final blocks name.
         """
         seen = {ref}
         stack = [ref]
@@ -88,68 +98,78 @@ class Arrivals:
         return False
 
     def _remove(self, ref: Ref) -> Vertex | None:
+        """Take a vertex out of the buffer and return it, if it waits. Unlike `_discard`, this leaves `_children`."""
         self._searched_at.pop(ref, None)
         return self._waiting.pop(ref, None)
 
     def _buffer(self, ref: Ref, vertex: Vertex, absent_parents: list[Ref]) -> None:
-        """Buffer a vertex and track at least one of its missing parents.
+        """Buffer a vertex and track all its waiting parents, but only a quota of the missing ones.
 
         A Byzantine author can invent references, and every tracked one is scanned at each event. So the number of
         missing parents that are tracked halves with each vertex of that author that already waits. The others are found
         later, since `add` examines the vertex again when a tracked parent arrives.
         """
-        quota = max(1, PARENTS_MAX >> sum(other.author == ref.author for other in self._waiting))
+        waiting_of_author = sum(1 for other in self._waiting if other.author == ref.author)
+        quota = max(1, PARENTS_MAX >> waiting_of_author)
         self._waiting[ref] = vertex
         for parent in absent_parents:
             is_waiting = parent in self._waiting
             if is_waiting or quota:
                 self._children.setdefault(parent, {})[ref] = None
-                quota -= 0 if is_waiting else 1
+                if not is_waiting:
+                    quota -= 1
         while len(self._waiting) > WAITING_MAX:
             self._discard(next(iter(self._waiting)))
 
     def _discard(self, ref: Ref) -> None:
         """Drop a waiting vertex, and stop tracking the parents for which no other vertex waits."""
         vertex = self._remove(ref)
-        for parent in () if vertex is None else vertex.parents:
+        if vertex is None:
+            return
+        for parent in vertex.parents:
             children = self._children.get(parent, {})
             children.pop(ref, None)
             if not children:
                 self._children.pop(parent, None)
 
     def wanted(self) -> tuple[Ref, ...]:
-        """Return the missing vertices, oldest first. Above the request limit, each waiting author gets a fair share."""
+        """Return up to `PARENTS_MAX` tracked missing vertices to request, oldest first."""
         missing = sorted((ref for ref in self._children if ref not in self._waiting), key=_oldest_first_key)
         if len(missing) > PARENTS_MAX:
-            # Serve the authors in turn, so that one cannot fill the request. `served` counts, by author, the older
-            # missing vertices that it needs. A vertex's priority is the lowest count among the authors that need it.
-            served: Counter[int] = Counter()
-            priority: dict[Ref, int] = {}
-            dependents = self._dependents()
+            # Share the request fairly. Each author queues the vertices that it waits for, oldest first, and the front
+            # places of all queues win: if X waits for a, b, c and Y for d, the order is a, d, b, c. A vertex in several
+            # queues gets its best place.
+            queue_lengths: Counter[int] = Counter()
+            best_place: dict[Ref, int] = {}
+            waiting_authors = self._dependents()
             for ref in missing:
-                priority[ref] = min(served[author] for author in dependents[ref])
-                served.update(dependents[ref])
-            chosen = sorted(missing, key=priority.__getitem__)[:PARENTS_MAX]
+                best_place[ref] = min(queue_lengths[author] for author in waiting_authors[ref])
+                queue_lengths.update(waiting_authors[ref])
+            chosen = sorted(missing, key=best_place.__getitem__)[:PARENTS_MAX]
             missing = sorted(chosen, key=_oldest_first_key)
         return tuple(missing)
 
     def _dependents(self) -> dict[Ref, set[int]]:
-        """Return, for each missing vertex, the authors whose vertices wait for it directly or transitively."""
-        dependents: dict[Ref, set[int]] = {}
+        """Return, for each tracked parent, the authors whose vertices wait for it directly or transitively."""
+        waiting_authors: dict[Ref, set[int]] = {}
         # Go from later rounds to earlier ones, so that a vertex's children are computed before it.
         for ref in sorted(self._children, key=_oldest_first_key, reverse=True):
-            dependents[ref] = {
-                author for child in self._children[ref] for author in (child.author, *dependents.get(child, ()))
+            waiting_authors[ref] = {
+                author for child in self._children[ref] for author in (child.author, *waiting_authors.get(child, ()))
             }
-        return dependents
+        return waiting_authors
 
     def forget(self, horizon: int) -> list[Vertex]:
-        """Stop waiting for rounds up to `horizon`. Returns the unblocked vertices, which must be added again."""
-        freed = [child for ref, children in self._children.items() if ref.round <= horizon for child in children]
+        """Drop the rounds up to `horizon`, which are too old to be ordered and no longer required as parents.
+
+        Later vertices that waited for such a parent leave the buffer and are returned. The caller must `add` them
+        again, after raising the graph's horizon; those that lack other parents then wait anew.
+        """
+        affected = [child for ref, children in self._children.items() if ref.round <= horizon for child in children]
         self._waiting = {ref: vertex for ref, vertex in self._waiting.items() if ref.round > horizon}
         self._searched_at = {ref: senders for ref, senders in self._searched_at.items() if ref.round > horizon}
         self._children = {ref: children for ref, children in self._children.items() if ref.round > horizon}
-        return [vertex for ref in dict.fromkeys(freed) if (vertex := self._remove(ref)) is not None]
+        return [vertex for ref in dict.fromkeys(affected) if (vertex := self._remove(ref)) is not None]
 
 
 def _oldest_first_key(ref: Ref) -> tuple[int, int, bytes]:

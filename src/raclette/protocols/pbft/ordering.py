@@ -3,11 +3,20 @@
 The primary pipelines: it builds block h+1 on its uncommitted block h. A replica accepts a proposal only on top of the
 last block that it accepted in the view, so its PREPARE for h covers the chain up to h.
 
-That last accepted block is the *tip*. It starts at the view's *base*, the block carried over by the view change. The
-*window* is the range of heights between the watermarks, and a *slot* holds the messages of one height. `core.me` is
-this replica's number (None without a vote), and `core.active` is False during a view change. `core.frame` decides when
-an empty block is wanted or allowed. A vote's *statement* is what it is about: view, height and block hash. PBFT-n are
-rules of spec/pbft.md.
+The `on_…` methods only record messages. The engine then calls `advance`, which takes each height through three steps:
+`_accept_next` sends PREPARE for a valid proposal, `_check_prepared` sends COMMIT on a quorum of PREPAREs, and
+`_check_committed` passes a quorum of COMMITs to `Finality`. The state is in `core`, which all parts of PBFT share:
+
+- `me`: this replica's number, or None without a vote. Methods take it as a parameter once it is known not to be None.
+- `active`: False during a view change.
+- `tip`: the last header accepted in this view. It starts at the *base*, the block carried over by the view change.
+- `final`: the last final header.
+- `slots`: height -> its buffered proposal and each replica's latest votes, within the watermarks (the *window*).
+- `voted`: height -> the hash that we have prepared in this view. It survives a restart.
+- `touched`: the heights whose new votes have not been checked for a quorum yet.
+- `frame`: the hooks of an enclosing engine, which may demand (`wanted`) or allow (`worth`) an empty block.
+
+A vote's *statement* is its view, height and block hash. PBFT-n are rules of spec/pbft.md.
 """
 
 from collections.abc import Callable, Sequence
@@ -27,9 +36,9 @@ from raclette.protocols.pbft.log import Filing, distinct_votes, file_vote, signa
 from raclette.protocols.pbft.messages import Commit, Prepare, PrePrepare, Vote
 from raclette.protocols.pbft.quorum import Certificate
 
-# Proposals are buffered up to this many times `pipeline` heights above the last final block: once for blocks in flight,
-# once for proposals that arrive before their NEW-VIEW or base, and once in case our COMMITs arrive late. Higher blocks
-# are fetched later.
+# A primary has at most `parameters.pipeline` blocks in flight, but we may lag behind it. So proposals are buffered for
+# three times as many heights above our last final block: once for those in flight, once for those that overtake their
+# NEW-VIEW or base, and once in case COMMITs reach us late. Higher ones are dropped, and their blocks fetched later.
 BUFFERED_PIPELINES = 3
 # How many accusations are remembered to avoid duplicates. Forgetting one is harmless: it may just be made again.
 ACCUSED_MAX = 1_024
@@ -73,19 +82,20 @@ class Ordering:
         if vote.sender == core.me or not core.in_window(vote.height):
             return Filing.OLD
         slot = core.slot(vote.height)
+        # Replica number -> its vote of the same class as `vote`; the type checker cannot see that, hence `Any`.
         by_sender: dict[int, Any] = slot.prepares if isinstance(vote, Prepare) else slot.commits
         filing = file_vote(by_sender, vote)
         if filing is Filing.NEW:
-            # `advance` checks the heights in `touched` for a quorum.
             core.touched.add(vote.height)
         elif filing is Filing.CONFLICT:
             self._accuse(by_sender[vote.sender], vote)
         return filing
 
     def on_phase(self, votes: Sequence[Message]) -> bool:
-        """Record a batch of votes in one step; return False and do nothing if they need individual handling.
+        """Record a batch of votes at once, as a fast path of `on_vote`; return False if the caller must use that.
 
-        They must share phase and height, lie in the window, and come from distinct replicas that have not voted there.
+        They must be all PREPAREs or all COMMITs for one height in the window, from distinct replicas that have not
+        voted there. That rules out conflicts. If the result is False, no vote has been recorded.
         """
         core = self.core
         first = votes[0] if votes else None
@@ -99,7 +109,7 @@ class Ordering:
             if type(vote) is not phase or vote.height != height:
                 return False
             merged[vote.sender] = vote
-        # Decline the batch if a sender appears twice or has voted before, or if it has a vote in our own name.
+        # `merged` is too short if a vote has overwritten another. The second test finds a new vote in our own name.
         if len(merged) < len(recorded) + len(votes) or (core.me in merged and core.me not in recorded):
             return False
         if is_prepare:
@@ -133,7 +143,7 @@ class Ordering:
             if core.tip is None:
                 self._find_base(core.me)
             while core.tip is not None and core.tip.number + 1 in core.slots and self._accept_next(core.me):
-                pass
+                pass  # `_accept_next` has moved the tip
             if not core.touched:
                 return
             height = min(core.touched)
@@ -142,10 +152,10 @@ class Ordering:
             self._check_committed(height)
 
     def _find_base(self, me: int) -> None:
-        """Vote for the view's base, fetching it first if necessary (PBFT-33).
+        """Make the view's base the tip and vote for it; if we lack it, request it for a later call (PBFT-33).
 
-        `core.voted` maps heights to the blocks that we voted for in this view. If it has entries from before a restart,
-        the replica is already past the base, possibly on another branch (PBFT-15), and must not return to it.
+        A replica that has no tip but has `voted` in this view has restarted. It is already past the base, possibly on
+        another branch (PBFT-15), and must not return to it.
         """
         core = self.core
         if core.tip is not None or core.voted or not core.active:
@@ -196,7 +206,7 @@ class Ordering:
         # PBFT-12: the parent is the block we accepted before it in this view.
         if header.parent_hash != tip.hash:
             return "proposal-parent"
-        # PBFT-13: the header must name this view's primary. `frame.worth` is False for an unwarranted empty block.
+        # PBFT-13: the header must name its proposer, this view's primary. `ids` maps replica numbers to node ids.
         if header.extra_data != core.committee.ids[sender]:
             return "proposal-author"
         if not core.frame.worth(block):
@@ -205,7 +215,7 @@ class Ordering:
             self.check_header(header, tip, core.clock)
             core.chain.check(block)  # executes the block, and keeps it if it is valid
         except NotYet:
-            raise
+            raise  # not a rejection: the caller keeps the proposal
         except PeerFault as fault:
             return f"proposal-{fault.reason}"
         return ""
@@ -257,7 +267,8 @@ class Ordering:
         slot = core.slots.get(height)
         if slot is None or height <= core.final.number or committee.weigh(slot.commits) < committee.quorum:
             return
-        # The newest voter has most likely completed the quorum. Failing that, try one vote for each statement.
+        # The COMMITs may differ in view or block. Try first the statement of the replica added last, whose vote
+        # has most likely completed the quorum; failing that, try each statement.
         if not self._try_finalize(slot.commits, slot.commits[next(reversed(slot.commits))]):
             for commit in distinct_votes(slot.commits):
                 if self._try_finalize(slot.commits, commit):
@@ -281,9 +292,10 @@ class Ordering:
         return 0 if core.tip is None else max(0, core.tip.number - core.final.number)
 
     def propose(self, batch_due: bool) -> None:
-        """Propose at once if no block is in flight, else after `batch_delay_ms`, up to `pipeline` (PBFT-16).
+        """Propose the next block, if this replica is the primary and one is due (PBFT-16).
 
-        `batch_due` says that this delay has just expired. `pipeline` is the most blocks that may be in flight.
+        With no block in flight, it is due at once. Otherwise transactions collect until the timer of `batch_delay_ms`
+        fires (`batch_due`), and fewer than `parameters.pipeline` blocks must be in flight.
         """
         core = self.core
         tip = core.tip
@@ -300,7 +312,7 @@ class Ordering:
             return
         # This sets the timestamp (PBFT-18) and the header fields that `core.frame` supplies (PBFT-72).
         block = build_block(core, tip, core.node_id)
-        if not core.is_worth(block):  # the block is empty, and `core.frame` does not allow that
+        if not core.is_worth(block):  # it came out empty after all, and backups would reject it
             return
         prepare = self._record_prepare(core.me, block.header)
         core.tip = block.header

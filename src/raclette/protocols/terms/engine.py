@@ -1,19 +1,28 @@
 """The outer engine, which lets the validators of a running BFT protocol change.
 
-A *term* is the period of one validator set, and runs its own *instance* of the protocol's engine. A `TermRecord`
-describes the next set. Signed *approvals* of it are *complete* if they include a quorum of each set, by *seats* (voting
-weights), and every *newcomer* (new validator). Once a quorum of the new set shows *signs of life* (links or
-heartbeats), a leader proposes the *border*: the term's last block, whose `mix_hash` is the record's hash. The old term
-may build only empty *fillers* above it. The final border is the next term's *base*, and validators announce it in a
-*handover*. A *reset* is a border that the operator imposes without a certificate, after a quorum was lost.
+The protocols assume a fixed validator set. So the chain is divided into *terms*, each with one set and a fresh
+*instance* of the protocol's engine. Like any engine, this one does no I/O: it turns events into effects for the node.
+A change of validators takes four steps:
 
-After term 0, an instance's messages and certificates carry a *label* that names their term; an *envelope* is a message
-with its label. A term's *judge* is an engine that only decodes and checks. `setup.records` are rows of the database,
-not term records. `mark(...)` flags a rare branch for the coverage of randomised tests.
+1. Nodes sign *approvals* of a *record* (`TermRecord`), which describes the next set. They are *complete* with a quorum
+   of each set, by *seats* (voting weights), and every *newcomer* (new validator). See `_on_approvals`.
+2. Once a quorum of the new set shows *signs of life* (links or heartbeats), a leader proposes the *border*, the term's
+   last block. Its `nonce` is `BORDER`, and its `mix_hash` the record's hash. See `_allowed_records`.
+3. The instance certifies the border and stops. If it needs further blocks for that, it builds empty *fillers*, which
+   never become final. This engine then finalises the border. See `_end_if_decided`.
+4. The next instance starts on it, and validators announce it in a *handover*. See `_start_instance`.
 
-A header's `nonce` marks it as a `BORDER` or `FILLER`. `term.committee.numbers` is keyed by the validators' node ids.
-`term.problem` says why this release of Raclette cannot follow the term, and is normally empty. `term.border` is the
-border that began the term (None in term 0), not the one that ends it.
+If a quorum is lost for good, the operators impose a *reset* instead: a border without a certificate.
+
+A `Term` has:
+
+- `base`, `border`: the header on which it began, and that block as a `Border`. Term 0 has genesis and None.
+- `label`: bytes that name it. After term 0 they precede certificates and messages; the latter are then *enveloped*.
+- `judge`: an engine that only decodes and checks, for use when the term's instance does not run.
+- `committee.numbers`: a mapping whose keys are its validators' node ids.
+- `problem`: why this release of Raclette cannot follow it; normally empty.
+
+`setup.records` and `read_records` concern database rows, not term records. `mark` flags a rare branch for tests.
 
 Source: Lamport, Malkhi and Zhou, "Reconfiguring a State Machine" (MSR-TR-2008-192): one state machine is stopped by its
 own last command, and that command starts the next. TERM-n are rules of spec/terms.md.
@@ -77,12 +86,15 @@ from raclette.protocols.terms.presence import Presence, SignsOfLife
 from raclette.protocols.terms.promise_reader import term_reader
 from raclette.protocols.terms.record import BORDER, FILLER, RULES_KNOWN, Approvals, Border, TermRecord, approve
 
-# Prefixes of database keys. `RESETS` is followed by a term's number. `APPROVED` is followed by `COMPLETE` and a
-# record's hash, by `WITHDRAWN` and a signer who took its approval back, or by the signers of approvals that were
-# submitted to this node.
+# The database keys, and what they hold:
+#   RESETS + term number               a reset
+#   APPROVED + COMPLETE + record hash  complete approvals
+#   APPROVED + WITHDRAWN + signer      the message by which a validator took its approval back
+#   APPROVED + sorted signers          approvals that were submitted to this node or signed by it
 APPROVED, RESETS = TERMS + b"approvals/", TERMS + b"reset/"
 COMPLETE, WITHDRAWN = b"complete/", b"withdrawn/"
-# Written just before a border becomes final. It makes the host raise the database's format version.
+# Written just before a border becomes final. It makes the host raise the database's format version, so that
+# releases without terms refuse to open it.
 TERMS_BEGUN = TERMS + b"begun"
 # Timers: `BEGIN` fires at once, so that a new term starts in a later event; `TICK` repeats while a change is open.
 BEGIN, TICK = TIMER_PREFIX + "begin", TIMER_PREFIX + "tick"
@@ -131,11 +143,10 @@ class TermsEngine:
     ) -> None:
         self._setup, self._chain = setup._replace(records={}), setup.chain
         self._frame_of, self._is_ready, self._is_linked = frame_of, is_ready, is_linked
-        # `_is_active` says whether the node is configured to sign; `_setup.active` whether it signs in the current
-        # term.
+        # `_is_active`: the node is configured to sign. `_setup.active`: it also may do so in the current term.
         self._is_active, self._may_sign, self._is_silent = setup.active, may_sign, is_silent
-        self._now = 0
-        self._effects: list[Effect] = []
+        self._now = 0  # the time (ns) of the latest event
+        self._effects: list[Effect] = []  # those of the current event, which `handle` returns
         self._tick_timer_runs = False
         # The highest term that a peer's message or certificate has named; unverified.
         self.heard_term = 0
@@ -146,11 +157,12 @@ class TermsEngine:
         self._reset_blocks: set[bytes] = set()
         # Restore the resets first: the terms depend on them, and the approvals on the current term.
         read_records({key: value for key, value in setup.records.items() if key.startswith(RESETS)}, self._read_reset)
+        # `restored` adds the terms that the stored chain has passed. `_enter_term` creates all fields of one term.
         genesis_terms = Terms.first(protocol, setup.parameters, self._chain.chain_id, self._chain.genesis)
         self._enter_term(genesis_terms.restored(self._chain, self._resets.values()))
         saved = {key: value for key, value in setup.records.items() if key.startswith(APPROVED)}
         read_records(saved, self._read_approvals)
-        self.instance: Instance | None = None
+        self.instance: Instance | None = None  # `_make` sets it, unless the term has a `problem`
         self.inner: Engine = self._make(setup.records)
         self.name = self.inner.name
         instance_keys = self.instance.keys if self.instance is not None else ()
@@ -163,7 +175,7 @@ class TermsEngine:
         self._fast_path = not (self.terms.current.number or saved or self._resets)
 
     def __getattr__(self, name: str) -> Any:
-        if name == "inner":  # while the object is being copied
+        if name == "inner":  # not set yet, as during a copy; looking it up below would recurse
             raise AttributeError(name)
         return getattr(self.inner, name)
 
@@ -182,7 +194,7 @@ class TermsEngine:
             self.book.keep(approvals, 0)
 
     def _enter_term(self, terms: Terms) -> None:
-        """Make the last of `terms` the current one. Its instance starts with the next event."""
+        """Make the last of `terms` the current one, and reset the fields of one term, except the instance."""
         self.terms, self.book = terms, ApprovalBook(terms.current)
         self._setup = self._setup._replace(active=self._is_active and self._may_sign(terms))
         # Tracks the signs of life of a proposed set.
@@ -206,7 +218,7 @@ class TermsEngine:
         self._reset_blocks.update(reset.header.hash for reset in ahead)
 
     def _make(self, records: Mapping[bytes, bytes]) -> Engine:
-        """Create the current term's instance and return its engine.
+        """Set `instance` for the current term, restored from the database rows `records`, and return its engine.
 
         If this release cannot follow the term, there is no instance, and term 0's judge stands in (TERM-40).
         """
@@ -226,7 +238,7 @@ class TermsEngine:
     def _allowed_records(self, to_propose: bool) -> list[bytes]:
         """Return the hashes of the records whose border this node may vote for (TERM-21).
 
-        With `to_propose`, return only those whose border it may also propose now (TERM-20).
+        The instance calls this. With `to_propose`, it gets only those whose border it may also propose now (TERM-20).
         """
         # `book.complete` maps a record's hash to its complete approvals; `approved` and `due` select such hashes.
         if not self.book.complete:
@@ -256,8 +268,9 @@ class TermsEngine:
         """Process one event and return the resulting effects."""
         self._now = event.now
         instance = self.instance
-        # Whether the outer engine must look at the event even in term 0.
+        # Whether the outer engine must look at the event even on the fast path.
         for_us = type(event.message) in _OUTER_MESSAGES if type(event) is Received else isinstance(event, _OUTER_EVENTS)
+        # `_route` is the general path. The other two branches are shortcuts for events that concern only the instance.
         if self._fast_path and instance is not None and not for_us:
             effects = instance.engine.handle(event)
             # Effects are ordinary unless they finalise or certify a border or filler.
@@ -292,7 +305,7 @@ class TermsEngine:
             self._on_approvals(message, is_local=event.peer == self._setup.signer.public_key)
         elif isinstance(event, Received) and isinstance(message, Handover):
             self._on_handover(event.peer, message.border)
-        elif isinstance(event, Received) and isinstance(message, Closed):
+        elif isinstance(event, Received) and isinstance(message, Closed):  # left undecoded; see `decode`
             self._on_other_term(event.peer, message.term)
         elif isinstance(event, TimerFired) and event.name in (BEGIN, TICK):
             # `BEGIN` needs no handler: its event has started the instance above.
@@ -318,10 +331,10 @@ class TermsEngine:
         """Record verified approvals and act on new ones. `is_local` means submitted to this node or signed by it."""
         old_version, old_withdrawals = self.book.version, dict(self.book.withdrawals)
         newly_complete = self.book.add(approvals, self._seconds(self._now))
-        if self.book.version == old_version:
+        if self.book.version == old_version:  # the message had nothing new
             return
         for signer, withdrawal in self.book.withdrawals.items():
-            if withdrawal is not old_withdrawals.get(signer):
+            if withdrawal is not old_withdrawals.get(signer):  # `add` has just stored it
                 mark("approval-withdrawn")
                 self._save(WITHDRAWN + signer, withdrawal)
         if is_local:
@@ -402,7 +415,7 @@ class TermsEngine:
             return
         if certificate and block.header.nonce == BORDER:
             self._on_border(event.peer, block, certificate)
-        elif not isinstance(event, AncestorReceived):
+        elif not isinstance(event, AncestorReceived):  # the subclass for a decided block without a certificate
             self._feed_instance(event._replace(certificate=unlabelled(certificate)))
         else:
             self._on_ancestor(block)
@@ -486,7 +499,7 @@ class TermsEngine:
 
     def _start_instance(self) -> None:
         """Start the current term's instance, and delete the database rows of earlier terms (TERM-25)."""
-        if self._start_pending:
+        if self._start_pending:  # otherwise the node has just started, and `__init__` has restored the instance
             self.inner = self._make({})
         self._start_pending = False
         self._effects += [Persist(key, None) for key in sorted(self._stale_keys)]
@@ -535,7 +548,7 @@ class TermsEngine:
             mark("opening-repeated")
             self._opening_sent_to.add(peer)
             # A `Broadcast` has no `peer`, and is always repeated; a `Send` is repeated only to its recipient.
-            sent = self.instance.opening or ()
+            sent = self.instance.opening or ()  # the effects that it sent; None once the term has a final block
             self._effects += [Send(peer, item.message) for item in sent if getattr(item, "peer", peer) == peer]
 
     # --- resets -----------------------------------------------------------------------------------------------------
@@ -545,7 +558,7 @@ class TermsEngine:
         final, term, header, record = self._chain.finalized, self.terms.current, border.header, border.record
         if not border.is_reset:
             raise Refused("reset-certified", f"block {header.number} is a certified border: it needs no reset")
-        if border in self.terms.borders:
+        if border in self.terms.borders:  # already followed
             return
         if header.number <= final.number and header.hash != final.hash:
             mark("reset-below-final")
@@ -575,7 +588,7 @@ class TermsEngine:
             self._effects.append(Persist(_reset_key(border), border.encode()))
 
     def forget_resets(self, kept: Collection[Border]) -> list[bytes]:
-        """Forget the resets whose terms have not begun, except `kept`; return the keys of the records to delete."""
+        """Forget the resets whose terms have not begun, except `kept`; return the database keys to delete."""
         withdrawn = [reset for reset in self._resets.values() if reset not in kept and reset not in self.terms.borders]
         for reset in withdrawn:
             del self._resets[reset.record.number]
@@ -616,7 +629,7 @@ class TermsEngine:
         return self.terms.all[-1].record.validators
 
     def newcomers(self) -> tuple[bytes, ...]:
-        """Return the newcomers of each record that more than f seats have approved, so that the node links to them."""
+        """Return the newcomers to link to: those approved by more seats than can be Byzantine."""
         term, node_ids = self.terms.current, dict[bytes, None]()
         for approvals, _ in self.proposals(self._now) if self.book.version else ():
             if seats_of(term.committee, approvals.signers) > term.committee.faults:
@@ -751,6 +764,7 @@ class TermsEngine:
             # The prefix `APPROVALS` has one byte, and `SIGNS_OF_LIFE` two.
             approvals = Approvals.decode(payload[1:]) if kind == APPROVALS else SignsOfLife.decode(payload[2:])
             is_relevant = term.precedes(approvals.record) and _is_of_members(term, approvals)
+            # Approvals for term n are signed during term n - 1.
             return approvals if is_relevant else Closed(payload, approvals.record.number - 1)
         if kind == HANDOVER:
             return _read_handover(terms, payload)
@@ -778,6 +792,7 @@ def _is_of_members(term: Term, approvals: Approvals) -> bool:
     Each signer must be in the current or the proposed set, and several signers must include a current validator.
     """
     outsiders = approvals.signers.difference(term.record.validators)
+    # A lone outsider is a newcomer that sends its own signature. The sets differ if a current validator has signed.
     return outsiders.issubset(approvals.record.validators) and (len(outsiders) == 1 or outsiders != approvals.signers)
 
 

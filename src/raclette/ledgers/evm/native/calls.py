@@ -1,20 +1,28 @@
 """Entry to and exit from call frames in the compiled EVM: calls, contract creation and SELFDESTRUCT.
 
-These functions are compiled to machine code (`raclette.primitives.kernel`). A record such as `Account` is a pointer, so
-`not u64(account)` tests for null. Stack items have 32 bytes, and the top one is at `frame.top - 32`. A revert undoes
-journalled stores. `access_account` warms an account and returns the extra gas if it was cold (EIP-2929).
-Loads and stores are little-endian; `swap_bytes` converts to and from Ethereum's big-endian order.
+Calls do not recurse. Frames lie in an array, and the interpreter runs whichever `machine.frame` points to.
+`execute_call_opcode` pushes a child frame and returns; `finish_frame` later pops it and gives the caller its result.
 
-Most functions return a code of `layout`: CONTINUE, an *ending* (how the frame ended), or a request (ASK_*) to the
-*host*, the Python side, for state or for *room* in a buffer. The instruction is then repeated, so a request must
-precede any write to the frame (gas, `pc`, stack, memory size), the logs or an account, including warming it.
-`expand_memory` may come first: it only zeroes unused memory, and returns the new size and gas without storing them.
-Only the requests of `begin_call` and `finish_frame` follow such writes: after them, execution resumes in
-`finish_frame`.
+These functions are compiled to machine code (`raclette.primitives.kernel`), so read them like C:
 
-A buffer of the machine, such as `logs` or `returned` (the return data), is filled up to `…_next` and ends at `…_end`.
-`account_at` returns null for an account that is not loaded, and notes its address for ASK_ACCOUNT. `touch` makes an
-account exist; from EIP-161 on it is deleted again if it is empty after the transaction.
+- A record such as `Account` is a pointer: `Account(n)` casts, and `not u64(account)` tests for null. A raw pointer is a
+  u64, and `address_of(field)` gives one. An Ethereum address is a u256.
+- Stack items have 32 bytes; the top one is at `frame.top - 32`, the next at `frame.top - 64`.
+- Loads and stores are little-endian; `swap_bytes` converts to and from Ethereum's big-endian order.
+- A buffer such as `machine.logs` or `machine.returned` (the return data) is filled up to `…_next` and ends at `…_end`.
+
+Most functions return a status: CONTINUE, an *ending* (how the frame ended, such as OUT_OF_GAS), or a request (ASK_*) to
+the *host*, the Python side, to load state or make *room* in a buffer. After a request the instruction starts over, so
+it must not yet have changed the frame, the logs or an account, not even by warming it. The exceptions are the requests
+of `begin_call` and `finish_frame`, after which execution resumes in `finish_frame`.
+
+Imported helpers:
+
+- `account_at` returns null for an account that is not loaded, and notes its address for ASK_ACCOUNT.
+- `access_account` warms an account, and returns the extra gas if it was cold (EIP-2929).
+- `touch` makes an account exist; from EIP-161 on it is deleted again if it is empty after the transaction.
+- `journalled_store…` writes a field and logs the old value, which `undo` restores on a revert.
+- `expand_memory` zeroes unused memory and returns (new size, gas left or NO_GAS). It may precede a request.
 """
 
 from __future__ import annotations
@@ -152,8 +160,10 @@ def code_to_run(machine: Machine, account: Account) -> Code:
 def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
     """Execute CALL, CALLCODE, DELEGATECALL or STATICCALL up to the start of the child frame.
 
-    The operands from the top are gas, address, value (only for CALL and CALLCODE), and then, below `ranges_top`, the
-    input's offset and length and the output's offset and length.
+    Operands, with their distance in bytes:
+
+        below `top`:         gas (32), address (64), and only for CALL and CALLCODE the value (96)
+        below `ranges_top`:  input offset (32) and length (64), output offset (96) and length (128)
     """
     top = frame.top
     target = load256(top - 64) & ADDRESS_MASK
@@ -169,7 +179,7 @@ def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
         return WRITE_PROTECTED
     ranges_top = top - 96 if with_value else top - 64
     gas = frame.gas - (load_rule(machine, operation) & 0xFFFFFFFF)  # deduct the opcode's fixed gas
-    # Grow the memory over the input, then the output. `expand_memory` returns the new size and the gas left, or NO_GAS.
+    # Grow the memory over the input, then the output. The frame gets the new size and gas only further down.
     memory_size, gas = expand_memory(
         machine, frame.memory, frame.memory_size, range_end(load256(ranges_top - 32), load256(ranges_top - 64)), gas
     )
@@ -202,7 +212,7 @@ def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
     frame.top = ranges_top - 128  # pops all operands; they stay readable until the result is pushed
     frame.pc += 1
     if value != 0:
-        child_gas += STIPEND
+        child_gas += STIPEND  # extra gas that is not deducted from the caller's
     child = _push_frame(machine, frame, child_gas)
     child.data = frame.memory + u64(load256(ranges_top - 32))
     child.data_length = u64(load256(ranges_top - 64))
@@ -214,7 +224,7 @@ def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
     child.account = account
     child.caller = frame.address
     child.value = value
-    if operation in (Op.CALLCODE, Op.DELEGATECALL):
+    if operation in (Op.CALLCODE, Op.DELEGATECALL):  # these run the target's code on the caller's account
         child.address = frame.address
         child.account = frame.account
     if operation == Op.DELEGATECALL:
@@ -235,7 +245,7 @@ def _record_move(machine: Machine, kind: u64, sender: u256, receiver: u256, valu
     head = LogHead(machine.logs_next)
     head.address = swap_bytes(sender)
     head.topics = MOVE + kind  # more topics than any log has, which tells this entry from a log
-    head.length = 0
+    head.length = 0  # no log data; readers know that receiver and value follow
     body_at = machine.logs_next + LogHead.size
     store256(body_at, swap_bytes(receiver))
     store256(body_at + 32, swap_bytes(value))
@@ -290,7 +300,7 @@ def begin_call(machine: Machine, target: u256) -> u64:
     frame = machine.frame
     if is_precompile(machine, target):
         ending = run_precompile(machine, frame, u64(target))
-        if ending:
+        if ending:  # 0 means that the precompile has not run
             return finish_frame(machine, ending)
         # This precompile has no compiled version, so pass its address, gas and input to the host.
         machine.wanted = target
@@ -314,6 +324,7 @@ def finish_frame(machine: Machine, ending: u64) -> u64:
     """
     frame = machine.frame
     machine.pending = ending
+    # The output replaces the previous return data, so it is compared with the whole buffer.
     if frame.output_length + STEP_BYTES > machine.returned_end - machine.returned:
         return ask_room(machine, frame.output_length)
     if frame.creates and (ending in (STOPPED, RETURNED)):
@@ -322,7 +333,7 @@ def finish_frame(machine: Machine, ending: u64) -> u64:
         if is_nearly_full(machine) or machine.codes + 2 * frame.output_length + STEP_BYTES > machine.codes_end:
             return ask_room(machine, 2 * frame.output_length)
         ending = _deposit_code(machine, frame, 0 if ending == STOPPED else frame.output_length)
-    machine.pending = 0
+    machine.pending = 0  # no request can follow any more
     succeeded = ending in (STOPPED, RETURNED)
     if not succeeded:
         undo(machine, frame.journal_mark)
@@ -396,7 +407,8 @@ def _create(machine: Machine, frame: Frame, operation: u64) -> u64:
     # Gas per word of init code: 6 for hashing it (EIP-1014), and 2 by EIP-3860.
     gas_cost = (6 if operation == Op.CREATE2 else 0) + (2 if fork >= Fork.SHANGHAI else 0)
     gas_cost *= words_of(length)
-    # The last test is for space: `begin_creation` copies the init code to the end of this frame's memory.
+    # `begin_creation` will copy the init code behind this frame's memory. If the region that all frames share is too
+    # small for that, it counts as a lack of gas, as in `expand_memory`.
     if gas == NO_GAS or gas < gas_cost or frame.memory + memory_size + code_record_bytes(length) > machine.memory_end:
         return OUT_OF_GAS
     if fork >= Fork.SHANGHAI and length > INIT_BYTES_MAX:
@@ -413,8 +425,8 @@ def _create(machine: Machine, frame: Frame, operation: u64) -> u64:
         return ASK_ACCOUNT
     frame.memory_size = memory_size
     frame.pc += 1
-    frame.top -= 128 if operation == Op.CREATE2 else 96
-    machine.returned_next = machine.returned
+    frame.top -= 128 if operation == Op.CREATE2 else 96  # pops value, offset, length, and CREATE2's salt
+    machine.returned_next = machine.returned  # clears the return data
     # In these cases the creation pushes 0 and the creator goes on.
     if frame.depth >= DEPTH_MAX or frame.account.balance < value or frame.account.nonce == NONCE_END:
         frame.gas = gas
@@ -425,7 +437,7 @@ def _create(machine: Machine, frame: Frame, operation: u64) -> u64:
     frame.gas = gas - child_gas
     touch(machine, frame.account)
     journalled_store64(machine, address_of(frame.account.nonce), frame.account.nonce + 1)
-    access_account(machine, account)
+    access_account(machine, account)  # the new address becomes warm free of charge
     child = _push_frame(machine, frame, child_gas)
     child.address = address
     child.account = account
@@ -465,11 +477,11 @@ def address_by_nonce(creator: u256, nonce: u64) -> u256:
         nonce_bytes += 1
     is_one_byte = nonce < 0x80
     nonce_rlp_bytes = 1 if is_one_byte else nonce_bytes + 1
-    store8(buffer, 0xC0 + 21 + nonce_rlp_bytes)  # RLP prefix of the list
+    store8(buffer, 0xC0 + 21 + nonce_rlp_bytes)  # RLP prefix of the list; the address takes 21 bytes with its prefix
     store8(buffer + 1, 0x94)  # RLP prefix of a 20-byte string
     store256(buffer + 2, swap_bytes(creator << 96))  # the shift puts the 20 address bytes first
     if is_one_byte:
-        store8(buffer + 22, nonce if nonce else 0x80)
+        store8(buffer + 22, nonce if nonce else 0x80)  # RLP writes 0 as the empty string
     else:
         store8(buffer + 22, 0x80 + nonce_bytes)
         for index in range(nonce_bytes):
@@ -480,7 +492,7 @@ def address_by_nonce(creator: u256, nonce: u64) -> u256:
 
 def address_by_salt(creator: u256, salt: u256, source: u64, length: u64) -> u256:
     """Return the last 20 bytes of keccak256(0xff | creator | salt | keccak256(init code)) (EIP-1014)."""
-    buffer = scratch(96)
+    buffer = scratch(96)  # the four parts begin at 0, 1, 21 and 53, and end at 85
     store8(buffer, 0xFF)
     store256(buffer + 1, swap_bytes(creator << 96))
     store256(buffer + 21, swap_bytes(salt))
@@ -502,7 +514,7 @@ def store_code(machine: Machine, source: u64, length: u64) -> Code:
 @inline
 def code_record_bytes(length: u64) -> u64:
     """Return the bytes for a `Code` record with its bytecode, padding and jump map, rounded up to 32."""
-    return (Code.size + 2 * length + CODE_PADDING_BYTES + 31) & (0 - u64(32))
+    return (Code.size + 2 * length + CODE_PADDING_BYTES + 31) & (0 - u64(32))  # the mask clears the low five bits
 
 
 def build_code_at(record_at: u64, source: u64, length: u64) -> Code:
@@ -527,7 +539,7 @@ def analyse(code: Code) -> None:
         if operation == Op.JUMPDEST:
             store8(code.jumps + pc, 1)
         if operation >= Op.PUSH1 and operation <= Op.PUSH32:
-            pc += operation - Op.PUSH0
+            pc += operation - Op.PUSH0  # skips the n operand bytes of PUSHn
         pc += 1
     code.delegates = 0
     if code.length == 23:  # EIP-7702: a delegation is 0xef0100 followed by an address
@@ -551,6 +563,7 @@ def _self_destruct(machine: Machine, frame: Frame) -> u64:
     fork = machine.fork
     gas_cost = load_rule(machine, Op.SELFDESTRUCT) & 0xFFFFFFFF
     if fork >= Fork.BERLIN:
+        # Unlike a call's, this fixed gas includes no warm access, so a cold one costs the full price, not the extra.
         gas_cost += GAS_COLD_ACCOUNT if access_account(machine, beneficiary) else 0
     if fork >= Fork.SPURIOUS:
         gas_cost += GAS_NEW_ACCOUNT if account.balance != 0 and is_absent_or_empty(beneficiary) else 0
@@ -564,7 +577,7 @@ def _self_destruct(machine: Machine, frame: Frame) -> u64:
     _record_move(machine, SELF_DESTRUCT, frame.address, beneficiary.key, amount)  # `key` is its address
     transfer(machine, account, beneficiary, amount)
     if is_deleted:
-        set_balance(machine, account, 0)
+        set_balance(machine, account, 0)  # burns the balance if the account is its own beneficiary
         if account.destroyed != machine.transaction:
             journalled_store64(machine, address_of(account.destroyed), machine.transaction)
             if fork < Fork.LONDON:
