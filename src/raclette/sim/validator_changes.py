@@ -1,12 +1,17 @@
-"""Validator changes on the timeline of a run: the terms that they ask for, and the operators that approve them.
+"""Changes of the validator set during a simulation, and the simulated human operators who bring them about.
 
-A *term* is the period of one validator set, and its *record* lists the validators, their *seats* (voting weights), the
-parameters and the version of the consensus *rules*. Operators sign *approvals* of the next record. With enough of them,
-the chain ends the term with a block called the *border*. A *reset* replaces the validators without approvals. See
-spec/terms.md.
+A *term* is the period of one validator set (spec/terms.md). Its *record* lists the validators, their *seats* (voting
+weights), the parameters and the version of the consensus *rules*. Operators sign *approvals* of the next record. With
+enough of them, the chain ends the term with a block called the *border*. If the quorum is lost, operators instead
+restart the nodes with a file that names new validators: a *reset*.
 
-`plan_terms` turns a simulation's `ValidatorChange`s into the *plan*, the list of expected terms, and `Operators`
-carries it out.
+1. The simulation's config lists `ValidatorChange`s, such as "at 5 s, add node 4".
+2. Before the run, `plan_terms` validates them and makes the *plan*: term 0, and then one term for each change.
+3. During the run, `Operators` submits the approvals, and `sim.resets` makes the resets.
+4. `Operators.missing` tells the simulation whether it must still wait for a change.
+
+Nodes are named by index, and `ids[index]` is a node's public key. A `Host` is the simulated machine of a node. A `path`
+is a position in the config, such as "changes[0]", for error messages.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -32,41 +37,35 @@ if TYPE_CHECKING:
 
 # Interval at which operators check whether their node lacks their approval.
 POLL_INTERVAL_NS = 200 * MILLISECOND
-# If the last change sets `idle_interval_ms` to at most this, the run also waits for an idle (empty) block.
+# If the last change sets `idle_interval_ms` to at most this, the run also waits for an idle (empty) block, which shows
+# that the new parameter has taken effect.
 AWAITED_IDLE_MS = 1_000
 
 
 @dataclass(frozen=True, slots=True)
 class ValidatorChange:
-    """A change that operators approve from virtual time `at` (ns) on, once the change before it is complete.
-
-    Nodes are numbers. `replace` has (old, new) pairs, `weights` (node, seats) pairs of the resulting validators, and
-    `parameters` overrides protocol parameters. `rules`, unless 0, is the number of the new term's rules; a
-    reset after that change waits for it. `renew` names nodes that may sign again, after the fault `Restore` has made
-    them forget their votes. With `may_wait` the run can end without this change and those after it.
-
-    A `reset` needs no approvals and supersedes earlier changes that are not complete (`sim.resets`). The `lost`
-    nodes stop for good at that moment. `late` has (node, ns) pairs: each node gets the reset's file that much later.
-    With `at_block`, the reset waits up to a second for the next block, so that it happens while some nodes still lack
-    that block's proof of finality.
-    """
+    """A change that operators approve from virtual time `at` (ns) on, once the change before it is complete."""
 
     at: int
-    add: tuple[int, ...] = ()
+    add: tuple[int, ...] = ()  # nodes that join with one seat
     remove: tuple[int, ...] = ()
-    replace: tuple[tuple[int, int], ...] = ()
-    weights: tuple[tuple[int, int], ...] = ()
-    parameters: Mapping[str, Any] = field(default_factory=dict)
+    replace: tuple[tuple[int, int], ...] = ()  # (old node, new node that takes its seats)
+    weights: tuple[tuple[int, int], ...] = ()  # (node, seats), applied after the three fields above
+    parameters: Mapping[str, Any] = field(default_factory=dict)  # overrides of protocol parameters
+    # The new version of the rules; 0 keeps the old one. If the next change is a reset, it waits for this version.
     rules: int = 0
+    # A reset needs no approvals, and supersedes earlier changes that are not complete. Only it has the next three.
     reset: bool = False
-    lost: tuple[int, ...] = ()
-    late: tuple[tuple[int, int], ...] = ()
+    lost: tuple[int, ...] = ()  # nodes that stop for good at the reset
+    late: tuple[tuple[int, int], ...] = ()  # (node, ns by which it gets the reset's file late)
+    # Wait up to a second for the next block, and reset while some nodes still lack its proof of finality.
     at_block: bool = False
+    # Nodes that may sign again after the fault `Restore` has made them forget their votes. `sim.config` handles it.
     renew: tuple[int, ...] = ()
-    may_wait: bool = False
+    may_wait: bool = False  # the run may end without this change and those after it
 
     def apply(self, seats: Mapping[int, int], candidates: int, path: str) -> dict[int, int]:
-        """Return the seats by node after this change; nodes below `candidates` can vote. Raises ConfigError."""
+        """Return the seats by node after this change. Nodes from `candidates` on are observers. Raises ConfigError."""
         result = dict(seats)
 
         def check(node: int, key: str, *, is_validator: bool) -> None:
@@ -100,7 +99,8 @@ class ValidatorChange:
 
     def check_reset(self, nodes: int, path: str) -> None:
         """Raise ConfigError for keys that do not fit the value of `reset`, or name an unknown node."""
-        for key in ("renew", "parameters", "rules") if self.reset else ("lost", "late", "at_block"):
+        forbidden_keys = ("renew", "parameters", "rules") if self.reset else ("lost", "late", "at_block")
+        for key in forbidden_keys:
             if getattr(self, key):
                 raise ConfigError(f"{path}.{key}: is accepted only with reset = {str(not self.reset).lower()}")
         for key, named in (("lost", self.lost), ("late", dict(self.late))):
@@ -113,7 +113,7 @@ class PlannedTerm(NamedTuple):
     """The `seats` by node number that a `change` leads to."""
 
     seats: Mapping[int, int]
-    change: ValidatorChange = ValidatorChange(0)
+    change: ValidatorChange = ValidatorChange(0)  # term 0 has this empty change
 
     def record_after(self, term: Term, ids: Sequence[bytes]) -> TermRecord:
         """Return this term's record, which follows `term`. Raises ConfigError."""
@@ -143,17 +143,19 @@ def plan_terms(first: Term, ids: Sequence[bytes], changes: Sequence[ValidatorCha
         if lost := [node for planned in plan for node in planned.change.lost if node in seats]:
             raise ConfigError(f"{path}: node {lost[0]} is lost but still a validator; remove it with the reset")
         try:
-            # Building each record now reveals invalid changes before the run. The real borders are not known yet.
+            # Building each record now reveals invalid changes before the run. The real borders are not known yet, so
+            # each term borrows term 0's starting block (`base`) and signing domain.
             term = Term(first.protocol, plan[-1].record_after(term, ids), first.base, first.domain)
         except ConfigError as error:
             raise ConfigError(f"{path}: {error}") from None
+    # Only the last term must be able to run, since a reset can end an earlier one with unknown rules.
     if term.record.rules > RULES_KNOWN:
         raise ConfigError(f"changes: rules {term.record.rules} are unknown and would stop all nodes; add a later reset")
     return plan
 
 
 def terms_at(host: Host) -> Terms | None:
-    """Return the terms of an honest whole node; None for a Byzantine node, or if the protocol has none."""
+    """Return the terms that a host knows; None if it is Byzantine, runs no full `Node`, or its protocol has none."""
     return host.node.view.terms() if host.honest and isinstance(host.node, Node) else None
 
 
@@ -165,9 +167,11 @@ def latest_terms(world: World) -> Terms | None:
 class Operators:
     """The operators of the honest validators. Each submits its approval to its own node whenever that node lacks it.
 
-    Byzantine validators never approve, and joining validators' nodes approve automatically. An approval that a wrong
-    clock has dated in the future is replaced only once `is_workload_done()` returns True, because the clients'
-    transactions must be executed without that repair.
+    Creating it schedules the polling. `signers` has the nodes' keys, by index. Byzantine validators never approve, and
+    joining validators' nodes approve automatically.
+
+    An approval is dated by its host's clock (`host.now`), which a fault can set ahead for a while. Such an approval is
+    replaced only once `is_workload_done()`: the clients' transactions must be executed without that repair.
     """
 
     def __init__(
@@ -179,17 +183,24 @@ class Operators:
         is_workload_done: Callable[[], bool] = lambda: True,
     ) -> None:
         self._is_workload_done = is_workload_done
-        self._world, self._plan, self._signers, self._resets = world, plan, signers, resets
+        self._world = world
+        self._plan = plan
+        self._signers = signers
+        self._resets = resets
         self._ids = [signer.public_key for signer in signers]
         # Cache of the next record, by (term, its index in the plan). Making a record builds an engine, which is slow.
         self._records: dict[tuple[Term, int], TermRecord] = {}
-        # The nodes that are lost, and the former validators that have no seat in the last term.
+        # The nodes that may stay down at the end: lost ones, and former validators without a seat in the last term.
         self.removed = {
             node for term in plan for node in (*term.seats, *term.change.lost) if node not in plan[-1].seats
         }
         resets.start(world)  # schedules the first reset
         if len(plan) > 1:
-            world.plan(plan[1].change.at, Kind.FAULT, node=0, content=0, action=self._poll, argument=None)
+            self._schedule_poll(plan[1].change.at)
+
+    def _schedule_poll(self, time: int) -> None:
+        # The kind and `node` only order the events of one instant, and `content` only enters the run's digest.
+        self._world.plan(time, Kind.FAULT, node=0, content=0, action=self._poll, argument=None)
 
     def _poll(self, _: None) -> None:
         """Submit each due approval that a validator's node lacks, and poll again while any may be needed."""
@@ -202,28 +213,27 @@ class Operators:
                 continue
             if planned.change.at <= now and host.node_id in term.committee.numbers and isinstance(host.node, Node):
                 record = self._record_after(term, planned)
-                held = [proposal.approvals for proposal in host.node.view.proposals() if proposal.record == record]
-                # Nothing is lacking if the node holds its own approval, or enough of the others' (no shortfall).
-                is_approved = any(
-                    host.node_id in approvals.signers or not term.shortfall(record, approvals.signers)
-                    for approvals in held
-                )
-                own_issued_s = [
-                    approval.issued
-                    for approvals in held
-                    for approval in approvals.signed
-                    if approval.signer == host.node_id
-                ]
-                # Also replace an approval that is dated further ahead than nodes tolerate (`DRIFT_S`).
-                if not is_approved or (
-                    max(own_issued_s, default=0) > host.now // SECOND + DRIFT_S and self._is_workload_done()
-                ):
+                if self._needs_approval(host, host.node, term, record):
                     host.request(self._approval_request(host, host.node, term, record))
         # A node that is down may need an approval after its restart.
         if pending or not all(host.alive for host in world.hosts):
             change_times = [planned.change.at for planned in self._plan if planned.change.at > now]
-            next_poll = min([now + POLL_INTERVAL_NS, *change_times])
-            world.plan(next_poll, Kind.FAULT, node=0, content=0, action=self._poll, argument=None)
+            self._schedule_poll(min([now + POLL_INTERVAL_NS, *change_times]))
+
+    def _needs_approval(self, host: Host, node: Node, term: Term, record: TermRecord) -> bool:
+        """Return whether this validator's operator should approve `record` now, for the first time or again."""
+        # A proposal is a record with the approvals that the node holds. `shortfall` says which are missing, or is "".
+        held = [proposal.approvals for proposal in node.view.proposals() if proposal.record == record]
+        has_own_or_enough = any(
+            host.node_id in approvals.signers or not term.shortfall(record, approvals.signers) for approvals in held
+        )
+        if not has_own_or_enough:
+            return True
+        own_issued_s = [
+            approval.issued for approvals in held for approval in approvals.signed if approval.signer == host.node_id
+        ]
+        is_dated_ahead = max(own_issued_s, default=0) > host.now // SECOND + DRIFT_S  # more than nodes tolerate
+        return is_dated_ahead and self._is_workload_done()
 
     def _next_planned(self, term: Term) -> PlannedTerm | None:
         """Return the planned term that follows this one; None after the last."""
@@ -248,7 +258,7 @@ class Operators:
             effects = node.submit_approvals(now, approvals, self._world.verifier)
             self._world.note(host.index, "approve", {"term": record.number})
             for flaw, invalid in wrong_approvals(term, record, signer, self._signers, host.now // SECOND):
-                with suppress(Refused):
+                with suppress(Refused):  # the expected result; `mistakes` collects the failures of approvals too
                     effects += node.submit_approvals(now, invalid, self._world.verifier)
                     self._resets.mistakes.append((host.index, f"an approval {flaw} is accepted"))
             return effects
@@ -257,7 +267,9 @@ class Operators:
 
     def missing(self, hosts: Sequence[Host]) -> str:
         """Describe the first change that is not complete at one of these honest nodes; empty if all are."""
-        for host in hosts if len(self._plan) > 1 else ():
+        if len(self._plan) <= 1:
+            return ""
+        for host in hosts:
             terms = terms_at(host)
             if terms is not None and (planned := self._next_planned(terms.current)) and isinstance(host.node, Node):
                 if planned.change.may_wait:
@@ -279,4 +291,4 @@ class Operators:
         if not 0 < interval <= AWAITED_IDLE_MS or not isinstance(host.node, Node):
             return False
         final = host.node.chain.finalized
-        return bool(final.gas_used) or final.nonce == BORDER  # this nonce marks a term's last block
+        return bool(final.gas_used) or final.nonce == BORDER  # it has transactions, or is the old term's border

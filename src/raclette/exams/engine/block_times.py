@@ -1,17 +1,19 @@
-"""Engine exam: the times of blocks that a replica proposes with a false clock.
+"""Conformance tests of block timestamps: a proposer must not be able to date blocks as it likes.
 
-A replica with a false clock proposes blocks. Those that honest replicas adopt must keep these bounds:
+`check_false_clocks` runs *worlds* (simulated networks of consensus engines) in which one replica, the *liar*, has a
+false clock or misdates its blocks. The blocks that an honest replica adopts must keep these bounds:
 
 - A block is ahead of the clock by at most the protocol's *limit*: its parameter `clock_drift_s`, `future_limit_s` or
   `future_limit_ms`. If the protocol has no such parameter, the bound is LIMIT_S_MAX.
-- If the engine needs certificates, a block is not dated before its parent. Otherwise the lower bound is the median
-  time of eleven ancestors, or the time of genesis if the protocol has no limit.
+- If the engine decides by quorum (`needs_certificate`), a block is not dated before its parent. Otherwise the lower
+  bound is the median time of eleven ancestors, or the time of genesis if the protocol has no limit.
 - If the protocol has a limit, the false clock does not hold back the timestamps of honest proposers.
 
 The check does not cover a vote for a block that a replica has fetched by its hash.
 
-A *world* is a simulated network of engines, and the *liar* its replica with the false clock. Clocks are in ns, block
-timestamps and `limit_s` in seconds. An engine with `needs_certificate` decides by quorum, not by the heaviest branch.
+Two smaller checks need no liar. `check_old_headers` offers an engine backdated headers, and `check_candidates` tests
+that a miner keeps its timestamp fresh. Clocks are in ns, and block timestamps in seconds. `world.now` is the true time,
+and `world[place]` the replica with that index.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -36,25 +38,31 @@ LIMIT_S_MAX = 100_000
 TOLERANCE_S = 2
 # Ancestors whose median timestamp is the lower bound for a block, as in Bitcoin.
 MEDIAN_SPAN = 11
-# A run ends after so many blocks or events.
-RUN_BLOCKS, RUN_EVENTS = 8, 700
-# `_check_pause` lets PAUSE_MS pass, so that timestamps that stand still fall visibly behind the clock. The next
-# LATE_BLOCKS blocks may still have a time from before the pause.
-PAUSE_MS, LATE_BLOCKS = 2_000, 4
+# A world runs until its chain has RUN_BLOCKS blocks, but for at most RUN_EVENTS events at a time.
+RUN_BLOCKS = 8
+RUN_EVENTS = 700
+# The idle time in `_check_pause`, after which timestamps that stand still are visibly behind the clock.
+PAUSE_MS = 2_000
+# So many blocks after that pause may still have a time from before it.
+LATE_BLOCKS = 4
 
 
 def future_limit_s(parameters: Mapping[str, Any]) -> int | None:
     """Return the seconds by which a block may be ahead of the clock; None if no parameter says so."""
     if "future_limit_ms" in parameters:
-        return int(-(-parameters["future_limit_ms"] // 1_000))
+        return int(-(-parameters["future_limit_ms"] // 1_000))  # rounded up
     limit_s: int | None = parameters.get("clock_drift_s", parameters.get("future_limit_s"))
     return limit_s
 
 
 class _FalseClockReplica(RecordedReplica):
-    """A replica whose clock (ns) is `read_clock(replica)`, but never falls below its last value, `_shown`."""
+    """The liar: an unchanged engine on a false clock.
 
-    read_clock: Callable[[RecordedReplica], int]
+    The base class stamps the engine's events with `clock`, and executes its effects in `carry_out`. It also provides
+    `_shown`, the last reading of the clock, which never runs backwards.
+    """
+
+    read_clock: Callable[[RecordedReplica], int]  # gives the false time (ns); the creator sets it before `boot`
 
     @property
     def clock(self) -> int:
@@ -67,7 +75,8 @@ class _FalseClockReplica(RecordedReplica):
         if isinstance(effect, Seal) and self.engine.needs_certificate:
             return
         # Its messages arrive first, so that they are part of every quorum.
-        normal_delay, self.world.delay = self.world.delay, (0, 0)
+        normal_delay = self.world.delay
+        self.world.delay = (0, 0)  # (shortest, longest)
         super().carry_out(effect)
         self.world.delay = normal_delay
 
@@ -82,16 +91,19 @@ class _MisdatingChain(LightChain):
     def build(self, parent: Header, draft: Draft) -> Block:
         # If the draft fixes the transactions, consensus has already ordered them and all replicas build the same block.
         # That is not this replica's proposal, so it keeps its timestamp.
-        is_own = self.offset_s and draft.transactions is None
-        return super().build(parent, draft._replace(timestamp=parent.timestamp + self.offset_s) if is_own else draft)
+        if self.offset_s and draft.transactions is None:
+            draft = draft._replace(timestamp=parent.timestamp + self.offset_s)
+        return super().build(parent, draft)
 
 
 def check_false_clocks(
     make_world: Callable[[], ExamWorld], finished: ExamWorld, limit_s: int | None, *, tolerates_one_failure: bool
 ) -> None:
-    """Run worlds in which the first proposer of the world `finished` has a false clock. Raises InvariantBroken.
+    """Run a new world for each kind of false clock, and check its timestamps. Raises InvariantBroken.
 
-    With `tolerates_one_failure` (the protocol tolerates one faulty replica), the chain must also grow.
+    `finished` is a world that has already run. The proposer of its block 1 becomes the liar, so that the liar gets to
+    propose; if no proposer is recognised, replica 0 does. `limit_s` comes from `future_limit_s`. If the protocol
+    `tolerates_one_failure`, each world must also make at least one block.
     """
     first_block = finished[0].chain.canonical(1)
     liar_place = next(
@@ -107,11 +119,13 @@ def check_false_clocks(
     # parents, whatever its clock shows.
     false_clocks: dict[str, tuple[Callable[[RecordedReplica], int], int]] = {
         "is far ahead": (lambda liar: liar.world.now + 2 * LIMIT_S_MAX * SECOND, 0),
+        # Each block is within the limit of its parent's time, but the lead over the true time adds up.
         "is ahead of each parent": (
             lambda liar: max(liar.world.now, liar.chain.head.timestamp * SECOND) + ahead_max_s * SECOND,
             0,
         ),
         "is behind": (lambda liar: liar.world.now - LIMIT_S_MAX * SECOND, -1),
+        # The clock is right, and the offset well beyond the limit.
         "dates its blocks ahead": (lambda liar: liar.world.now, 2 * ahead_max_s + 20),
     }
     for name, (read_clock, offset_s) in false_clocks.items():
@@ -124,17 +138,17 @@ def check_false_clocks(
         world.liars.add(liar_place)
         world.start_now()
         honest = world[liar_place - 1]  # any other replica; -1 is the last
-        # A liar that is behind (offset_s < 0) gets half of the blocks here, and the rest in `_check_pause`.
-        world.run_actions(
-            RUN_EVENTS, partial(_keep_busy_until, honest, RUN_BLOCKS // 2 if offset_s < 0 else RUN_BLOCKS)
-        )
+        is_behind = offset_s < 0
+        target_height = RUN_BLOCKS // 2 if is_behind else RUN_BLOCKS  # `_check_pause` adds further blocks
+        # `run_actions` calls its condition before each event, and returns whether it came true in time.
+        world.run_actions(RUN_EVENTS, partial(_keep_busy_until, honest, target_height))
         if tolerates_one_failure and not world.run_actions(RECOVERY_EVENTS, partial(_keep_busy_until, honest, 1)):
             fail(f"the chain has no block where one replica {name}")
-        if offset_s < 0:
+        if is_behind:
             _check_pause(honest, liar, limit_s)
-        for header, now in _adopted_headers(honest):
-            if header.timestamp > now + ahead_max_s + TOLERANCE_S:
-                excess = f"{header.timestamp - now} s ahead, at most {ahead_max_s}"
+        for header, adopted_s in _adopted_headers(honest):
+            if header.timestamp > adopted_s + ahead_max_s + TOLERANCE_S:
+                excess = f"{header.timestamp - adopted_s} s ahead, at most {ahead_max_s}"
                 fail(f"block {header.number} is dated {excess}, where one replica {name}")
             if header.timestamp < _earliest_time_s(honest, header, limit_s):
                 fail(f"block {header.number} is dated before its ancestors, where one replica {name}")
@@ -147,7 +161,8 @@ def _check_pause(honest: RecordedReplica, liar: RecordedReplica, limit_s: int | 
     """
     world, chain = honest.world, honest.chain
     world.run_for(PAUSE_MS)
-    first_checked, resumed_s = chain.head.number + LATE_BLOCKS + 1, world.now // SECOND
+    first_checked = chain.head.number + LATE_BLOCKS + 1
+    resumed_s = world.now // SECOND
     world.run_actions(RUN_EVENTS, partial(_keep_busy_until, honest, first_checked + RUN_BLOCKS // 2))
     for header in filter(None, map(chain.canonical, range(first_checked, chain.head.number + 1))):
         if limit_s is not None and header.timestamp < resumed_s and not _is_proposed_by(header, liar):
@@ -162,7 +177,7 @@ def _keep_busy_until(replica: RecordedReplica, count: int) -> bool:
 
 
 def _is_proposed_by(header: Header, replica: RecordedReplica) -> bool:
-    """Return whether the replica proposed this block. Its reward address is the first 20 bytes of its node id."""
+    """Return whether the header names the replica: by its reward address (20 bytes of its id), or in the extra data."""
     return header.beneficiary == replica.node_id[:20] or header.extra_data.startswith(replica.node_id)
 
 
@@ -190,12 +205,13 @@ def _earliest_time_s(replica: RecordedReplica, header: Header, limit_s: int | No
 
 
 def check_old_headers(world: ExamWorld, limit_s: int | None) -> None:
-    """Check that the head of a finished world is refused with too early a time. Raises InvariantBroken."""
+    """Check that an engine without certificates refuses backdated copies of its head. Raises InvariantBroken."""
     replica, head = world[0], world[0].chain.head
     parent = replica.chain.header(head.parent_hash)
     if parent is None or replica.engine.needs_certificate:
         return
-    earliest, first = _earliest_time_s(replica, head, limit_s), replica.chain.canonical(1) or head
+    earliest = _earliest_time_s(replica, head, limit_s)
+    first = replica.chain.canonical(1) or head
     # The extra data may hold a time too, so the second variant takes both it and the timestamp from block 1.
     for old in (
         replace(head, timestamp=earliest - 1),
@@ -214,8 +230,9 @@ def check_candidates(world: ExamWorld, refresh_ms: int) -> None:
     """
     world.finds_nonces = False
     world.begin([b"pending"])
+    # Run so long that a candidate that is never renewed, or only once, is too old.
     world.run_for(2 * refresh_ms + 2 * TOLERANCE_S * 1_000)
-    seals = [effect for effect in world[0].effects() if isinstance(effect, Seal)]
+    seals = [effect for effect in world[0].effects() if isinstance(effect, Seal)]  # one for each candidate
     age = world.now // SECOND - seals[-1].header.timestamp if seals else 0
     if age > refresh_ms // 1_000 + TOLERANCE_S:
         fail(f"a miner's candidate is {age} s old, and `time_refresh_ms` is {refresh_ms}: a timer is not restarted")

@@ -1,16 +1,20 @@
-"""Transition system of the explored network, with interned states and cached steps.
+"""The model checker's transition system: real consensus engines on a network that advances in rounds.
 
-A *state* is a tuple of integers: each replica's local state, the messages in flight, and the number of client
-transactions packed with the Byzantine replica (`pack`). A replica's step depends only on its local state and inbox, so
-each such pair is executed once.
+In a *round*, each replica handles its inbox, and what it sends forms the inboxes of the next round. When no message is
+in flight, time jumps to the next timer, or the client sends a transaction. `Machine.calm` plays a round without faults.
+`moves.py` adds the deviations: delays, crashes, and forged messages of the one Byzantine replica, the *liar*.
 
-A *place* is a replica's index. To *intern* a value is to store it once in a table of `Machine` and refer to it by its
-index: `local`, `item`, `inbox`, `net` and `output` are usually such indices. A protocol is *clocked* if its rounds
-follow the time of day. `is_omitted` tells whether the user has turned an invariant off.
+The search visits very many states, but a replica's step depends only on its own state and inbox. So each such pair is
+executed once, and cached. To make that cheap, values are *interned*: stored once in a table of `Machine`, and passed
+around as their index there. An integer with one of these names is such an index:
 
-A *net* is all messages in flight. The `host` runs one replica at a time, and collects what it sends in `outbox`; its
-`slots` are None unless the protocol is clocked. A *fingerprint* is a hash that equivalent values share. A *crash point*
-is a moment within a step, with the disk that would survive a crash there.
+- `local`: the state of one replica (`Machine.locals`).
+- `item`: a message or another input (`items`).
+- `inbox`, `output`: all that one replica gets, or sends, in a round (`inboxes`, `outputs`).
+- `net`: all messages in flight (`nets`).
+
+Indices depend on the order of discovery. A *fingerprint* does not: it is a hash of the content, which equivalent values
+share. A *place* is a replica's position in the network. A protocol is *clocked* if it acts on the absolute time.
 """
 
 from collections.abc import Hashable, Iterator, Sequence
@@ -37,10 +41,10 @@ from raclette.sim.harness.world import Violation
 
 # With n places: `state[:n]` are the local states, `state[n]` is the net, and `state[n + 1]` comes from `pack`.
 State: TypeAlias = tuple[int, ...]
-# A replica's incoming (sender's place, message number), in order of arrival.
+# A replica's incoming (sender's place, item), in order of arrival.
 Inbox: TypeAlias = tuple[tuple[int, int], ...]
 
-# Client transactions, each sent when the previous one is final.
+# Client transactions in a run. Each is sent when all honest replicas have settled the previous one (`LocalSummary`).
 TRANSACTIONS = 2
 # The index of the empty inbox, the empty net and the empty list of sent messages.
 EMPTY = 0
@@ -85,54 +89,57 @@ def _errors_as_broken(place: int) -> Iterator[None]:
 
 
 class LocalSummary(NamedTuple):
-    """Summary of a replica's state for the search."""
+    """What the search reads of a replica's state, so that it does not need the replica object.
+
+    A transaction is *settled* if it is final or, in a protocol without finality, in the head's chain.
+    """
 
     rest: int  # ns until its next timer; -1 without a timer
-    has: int  # bit mask of the settled transactions
+    has: int  # bit n is set if transaction n is settled
     head: int  # the head's fingerprint if the protocol has no finality, else 0
     finals: tuple[int, ...]  # fingerprints of the final blocks, by height
     age: int  # ns since the start if the protocol is clocked, else 0
 
 
 class Origin(NamedTuple):
-    """The step that led to a local state: `inbox` delivered in state `local`, with a crash point `crash` or -1.
+    """The step that first led to a local state, which `Machine._rebuild` replays."""
 
-    For a replica's initial state, `local` is -1 and `inbox` holds its place.
-    """
-
-    local: int
-    inbox: int
-    crash: int = -1
+    local: int  # the state before the step; -1 if the step is the replica's first start
+    inbox: int  # what was delivered; for a first start, the replica's place instead
+    crash: int = -1  # the index of the crash point from which it then restarted; -1 without a crash
 
 
 class Machine:
     """Replicas of one protocol on a network that delivers each round's messages in the next round.
 
-    With `exact`, equivalent states are not merged; this is for replaying one schedule.
+    `host` runs one replica at a time, and leaves what it has just sent in `host.outbox`. `host.slots` is None unless
+    the protocol is clocked. With `exact`, equivalent states are not merged; this is for replaying one schedule.
     """
 
     def __init__(self, host: ReplicaHost, *, exact: bool = False) -> None:
         self.host = host
         self.exact = exact
+        # The host serves all paths of the search, so its checkers count every transaction as submitted from the start.
         host.submitted = {transaction_of(number): None for number in range(TRANSACTIONS)}
         self.places = len(host.instances)
         self.locals: list[LocalSummary] = []
         # Cached replica objects by local state; the others are rebuilt on demand.
         self._replicas: dict[int, ExploredReplica] = {}
-        self._origins: list[Origin] = []
+        self._origins: list[Origin] = []  # by local state
         # Running hash of all states reached by `calm`; kept only with `exact`.
         self.digest = 0
-        # Process-independent fingerprints of the interned values.
+        # The fingerprints of `locals`, `items` and `nets`, by index. With `exact`, they only identify the entries.
         self._local_keys: list[int] = []
         self._item_keys: list[int] = []
         self._net_keys: list[int] = [0]
-        # Local states from this number on are rarely needed twice, so their replicas are modified in place.
+        # The search lowers this where new local states are rarely needed twice. A step from this index or a later one
+        # uses up the cached replica instead of copying it.
         self.in_place_from = NEVER_IN_PLACE
         self.items: list[Any] = []  # messages and other inputs
-        host.items = self.items
+        host.items = self.items  # shared, so that the host can look up proposed headers
         self.inboxes: list[Inbox] = [()]
-        # Messages in flight: (inbox of each place..., messages that come a round later). The last entry is interned
-        # like an inbox, but its pairs are (receiver, inbox that holds only the delayed message).
+        # A net is (inbox of each place..., delayed). `delayed` has the messages that a deviation holds back for one
+        # round. It also indexes `inboxes`, but its pairs are (receiver, inbox that holds only the delayed message).
         self.nets: list[tuple[int, ...]] = [(EMPTY,) * (self.places + 1)]
         self.outputs: list[tuple[SentMessage, ...]] = [()]  # what one replica sends in one round
         self._steps: dict[tuple[int, int], tuple[int, int]] = {}  # (local, inbox) -> (next local, output)
@@ -186,7 +193,7 @@ class Machine:
         return hash((*[keys[local] for local in state[:places]], self._net_keys[state[places]], state[places + 1]))
 
     def coarse_hash(self, state: State) -> int:
-        """Return a coarse hash of a state: messages in flight, final blocks and next timers."""
+        """Like `key`, but hash only each replica's summary. The search puts off states that resemble known ones."""
         places, locals = self.places, self.locals
         return hash((*[locals[local] for local in state[:places]], self._net_keys[state[places]], state[places + 1]))
 
@@ -221,18 +228,17 @@ class Machine:
                 del replicas[old]
 
     def _summarise(self, replica: ExploredReplica) -> LocalSummary:
-        """Summarise a replica. A transaction is settled if it is final or, without finality, in the head's chain."""
         chain, hash_of = replica.chain, self.host.fingerprints.hash_string
         has_finality = replica.engine.needs_certificate
         settled_height = chain.finalized.number if has_finality else chain.head.number
         settled_mask = 0
         for number in range(TRANSACTIONS):
-            # `included` maps each transaction on the chain to its block's height.
-            if chain.included.get(transaction_of(number), settled_height + 1) <= settled_height:
+            included_at = chain.included.get(transaction_of(number))  # its block's height
+            if included_at is not None and included_at <= settled_height:
                 settled_mask |= 1 << number
         finals = [chain.canonical(height) for height in range(1, chain.finalized.number + 1)]
         return LocalSummary(
-            rest=min(replica.timers.values(), default=replica.age - 1) - replica.age,  # both in ns since its start
+            rest=min(replica.timers.values()) - replica.age if replica.timers else -1,  # both in ns since its start
             has=settled_mask,
             head=0 if has_finality else hash_of(chain.head.hash),
             finals=tuple(hash_of(header.hash) for header in finals if header is not None),
@@ -240,7 +246,7 @@ class Machine:
         )
 
     def tables(self) -> list[Any]:
-        """Return the append-only lists and dictionaries, so that the search can truncate them."""
+        """Return the append-only tables. The search rolls back by truncating them all, and then calls `forget`."""
         numbered = (self.locals, self.items, self.inboxes, self.nets, self.outputs, self._origins)
         keys = (self._local_keys, self._item_keys, self._net_keys)
         indices = (self._local_of, self._item_of, self._inbox_of, self._net_of, self._output_of)
@@ -317,7 +323,10 @@ class Machine:
             self.host.deliver_inbox(replica, [(sender, self.items[item]) for sender, item in self.inboxes[inbox]])
 
     def crashes(self, local: int, inbox: int) -> list[tuple[int, int]]:
-        """Return (local state, sent messages) after a restart from each crash point of this round."""
+        """Return the distinct (local state, output) after a restart from each crash point of this round.
+
+        A *crash point* is a moment within the step, with the disk that would survive a crash there.
+        """
         replica = self.host.copier.copy(self.replica(local))
         crash_points, messages = self._run_with_crash_points(replica, inbox)
         results: dict[tuple[int, int], None] = {}
@@ -342,7 +351,7 @@ class Machine:
             host.crash_points = None
 
     def _route(self, outputs: tuple[int, ...], late: int) -> int:
-        """Return the messages in flight after a round, given each replica's output and the `late` messages."""
+        """Return the next net, given each replica's output and the old net's delayed messages; update `_blamed`."""
         key = (*outputs, late)
         net = self._routes.get(key)
         if net is None:
@@ -373,29 +382,31 @@ class Machine:
     def calm(self, state: State) -> State | None:
         """Return the state after one fault-free round, or None if the run is complete. Raises Broken."""
         places, steps = self.places, self._steps
-        if not state[places]:  # `_next_state` leaves the net empty only at the end
+        if state[places] == EMPTY:  # `_next_state` leaves the net empty only at the end
             return None
         net = self.nets[state[places]]
-        # Step each replica with its inbox, then route the outputs together with the delayed messages, `net[places]`.
+        delayed = net[places]
+        packed = state[places + 1]
+        # Each pair is (local, inbox). Reading the caches of `step` and `_route` here saves calls in the hottest loop.
         results = [steps.get(pair) or self.step(*pair) for pair in zip(state, net[:places], strict=False)]
         outputs = tuple([output for _, output in results])
-        key = (*outputs, net[places])
-        next_net = self._routes.get(key)
+        route_key = (*outputs, delayed)
+        next_net = self._routes.get(route_key)
         if next_net is None:
-            next_net = self._route(outputs, net[places])
-        # Evidence may convict only the Byzantine replica, which is the second value of `unpack`.
-        convicted = self._blamed[key] - {unpack(state[places + 1])[1]} if key in self._blamed else None
-        if convicted and not is_omitted("evidence"):
-            raise Broken(Breach("evidence", "an honest replica is convicted", node=min(convicted)))
-        after = self._next_state(tuple([local for local, _ in results]), next_net, state[places + 1])
+            next_net = self._route(outputs, delayed)
+        if route_key in self._blamed:
+            _, liar = unpack(packed)
+            convicted = self._blamed[route_key] - {liar}
+            if convicted and not is_omitted("evidence"):  # the user can turn invariants off
+                raise Broken(Breach("evidence", "an honest replica is convicted", node=min(convicted)))
+        after = self._next_state(tuple([local for local, _ in results]), next_net, packed)
         if self.exact:
-            self.digest = mix64(
-                self.digest ^ hash((*map(self._fingerprint_of, after[:places]), after[places + 1])) & _MASK
-            )
+            state_hash = hash((*map(self._fingerprint_of, after[:places]), after[places + 1])) & _MASK
+            self.digest = mix64(self.digest ^ state_hash)
         return after
 
     def _next_state(self, local_states: tuple[int, ...], net: int, packed: int) -> State:
-        """Build the next state; if no message is in flight, schedule a client transaction or the next timer."""
+        """Check agreement and build the state. An empty net gets a wait or a transaction, unless the run is over."""
         sent, liar = unpack(packed)
         honest = local_states if liar < 0 else local_states[:liar] + local_states[liar + 1 :]
         self._check_agreement(honest)
@@ -408,12 +419,14 @@ class Machine:
             else:
                 return (*local_states, EMPTY, packed)
             # Every replica gets this one input, and no message is delayed.
-            net = self.intern_net((self.intern_inbox(((CLIENT, self.intern_item(item)),)),) * self.places + (EMPTY,))
+            inbox = self.intern_inbox(((CLIENT, self.intern_item(item)),))
+            net = self.intern_net((inbox,) * self.places + (EMPTY,))
         return (*local_states, net, pack(sent, liar))
 
     def _next_timer(self, local_states: Sequence[int]) -> Wait | Until:
         """Return the wait for the first timer. In a clocked protocol it is absolute, so lagging clocks catch up."""
         waiting = [self.locals[number] for number in local_states if self.locals[number].rest >= 0]
+        # `age` is 0 unless the protocol is clocked, so the sum is a duration for `Wait`, and a time for `Until`.
         first = min((local.age + local.rest for local in waiting), default=0)
         return Wait(first) if self.host.slots is None else Until(first)
 

@@ -1,16 +1,21 @@
-"""Discrete-event simulation of consensus engines alone: links, disks, timers, and sampled proof of work.
+"""Discrete-event simulation of consensus engines alone, fast enough to test them under many random faults.
 
-Engines run on `engine.lightchain` without node, ledger or gossip, so a schedule takes tens of milliseconds. Sync is
-emulated: requested blocks come whole from the named peer, and a proof-of-work head is offered again every second.
+There is no node, ledger or gossip, so a run takes tens of milliseconds. Each *instance* (a `Replica`) passes events to
+one engine, and calls the world to carry out the engine's effects: messages, timers, block requests and mining. A test
+calls `start`, sets faults, submits transactions, and advances the time with a `run_` method.
 
-Messages pass as objects, or with `wire` as bytes. Byzantine messages are always decoded and verified. Draws on a link
-depend only on (seed, link, message number), so removing one message leaves the other links unchanged.
+A message goes through `say` (choose the receivers), `gate` (check its encoding and signatures), `deliver` (lose, delay
+or repeat it) and `receive`. A forged one goes through `tell` instead of `gate`. Each link has its own random stream, so
+removing a message leaves the draws of other links unchanged.
 
-An *instance* is one running engine (`Replica`). Its *place* is its index in `EngineWorld.instances`, and its *number*
-the index of its key. *Twins* are two instances with one key, which therefore equivocate. A *liar* is a Byzantine
-replica. A *claim* is a signature with its author and the signed digest. A *seal* is a proof of work.
+- An instance's *place* is its index in `EngineWorld.instances`, and its *number* the index of its key in `ids`.
+- *Twins* are two instances with one number, which therefore equivocate. With four ids and `twins=[1]`, the places 1
+  and 4 both have the number 1.
+- A *liar* is a Byzantine instance: a twin, or one whose messages the test may replace through `twist`.
+- A *claim* is a signature with its author and the signed digest. A *seal* is a proof of work. Both are simulated.
 
-`Violation.report()` raises, unless the run omits that invariant; the code after such a call handles that case.
+`Checker`s watch the invariants. `Violation.report()` raises, unless the user has turned that invariant off; the code
+after such a call handles that case.
 """
 
 from collections import Counter
@@ -37,20 +42,22 @@ from raclette.sim.harness.checker import Checker, Violation
 from raclette.sim.harness.replica import CHAIN_ID, Replica
 from raclette.sim.log import Entry, Witness
 
-EPOCH_S = 1_700_000_000
+EPOCH_S = 1_700_000_000  # the Unix time of genesis, at which the virtual clock starts
 # First numbers of the independent random streams: one for each directed link, and one for each instance's mining.
 _STREAM_LINKS = 1 << 20
 _STREAM_SEALING = 1 << 40
-# Interval at which a proof-of-work replica offers its head again, in place of a node's sync.
+# For callers that emulate a node's sync: the interval at which a miner offers its head to its peers again.
 GREETING_NS = SECOND
-# A non-voting peer that relays one in `NON_VALIDATOR_ONE_IN` Byzantine messages. It never responds.
-NON_VALIDATOR, NON_VALIDATOR_ONE_IN = bytes((0xB1, 0)) * 16, 4
+# One in `NON_VALIDATOR_ONE_IN` of a liar's messages seems to come from this arbitrary node id, so that engines cannot
+# take the delivering peer for the author. No instance has the id, so requests to it go unanswered.
+NON_VALIDATOR = bytes((0xB1, 0)) * 16
+NON_VALIDATOR_ONE_IN = 4
 _MASK = (1 << 64) - 1
 
 
 @dataclass(frozen=True, slots=True)
 class Sync:
-    """Placeholder message for a response to `Fetch`, so that link faults apply to it."""
+    """Stands for the response to a `Fetch` when `drops` is asked whether to lose it. It is never delivered."""
 
     kind: ClassVar[str] = "sync"
 
@@ -61,20 +68,25 @@ class Sync:
 SYNC = Sync()
 
 Twist: TypeAlias = Callable[[Replica, Message], Mapping[int, Sequence[Message]] | None]
-"""Hook that returns a Byzantine sender's replacement messages by receiver's place; None if nothing changes."""
+"""Hook that maps receivers' places to what they get instead of a liar's message. Others, or all if None, get that."""
 
 
 class EngineWorld:
     """A simulated network of engines, with its virtual clock and event queue.
 
-    Places 0..n-1 are the replicas with the node `ids`, then come the second instances of `twins`, then observers
-    without a vote. `twins` and `liars` are replica numbers. `factories` overrides `factory` by place, and `power` holds
-    hashes per second by number. With `keeps_all_blocks`, disks also keep adopted blocks that are not final. `sink`
-    receives the log.
+    Args:
+        factory: makes each engine, with the protocol's `parameters`. `factories` overrides it by place.
+        ids: the node ids of the n validators, which take the places 0 to n-1.
+        twins: the numbers that get a second instance, in the next places.
+        liars: the other Byzantine numbers.
+        observers: how many instances without a vote take the last places. Their numbers equal their places.
+        keeps_all_blocks: whether disks also keep adopted blocks that are not final.
+        power: hashes per second, by number; empty if nobody mines.
+        sink: receives the log.
     """
 
     replica_type: ClassVar[type[Replica]] = Replica
-    EVENTS_MAX = 400_000
+    EVENTS_MAX = 400_000  # a longer run counts as a livelock
 
     def __init__(
         self,
@@ -93,7 +105,7 @@ class EngineWorld:
         sink: Callable[[Entry], None] | None = None,
     ) -> None:
         self.seed = seed
-        self.rng = Random(seed)
+        self.rng = Random(seed)  # for draws without a stream of their own, such as the delay of a fetch
         self.start_time = self.now = EPOCH_S * SECOND
         self.genesis = Header(parent_hash=bytes(32), number=0, timestamp=EPOCH_S, extra_data=b"hunt")
         self.signatures = IdealSignatures(b"world")
@@ -107,14 +119,14 @@ class EngineWorld:
         self.sink = sink
         # If set to a list, it collects (place, event, effects) of every event.
         self.trace: list[tuple[int, Event, tuple[Effect, ...]]] | None = None
-        self.events = 0
+        self.events = 0  # handled by all engines together
         # Running hash of the times and places of all events, by which runs are compared.
         self.digest = mix64(seed)
         # Whether honest messages are encoded, decoded and verified. Passing them as objects is twice as fast.
         self.wire = True
         self.crashed_mid_event = 0  # crashes that cut an event's effects short
-        # Shortest and longest delay of a message, in ms.
-        self.delay = (1, 10)
+        # The network's faults, which a test may change at any time.
+        self.delay = (1, 10)  # shortest and longest, in ms
         self.loss_percent = 0
         self.duplicate_percent = 0
         # Returns True if the network loses this message from sender to receiver.
@@ -137,9 +149,9 @@ class EngineWorld:
         # The action of each timer's latest setting, by (place, name).
         self._timers: dict[tuple[int, str], Callable[[], None]] = {}
         twins = list(twins)
-        self.liars: set[int] = {*twins, *liars}
-        validator_count, make_replica = len(self.ids), self.replica_type
-        # The arguments are the world, the place, the number and the node id.
+        self.liars: set[int] = {*twins, *liars}  # numbers, not places
+        validator_count = len(self.ids)
+        make_replica = self.replica_type  # takes (world, place, number, node id)
         self.instances = [make_replica(self, n, n, self.ids[n]) for n in range(validator_count)]
         self.instances += [make_replica(self, validator_count + i, n, self.ids[n]) for i, n in enumerate(twins)]
         for extra in range(observers):
@@ -149,7 +161,7 @@ class EngineWorld:
         # Random streams: of mining by place, and of links by (sender's place, receiver's place).
         self.sealing = [Random(seed, _STREAM_SEALING + instance.place) for instance in self.instances]
         self._links: dict[tuple[int, int], Random] = {}
-        self._voters = frozenset(self.ids)
+        self._voters = frozenset(self.ids)  # all validators, unlike the property `voters`
         for instance in self.instances:
             instance.power = power[instance.number] if power and instance.number < validator_count else 0
 
@@ -163,8 +175,8 @@ class EngineWorld:
         return LightChain(CHAIN_ID, self.genesis)
 
     def new_engine(self, node_id: bytes, chain: LightChain, records: Mapping[bytes, bytes], place: int = -1) -> Engine:
-        """Create an engine on `chain` and the persisted `records`, with the factory of `place` if it has its own."""
-        beneficiary = node_id[:20]
+        """Create an engine on `chain` and its stored `records`. `place` selects the factory; -1 gives the default."""
+        beneficiary = node_id[:20]  # the address for its block rewards
         setup = EngineSetup(self.parameters, chain, self.signatures.signer(node_id), beneficiary, dict(records))
         return self.factories.get(place, self.factory)(setup)
 
@@ -172,7 +184,7 @@ class EngineWorld:
 
     @property
     def replicas(self) -> list[Replica]:
-        """Honest instances; twins count as Byzantine."""
+        """The honest ones among `instances`, up or down, including observers."""
         return [instance for instance in self.instances if instance.number not in self.liars]
 
     @property
@@ -224,7 +236,7 @@ class EngineWorld:
         self.excuses.add(reason)
 
     def count(self, replica: Replica, event: Event) -> None:
-        """Fold an event into the digest. Raises Violation above `EVENTS_MAX` events."""
+        """Count an event, and fold its time and place into `digest`. Raises Violation above `EVENTS_MAX` events."""
         self.events += 1
         self.digest = mix64((self.digest + self.now + replica.place) & _MASK)
         if self.events > self.EVENTS_MAX:
@@ -285,7 +297,7 @@ class EngineWorld:
                 self.instances[place].submit(transaction)
 
     def settle(self, absent: Collection[int] = ()) -> None:
-        """Heal the network, stop the places in `absent`, restart all others, and resubmit all transactions."""
+        """Prepare a liveness check: end link faults, have all but the places `absent` up, and resubmit transactions."""
         self.loss_percent = self.duplicate_percent = 0
         self.delay = (1, 10)
         self.drops = lambda sender, receiver, message: False
@@ -306,7 +318,7 @@ class EngineWorld:
         self.instances[place].start()
 
     def withhold(self, *kinds: str) -> None:
-        """Lose every message of these kinds from now on."""
+        """Lose every message of these kinds from now on. Like `isolate`, this replaces the previous `drops`."""
         self.drops = lambda sender, receiver, message: message.kind in kinds
 
     def isolate(self, *places: int) -> None:
@@ -315,7 +327,7 @@ class EngineWorld:
         self.drops = lambda sender, receiver, message: (sender.place in inside) != (receiver.place in inside)
 
     def heal(self) -> None:
-        """Stop dropping messages."""
+        """Reset `drops`. Random loss, duplication and delays stay as they are."""
         self.drops = lambda sender, receiver, message: False
 
     # --- effects of replicas ------------------------------------------------------------------------------------------
@@ -329,7 +341,8 @@ class EngineWorld:
             if self._timers[key] is fire and replica.timers.pop(name, None) is not None:
                 replica.handle(TimerFired(replica.clock, name))
 
-        replica.timers[name], self._timers[key] = self.now + delay, fire
+        replica.timers[name] = self.now + delay  # the replica cancels a timer by removing this entry
+        self._timers[key] = fire
         self.at(delay, fire)
 
     def search_time(self, replica: Replica, target: int) -> int | None:
@@ -358,8 +371,13 @@ class EngineWorld:
         verified = self.gate(sender, message)
         sender.sent.append(message)
         voters = self.audience(sender)
-        # The node ids of the receivers; None stands for all instances.
-        targets = (effect.peer,) if isinstance(effect, Send) else voters if isinstance(effect, Broadcast) else None
+        targets: Collection[bytes] | None  # the receivers' node ids
+        if isinstance(effect, Send):
+            targets = (effect.peer,)
+        elif isinstance(effect, Broadcast):
+            targets = voters
+        else:
+            targets = None  # `Publish` reaches every instance, observers too
         for receiver in self.instances:
             if receiver is sender or (targets is not None and receiver.node_id not in targets):
                 continue
@@ -370,11 +388,11 @@ class EngineWorld:
                 self.deliver(sender, receiver, verified)
 
     def audience(self, sender: Replica) -> Collection[bytes]:
-        """Return the node ids that the sender's broadcasts reach."""
+        """Return the node ids that the sender's broadcasts reach. A world with validator changes overrides this."""
         return self._voters
 
     def tell(self, sender: Replica, receiver: Replica, message: Message) -> None:
-        """Deliver a Byzantine message if it decodes and its signatures are valid."""
+        """Deliver a forged message if it decodes and its signatures are valid, whatever `wire` says."""
         try:
             # A receiver that has not started yet has no engine.
             decoded: Message = (receiver.engine or sender.engine).decode(sender.engine.encode(message))
@@ -394,9 +412,10 @@ class EngineWorld:
         self.messages[message.kind] += 1
         link_rng = self._links.get((sender.place, receiver.place))
         if link_rng is None:
-            stream = _STREAM_LINKS + 1024 * sender.place + receiver.place
+            stream = _STREAM_LINKS + 1024 * sender.place + receiver.place  # distinct for up to 1024 instances
             link_rng = self._links[sender.place, receiver.place] = Random(self.seed, stream)
-        # Different bits of the first draw decide loss, relaying and duplication.
+        # Each message takes exactly two draws, so that its fate does not shift those of later ones. Different shifts of
+        # the first decide loss, relaying and duplication.
         fault_draw, delay_draw = link_rng.next64(), link_rng.next64()
         if self.drops(sender, receiver, message) or fault_draw % 100 < self.loss_percent:
             self.lost += 1
@@ -437,12 +456,15 @@ class EngineWorld:
         receiver.handle(Received(receiver.clock, peer, message))
 
     def gate(self, sender: Replica, message: Message) -> Message | None:
-        """Encode, decode and verify a message. Raises Violation if it changes or has an invalid signature."""
+        """Return an engine's own message as its receivers decode it; without `wire`, unchecked.
+
+        Reports a Violation if it changes, or has an invalid signature. In the latter case the result is None.
+        """
         if not self.wire:
             return message
         decoded: Message = sender.engine.decode(sender.engine.encode(message))
         if is_closed(decoded):
-            return message  # it belongs to a nested engine that has stopped, so it cannot be verified
+            return message  # left undecoded, like a message of a former validator set, so it cannot be verified
         if not all(self.signatures.holds(claim) for claim in decoded.claims()):
             Violation("wire", f"{sender.name} sent a {message.kind} with a false claim", sender.number).report()
             return None
@@ -454,6 +476,7 @@ class EngineWorld:
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
         """Emulate sync: after one round trip, transfer the requested block from the named peer."""
+        # Twins share a node id, so there may be two.
         sources = [instance for instance in self.instances if instance.node_id == effect.peer and instance.up]
 
         def answer() -> None:
@@ -491,7 +514,7 @@ class EngineWorld:
         return replica.chain.header(block.hash) is not None
 
     def on_finalize(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        """Show an honest instance's final block to the checkers."""
+        """Show an honest instance's final block to the checkers, and record it in `replica.finalized`."""
         if not replica.honest:
             return
         for checker in self.checkers:

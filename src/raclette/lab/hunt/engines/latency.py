@@ -1,13 +1,14 @@
-"""Payment latency in a world of engines where every hop takes equally long and some members are offline from the start.
+"""Measurement of payment latency, by which randomised testing (the *hunt*) finds protocols that are live but slow.
 
-Times are virtual, by default in ms. `parameters` are those of `config.protocol`; an omitted one has the value that
-a new genesis file writes. Tables of latency for people are made by `lab.compare.progress`, without the hunt's checkers.
+The simulated network (*world*) is so regular that a latency limit can be stated: each message takes the same time, one
+*hop*, and some validators (*members*) are offline from the start. The hunt's test `steady` uses the parts in turn:
 
-The *hunt* is randomised fault testing. Its runs of the kind `steady` play a `PaymentRun` and judge the result. Their
-input is a *schedule*, whose *steps* are faults and payments.
+1. `Conditions` describes the network and the load, and turns them into a *schedule*: timed faults and payments.
+2. `PaymentRun` plays that schedule, while its `LatencyRecorder` times each payment.
+3. The caller compares the resulting `Latency` with a limit, such as `latency_of_turns`.
 
-A *world* is a simulated network, a *hop* is the delay of one message, and a *place* is a replica's index. The *adapter*
-describes the protocol to the hunt.
+A *place* is a member's index. The *adapter* describes the protocol; its `unit_ms` is the protocol's basic timeout or
+block interval. Times are virtual, and in ms unless stated. For benchmark tables, see `lab.compare.progress` instead.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -32,22 +33,20 @@ from raclette.sim.harness.replica import Replica
 
 # Hops in the default interval between two payments. Most protocols commit a block in fewer hops.
 HOPS_BETWEEN_PAYMENTS = 10
-# Hops that the latency limit allows for the turns of working leaders.
+# Hops that `latency_of_turns` allows for all the work of leaders that are online.
 HOPS_OF_TURN = 20
 
 
 @dataclass(frozen=True)
 class Conditions:
-    """A network and its load. `offline` are the numbers of members that never start.
-
-    A payment is sent to all members every `interval_ms` (0: `HOPS_BETWEEN_PAYMENTS` hops plus one protocol timeout).
-    """
+    """A network and its load: `payments` transactions, each sent to all `nodes` members, who take turns to pay."""
 
     nodes: int = 4
     hop_ms: int = 50
-    offline: tuple[int, ...] = ()
+    offline: tuple[int, ...] = ()  # the places that are down for the whole run
     payments: int = 20
-    interval_ms: int = 0
+    interval_ms: int = 0  # between payments; 0 stands for `unit_ms` plus `HOPS_BETWEEN_PAYMENTS` hops
+    # The protocol's parameters. An omitted one has the value that a new genesis file would get.
     parameters: Mapping[str, Any] = field(default_factory=dict)
 
     def schedule(self, adapter: Adapter, seed: int) -> EngineSchedule:
@@ -58,6 +57,7 @@ class Conditions:
         # `lasting=0` makes a fault permanent. `low` and `high` bound the delay of a message.
         steps: list[Step] = [LinkFaults(at=0, lasting=0, loss=0, duplicates=0, low=self.hop_ms, high=self.hop_ms)]
         steps += [Crash(at=0, lasting=0, place=place) for place in self.offline]
+        # Payments begin at 1 ms, because the steps of time 0 are applied before the engines start.
         steps += [Submit(at=1 + interval * n, number=n, to=places, payer=n % self.nodes) for n in range(self.payments)]
         return EngineSchedule(
             protocol=adapter.protocol,
@@ -71,7 +71,7 @@ class Conditions:
 
 @runtime_checkable
 class Bounded(Protocol):
-    """An adapter whose protocol promises progress only within limits of its own."""
+    """An adapter whose protocol is live only under some conditions. `steady` lets it adjust those that it has drawn."""
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
         """Return the conditions, changed as little as the protocol's liveness claim requires."""
@@ -105,12 +105,16 @@ class Latency:
 
 
 class LatencyRecorder(Checker):
-    """Time of each payment from its submission until every honest replica that is up has executed it."""
+    """Time of each payment from its submission until every honest replica that is up has executed it.
+
+    A payment counts as executed once it is on the replica's canonical chain (`chain.included`). The recorder checks
+    nothing; it is a `Checker` so that the world calls `after` for each event that a replica has handled.
+    """
 
     def __init__(self, sent: Mapping[bytes, int]) -> None:
         """Watch the payments in `sent`, which maps each to its submission time (ns since the start)."""
         self.sent = dict(sent)
-        # Payments that are not executed everywhere yet, the oldest first.
+        # The part of `sent` that is not executed everywhere yet, oldest first. It includes payments of the future.
         self.waiting = dict(sorted(sent.items(), key=lambda item: item[1]))
         # Latency (ms) of each payment that is executed everywhere.
         self.latency: dict[bytes, int] = {}
@@ -124,7 +128,7 @@ class LatencyRecorder(Checker):
         world, included = replica.world, replica.chain.included
         elapsed_ns = world.now - world.start_time
         for payment, sent_ns in list(self.waiting.items()):
-            if sent_ns > elapsed_ns:
+            if sent_ns > elapsed_ns:  # this payment and all later ones are not submitted yet
                 break
             if payment in included and world.included_everywhere((payment,)):
                 self.latency[payment] = (elapsed_ns - sent_ns) // MILLISECOND
@@ -139,15 +143,20 @@ class LatencyRecorder(Checker):
 def latency_of_turns(unit_ms: int, conditions: Conditions) -> int:
     """Return the latency limit (ms) for rotating leaders whose timeout starts at `unit_ms` and doubles.
 
-    It allows `HOPS_OF_TURN` hops for successful turns and one timeout for each offline leader in a row. The limit is a
-    choice with slack for unsynchronised timers, not a theorem.
+    It allows `HOPS_OF_TURN` hops, a timeout for each offline member in case they lead in a row, and one timeout more.
+    The limit is a choice with slack for unsynchronised timers, not a theorem.
     """
-    # With k offline members, the timeouts add up to 1 + 2 + ... + 2**k units.
-    return HOPS_OF_TURN * conditions.hop_ms + unit_ms * ((2 << len(conditions.offline)) - 1)
+    timeouts = len(conditions.offline) + 1
+    timeout_units = (1 << timeouts) - 1  # 1 + 2 + 4 + ...
+    return HOPS_OF_TURN * conditions.hop_ms + unit_ms * timeout_units
 
 
 class PaymentRun:
-    """Run of a schedule whose faults end only when their steps say so. `sink` receives the log entries."""
+    """One run of a schedule: call `run`, then read the latencies from `waits.result()`.
+
+    The network is not healed at the end, so permanent faults stay. `checkers` are added to the protocol's own, and
+    `sink` receives the log entries.
+    """
 
     def __init__(
         self, schedule: EngineSchedule, adapter: Adapter, sink: Sink | None = None, checkers: Iterable[Checker] = ()
@@ -161,7 +170,10 @@ class PaymentRun:
         self.offline = offline_of(schedule.steps)
 
     def run(self, limit_ms: int) -> None:
-        """Run until all payments are executed, or the oldest open one has waited for `limit_ms`. Raises Violation."""
+        """Run until all payments are executed, or one has waited for `limit_ms`.
+
+        A late payment raises nothing, but stays in `waits.waiting`. Raises Violation if a checker fails.
+        """
         world = self.world
         # Apply the steps of time 0 before any engine starts, so that the first messages already have the chosen delay.
         world.run_for(0)
@@ -173,10 +185,10 @@ class PaymentRun:
             if instance.place in self.offline:
                 instance.crash(kept=0, wipe=True)  # nothing stays on its disk
         world.drops = original_filter
-        # Engines that mine do not retransmit their blocks, so sync is emulated for them.
+        # Engines that mine (`seals`) do not retransmit their blocks, so a node's block sync is emulated for them.
         if self.adapter.seals:
             emulate_sync(world, self.adapter)
-        waiting = self.waits.waiting
+        waiting = self.waits.waiting  # the recorder removes payments from this dict while the world runs
         while waiting:
             oldest, sent_ns = next(iter(waiting.items()))
             remaining_ms = sent_ns // MILLISECOND + limit_ms - world.elapsed_ms
@@ -193,7 +205,7 @@ def _is_done(waiting: Collection[bytes], payment: bytes) -> bool:
 
 
 def offline_of(steps: Sequence[Step]) -> frozenset[int]:
-    """Return the places that never start, which are those with a permanent crash at time 0."""
+    """Return the places that are down for the whole run: those with a permanent crash at time 0."""
     return frozenset(step.place for step in steps if isinstance(step, Crash) and not step.at and not step.lasting)
 
 

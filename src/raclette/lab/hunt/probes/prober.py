@@ -1,15 +1,16 @@
-"""*Probes*: short experiments that give a copy of one replica, the *victim*, forged or late events.
+"""*Probes*: short experiments that try to trick one honest replica, the *victim*, into an unsafe step.
 
-A *walk* (a random run, see `walk`) creates a `Prober` at states worth testing. The probes judge nothing themselves: the
-`Network` raises SuspectedViolation if the victim breaks a *lemma*, a checked step of the protocol's safety proof.
+A missing check rarely leads to a fork in a random run. So such a run (a *walk*, see `walk.py`) pauses at some states,
+and creates a `Prober`. Each probe copies the network (`branch`), gives the victim an *opening* event and perhaps more
+actions, and discards the copy. For example: a proposal with too short a certificate, a restart, then another proposal.
 
-A *liar* is a Byzantine replica, a *lie* its forged message, and a *draft* a lie before signing. A *word* is a signed
-message, a *note* an unsigned one, and a *kind* a message class. A *phase* is the messages of one kind and round.
-Replicas are identified by index. `ODDS` has the probabilities.
+Probes judge nothing themselves: the `Network` raises SuspectedViolation if the victim breaks a *lemma*, a checked step
+of the protocol's safety proof. `ODDS` has the tuning of all random choices. Replicas are identified by index.
 
-A *flaw* is one changed value in a message. `Knowledge` has what was sent during the walk. `ProtocolModel` learns who
-signs what: its `follower_kinds` are the words, other than proposals, that non-leaders sign. A *branch* is a copy of the
-network, whose `outbox` has what was sent since the copy was made.
+- A `Word` is a signed message, and a `Note` an unsigned one. A *kind* is a message class.
+- A *lie* is a message of a Byzantine replica (*liar*). The `Forger` makes a plausible *draft*, which may get *flaws*
+  (one wrong value each) before it is signed.
+- Liars cannot sign for others. If a lie needs a quorum that does not exist, CannotForge skips that probe or action.
 """
 
 from collections import Counter
@@ -33,36 +34,41 @@ from raclette.protocols.kit import Note, Word
 _FURTHER_ACTIONS_MAX = 2
 # One delivery has at most this many messages, the newest ones.
 _DELIVERED_MAX = 12
-# Estimated work, in events: of forging a lie, and of starting a probe (signing the lie and copying the victim).
-_LIE_EVENTS, _PROBE_EVENTS = 1, 4
+# Estimated costs for `Search.work`.
+_LIE_EVENTS = 1  # forging a lie
+_PROBE_EVENTS = 4  # starting a probe: signing the lie and copying the victim
 
 
 @dataclass
 class Search:
-    """What the walks of one seed share. `work` is counted in events."""
+    """What the walks of one seed share."""
 
     random: Sampler
+    # Learns from honest messages which kinds are a leader's, and which the others sign (`follower_kinds`, as votes).
     model: ProtocolModel = field(default_factory=ProtocolModel)
-    probes: int = 0
-    work: int = 0
-    visits: Counter[Hashable] = field(default_factory=Counter)
+    probes: int = 0  # how many have run
+    work: int = 0  # the computing effort so far; the unit is one event that a replica handles
+    visits: Counter[Hashable] = field(default_factory=Counter)  # calls of `budget`, by case
 
     def budget(self, case: Hashable, first_visit_probes: int) -> int:
         """Count a visit of `case`, a class of similar states, and return how many probes to run there.
 
-        That is `first_visit_probes` / sqrt(visits), rounded up or down at random.
+        That is `first_visit_probes` / sqrt(visits), rounded up or down at random, so rare states get the most probes.
         """
         self.visits[case] += 1
         root_in_tenths = isqrt(100 * self.visits[case])
-        hundredths = 1_000 * first_visit_probes // root_in_tenths
-        return (hundredths + self.random.below(100)) // 100
+        probes_in_hundredths = 1_000 * first_visit_probes // root_in_tenths
+        return (probes_in_hundredths + self.random.below(100)) // 100
 
 
 class Prober:
-    """Probes of one victim in one round, on a branch of the network. `undelivered` are the messages in flight.
+    """Probes of one victim in one round, which leave the walk's replicas unchanged.
 
-    As many other replicas as the protocol tolerates become liars, the round's leader first. `accepted_lies` collects
-    the opening lies that made the victim send or store something.
+    `knowledge` has the messages sent during the walk, as material for lies, and `undelivered` those still in flight.
+
+    `self.network` is the copy from which all probes start. In it, as many other replicas as the protocol tolerates are
+    liars, the round's leader first. A probe passes its own copy of that to the private methods, as `network`; its
+    `outbox` has only what was sent during the probe.
     """
 
     def __init__(
@@ -74,7 +80,9 @@ class Prober:
         victim: int,
         round: int,
     ) -> None:
-        self._search, self._random, self._undelivered = search, search.random, undelivered
+        self._search = search
+        self._random = search.random
+        self._undelivered = undelivered
         self._victim, self._round = victim, round
         self.network = network = network.branch()
         leader = network.engine(victim).leader(round)
@@ -88,30 +96,34 @@ class Prober:
             self._act(network, self._random.pick(ODDS.setup_actions))
         self._forger = Forger(network, victim, knowledge, self._random)
         self._tried_proposals: set[Word] = set()
+        # The opening lies that made the victim send or store something. Later probes vary them; the walk may send one.
         self.accepted_lies: list[Word | Note] = []
 
     def probe_freely(self, count: int, kind: Kind | None = None) -> None:
-        """Run probes that mostly open with a lie. Its class is `kind`, or a random one if that is None."""
+        """Run `count` probes. If there are liars, all open with a lie of `kind`; without `kind`, most with any lie."""
         for _ in range(count):
             with suppress(CannotForge):
                 opens_with_lie = self.network.liars and (kind or self._random.percent(ODDS.opening_lie_percent))
-                self._probe(self._forge(kind or self._draw_kind(), self._round) if opens_with_lie else None)
+                draft = self._forge(kind or self._draw_kind(), self._round) if opens_with_lie else None
+                self._probe(draft)
 
     def probe_targets(self) -> None:
-        """Run probes that each open with a different proposal of a block for which a vote would break a lemma."""
-        for target in targets_of(self._forger, self._round) if self._leader_lies else ():
+        """If the leader is a liar, let it propose *targets*: blocks for which the victim's vote would break a lemma."""
+        targets = targets_of(self._forger, self._round) if self._leader_lies else ()
+        for target in targets:
             self._forger.subject = target.subject  # the block hash that forged proofs should name
             # A proposal that can be wrong in more ways gets more probes.
             flaws = min(ODDS.target_flaws_max, max(count_possible_flaws(shape_of(kind)) for kind in target.kinds))
-            case = target.case, self.network.committee.seats
-            for _ in range(self._search.budget(case, target.weight * flaws // ODDS.target_divisor)):
+            case = target.case, self.network.committee.seats  # visits are counted apart for each total voting weight
+            first_visit_probes = target.weight * flaws // ODDS.target_divisor
+            for _ in range(self._search.budget(case, first_visit_probes)):
                 with suppress(CannotForge):
                     self._search.work += _LIE_EVENTS
                     draft = proposal_of(target, self._forger, self._round)
                     if draft not in self._tried_proposals:
                         self._tried_proposals.add(draft)
                         self._probe(draft)
-        self._forger.subject = b""
+        self._forger.subject = b""  # later lies favour no block
 
     def _probe(self, draft: Word | Note | None) -> None:
         """Give a copy of the victim an opening, which is this lie if there is one, and perhaps further actions."""
@@ -129,10 +141,11 @@ class Prober:
 
     def _open_with_lie(self, network: Network, draft: Word | Note) -> int:
         """Send the lie, and return the probability in percent that the probe continues."""
-        lie, index = self._forger.sign_drafts(draft), self._victim
-        self._send(network, index, lie)
-        # The victim has accepted the lie if it has sent or stored anything.
-        if network.outbox or network[index].disk.journal != self.network[index].disk.journal:
+        lie = self._forger.sign_drafts(draft)
+        victim = self._victim
+        self._send(network, victim, lie)
+        # `journal` has the unsynced writes, and `self.network` the victim as it was before the lie.
+        if network.outbox or network[victim].disk.journal != self.network[victim].disk.journal:
             self.accepted_lies.append(lie)
             return ODDS.after_accepted_lie_percent
         is_vote = type(lie) in self._search.model.follower_kinds
@@ -141,7 +154,7 @@ class Prober:
     def _open_without_lie(self, network: Network) -> int:
         """Perhaps restart the victim to test what it has stored; return the percent chance that the probe continues."""
         if not self._random.percent(ODDS.durability_percent):
-            return 100
+            return 100  # nothing has happened yet, so an action must follow
         self._deliver(network, self._victim)
         network.restart(self._victim)
         network.fire_next_timer(self._victim)
@@ -150,10 +163,10 @@ class Prober:
     # Lies
 
     def _draw_kind(self) -> Kind:
-        victim = self._forger.victim
-        # Skip the kinds of notes for which the victim has no handler.
-        kinds: Sequence[Any] = victim.messages
-        handled = [cls for cls in kinds if issubclass(cls, Word) or hasattr(victim, "on_" + cls.kind.replace("-", "_"))]
+        """Draw the kind of a lie: any word of the protocol, or a note for which the victim has an `on_...` handler."""
+        engine = self._forger.victim
+        kinds: Sequence[Any] = engine.messages
+        handled = [cls for cls in kinds if issubclass(cls, Word) or hasattr(engine, "on_" + cls.kind.replace("-", "_"))]
         kind: Kind = self._random.weighted(handled, map(self._weight_of, handled))
         return kind
 
@@ -163,7 +176,7 @@ class Prober:
         return min(ODDS.other_kind_weight_max, count_possible_flaws(shape_of(kind)))
 
     def _forge(self, kind: Kind, round: int) -> Any:
-        """Return a lie of this kind, new or copied from a known message, and mostly with flaws. Raises CannotForge."""
+        """Return a draft `Word` or `Note`, new or copied from a known one, mostly with flaws. Raises CannotForge."""
         random, forger = self._random, self._forger
         self._search.work += _LIE_EVENTS
         if not self._search.model.is_leader_kind(kind):
@@ -179,6 +192,7 @@ class Prober:
         return lie
 
     def _send(self, network: Network, index: int, lie: Word | Note) -> None:
+        """Give the lie to replica `index`, after signing those of its parts that are still drafts."""
         network.give(index, self._forger.sign_drafts(lie), sender_of(network, lie))
 
     # Actions
@@ -207,6 +221,7 @@ class Prober:
         kinds = [kind for kind in self._forger.victim.messages if kind in self._search.model.follower_kinds]
         if not kinds:
             return
+        # The words are of a drawn round, at most the one after the probe's.
         words = self._forger.draw_certificate(self._random.choice(kinds), self._round + 1)
         if self._random.percent(ODDS.flawed_certificate_percent):
             words[0] = with_flaw(self._forger, words[0], self._round)
@@ -214,7 +229,7 @@ class Prober:
             self._send(network, index, word)
 
     def _deliver(self, network: Network, index: int) -> None:
-        """Deliver honest messages that are on their way, mostly of one phase, until the replica's round ends."""
+        """Deliver honest messages in flight, mostly of one `phase_of`, until the replica changes its round."""
         envelopes = [
             queued for queued in self._undelivered if queued.receiver == index and queued.sender not in network.liars
         ]
@@ -228,11 +243,11 @@ class Prober:
 
 
 def phase_of(envelope: Envelope) -> tuple[Kind, int]:
-    """Return the kind of an envelope's message, and its round if it is a word."""
+    """Return the message's *phase*: (kind, round). A note counts as of round 0."""
     return type(envelope.message), envelope.message.round if isinstance(envelope.message, Word) else 0
 
 
 def sender_of(network: Network, lie: Word | Note) -> int:
-    """Return the liar that sends a message: its author if possible."""
+    """Return the liar that sends a message: its author, or the first liar for a note or an honest replica's word."""
     author = network.committee.numbers[lie.sender] if isinstance(lie, Word) else -1
     return author if author in network.liars else min(network.liars)

@@ -1,10 +1,17 @@
-"""Check of `ballot`'s fork choice against weights recounted from the messages that a replica got (BAL-27 to BAL-29).
+"""Simulation check that a `ballot` replica follows the heaviest branch (spec/ballot.md, BAL-27 to BAL-29).
 
-A replica may drop messages, so each block has two bounds: the weight that the replica must have counted, and the most
-that it can know. The check fails if the lower bounds of another branch exceed the upper bounds of the head's.
+In `ballot`, weighted voters *elect* a block among the *candidates* for a height. The votes form its *certificate*, and
+the block weighs as much as the voters for it; late votes add to that. The head must be on the branch whose blocks weigh
+most together. A replica may drop some messages, so the checker cannot know its exact weights, and uses two bounds:
 
-A block is *elected* by a quorum of votes, and weighs as much as the voters for it. The quorum (`quorum_of`) is a
-fraction of all voters or of their stake. BAL-n are rules of spec/ballot.md.
+- The lower bound is what the replica must have counted, such as a certificate that it has stored itself.
+- The upper bound is the most that any received votes or certificate, valid or not, could give the block.
+
+The check fails if, above their fork, another branch at its lower bounds beats the head's at its upper bounds.
+
+The *quorum* (`quorum_of`) is a fraction of the voters or of their stake. Below 1/2, voting has only round 0, and the
+heaviest candidate is elected once the *turnout*, the votes for all candidates, exceeds the quorum. Late votes can then
+elect a sibling too. Only for such quorums does the checker also derive lower bounds from received messages.
 """
 
 from collections import Counter
@@ -28,16 +35,16 @@ from raclette.sim.harness.world import Checker, Replica, Violation
 
 @dataclass
 class _WeightBounds:
-    """Bounds on the block weights that one replica knows, from the messages that it got since its start."""
+    """What one replica must and may know of block weights. It is reset when the replica restarts."""
 
     highest: int = 0  # the greatest height that its head has had
     # Block hash -> lower bound of the weight, for elected blocks.
     least: dict[bytes, int] = field(default_factory=dict)
     # The tips of branches: the blocks in `least` without an elected child.
     leaves: dict[bytes, Header] = field(default_factory=dict)
-    # The greatest weight that a received certificate claims for a block.
+    # Block hash -> the greatest weight that a received certificate claims, unverified. It enters the upper bound.
     claimed: Counter[bytes] = field(default_factory=Counter)
-    # parent -> voter -> the child for which its vote must have been counted.
+    # Parent's hash -> voter's id -> the candidate for which its vote must have been counted.
     counted: dict[bytes, dict[bytes, Header]] = field(default_factory=dict)
     # Whether the head or a lower bound has changed since the branches were last compared.
     has_changed: bool = False
@@ -53,10 +60,13 @@ def _decode_or_empty(chain_id: int, height: int, data: bytes) -> Certificate:
 
 
 class ForkChoice(Checker):
-    """Invariant: the head is on the known branch whose certificates weigh most, and has the weight of its votes."""
+    """Invariant: the head is on the heaviest known branch, and the engine reports at least the head's lower bound.
+
+    The simulation calls `after` for each event that a replica has handled, with the effects that its engine returned.
+    """
 
     def __init__(self, received: ReceivedVotes) -> None:
-        self._received = received  # the log of the votes that each replica got
+        self._received = received  # logs the votes of each replica; it runs first, so it has the current event's too
         self._bounds: dict[int, _WeightBounds] = {}  # by `replica.place`, its index in the simulation
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
@@ -68,8 +78,7 @@ class ForkChoice(Checker):
         bounds, chain = self._bounds[replica.place], replica.chain
         bounds.highest = max(bounds.highest, chain.head.number)
         self._note_certificate(replica, bounds, event)
-        # Below a quorum of 1/2 there is only round 0, and several children of one parent can be elected.
-        if 2 * quorum_of(replica.world) < 1:
+        if _elects_by_turnout(replica):
             for vote in (*votes_in(event), *own_votes(replica, effects)):
                 self._count_vote(replica, bounds, vote)
         for effect in effects:
@@ -85,7 +94,8 @@ class ForkChoice(Checker):
             self._compare_branches(replica, bounds)
         elif isinstance(event, TimerFired) and event.name == WINDOW:
             # The timer for the next vote has fired; take this occasion to check the weight in the engine's status.
-            reported, least = replica.engine.status()["head"]["weight"], bounds.least.get(chain.head.hash, 0)
+            reported = replica.engine.status()["head"]["weight"]
+            least = bounds.least.get(chain.head.hash, 0)
             if reported < least:
                 detail = f"{replica.name} reports weight {reported} for its head, and has got votes of {least} for it"
                 raise Violation("fork-choice", detail, replica.number)
@@ -103,26 +113,32 @@ class ForkChoice(Checker):
             case BlockReceived(block=block, certificate=data):
                 number, block_hash = block.number, block.hash
             case Received(message=Elected(number, block_hash, data)):
-                pass
+                pass  # the announcement of an election; the pattern binds all three names
             case _:
                 return
         certificate = _decode_or_empty(replica.chain.chain_id, number, data)
         bounds.claimed[block_hash] = max(bounds.claimed[block_hash], certificate.weight)
         is_elected_message = isinstance(event, Received) and isinstance(event.message, Elected)
-        header = replica.chain.header(block_hash) if is_elected_message and 2 * quorum_of(replica.world) < 1 else None
-        # Go on only for a certificate of round 0, with the right height, for a block other than genesis.
-        if header is None or header.number != number or not number or certificate.round:
+        if not (is_elected_message and _elects_by_turnout(replica)):
+            return
+        header = replica.chain.header(block_hash)
+        if header is None or header.number != number or number == 0 or certificate.round != 0:
             return
         # Recount the votes, to see whether the claimed weight is true.
         votes: dict[bytes, set[bytes]] = {}
         for vote in certificate.votes:
             votes.setdefault(vote.block_hash, set()).add(vote.voter)
         all_voters = {vote.voter for vote in certificate.votes}
-        if _elected_weight(replica, header, votes.get(block_hash, set()), all_voters, votes) == certificate.weight:
+        supporters = votes.get(block_hash, set())
+        if _elected_weight(replica, header, supporters, all_voters, voters_by_hash=votes) == certificate.weight:
             _raise_lower_bound(bounds, header, certificate.weight)
 
     def _count_vote(self, replica: Replica, bounds: _WeightBounds, vote: Vote) -> None:
-        """Count a recent vote for a known candidate, unless the replica got a different vote from that voter."""
+        """Raise lower bounds by a vote that the replica must count.
+
+        That is a registered voter's only vote of round 0, for a known candidate within the last `RECENT_HEIGHTS`. If a
+        voter has equivocated, the vote that was counted before stays, and no other is added.
+        """
         header = replica.chain.header(vote.block_hash)
         if (
             header is None
@@ -133,21 +149,24 @@ class ForkChoice(Checker):
             return
         counted = bounds.counted.setdefault(header.parent_hash, {})
         received = self._received.in_round(replica, vote.height, 0)  # block hash -> voters, in round 0
-        if vote.voter in counted or sum(vote.voter in voters for voters in received.values()) > 1:
+        has_equivocated = sum(vote.voter in voters for voters in received.values()) > 1
+        if vote.voter in counted or has_equivocated:
             return
         if vote.voter not in (voter_weights(replica, header.parent_hash) or ()):
             return
         counted[vote.voter] = header
         # The vote raises the turnout, so it may also elect a sibling of the block that it names.
-        for child in {choice.hash: choice for choice in counted.values()}.values():
+        candidates = {choice.hash: choice for choice in counted.values()}
+        for child in candidates.values():
             supporters = {voter for voter, choice in counted.items() if choice.hash == child.hash}
             _raise_lower_bound(bounds, child, _elected_weight(replica, child, supporters, counted.keys(), received))
 
     def _upper_bound(self, replica: Replica, bounds: _WeightBounds, header: Header) -> int | None:
-        """Return the greatest weight that the replica can know for a block; None if its voters are pruned."""
+        """Return a block's upper bound; None if its parent's state, which has the voters' weights, is pruned."""
         chain, weights = replica.chain, voter_weights(replica, header.parent_hash)
         if weights is None:
             return None
+        # Votes of different rounds do not add up. `weigh` sums the weights of the given voters.
         rounds = self._received.at_height(replica, header.number).values()
         stored = _decode_or_empty(chain.chain_id, header.number, chain.certificate(header.hash)).weight
         return max(
@@ -158,7 +177,8 @@ class ForkChoice(Checker):
         """Raise Violation if a known branch must outweigh the head's. Forget branches that fork too far down."""
         chain = replica.chain
         for leaf in list(bounds.leaves.values()):
-            # Walk down from the tip to the head's branch, and add up the lower bounds.
+            # Walk down from the tip to the head's branch, and add up the lower bounds. The walk ends early at a block
+            # that is not known to be elected. Then `fork` is not canonical, and the branch does not count yet (BAL-28).
             rival_weight, fork = 0, leaf
             while chain.canonical(fork.number) != fork and fork.hash in bounds.least:
                 rival_weight += bounds.least[fork.hash]
@@ -189,6 +209,11 @@ class ForkChoice(Checker):
         return rival_weight > 0 or leaf.hash < head.hash  # a tie goes to the lower hash
 
 
+def _elects_by_turnout(replica: Replica) -> bool:
+    """Return whether the quorum is below 1/2."""
+    return 2 * quorum_of(replica.world) < 1
+
+
 def _elected_weight(
     replica: Replica,
     header: Header,
@@ -198,15 +223,16 @@ def _elected_weight(
 ) -> int:
     """Return the weight of `supporters` if they elect the block at a quorum below 1/2 without a tie; else 0.
 
-    `all_voters` count as turnout. `voters_by_hash` has the voters of each candidate of the round.
+    `all_voters` are the turnout. The supporters must outweigh the voters of each other candidate in `voters_by_hash`,
+    which may also have votes that are not part of the turnout.
     """
     weights = voter_weights(replica, header.parent_hash)
     if weights is None or not all_voters <= weights.keys():
         return 0
-    by_stake = weighs_by_stake(replica.world)
-    turnout, electorate = (
-        (weigh(weights, all_voters), sum(weights.values())) if by_stake else (len(all_voters), len(weights))
-    )
+    if weighs_by_stake(replica.world):
+        turnout, electorate = weigh(weights, all_voters), sum(weights.values())
+    else:  # the turnout counts heads, although candidates are still compared by weight
+        turnout, electorate = len(all_voters), len(weights)
     weight = weigh(weights, supporters)
     is_heaviest = all(
         weigh(weights, voters) < weight for other, voters in voters_by_hash.items() if other != header.hash
@@ -221,4 +247,5 @@ def _raise_lower_bound(bounds: _WeightBounds, header: Header, weight: int) -> No
     if header.hash not in bounds.least:
         bounds.leaves[header.hash] = header
         bounds.leaves.pop(header.parent_hash, None)
-    bounds.least[header.hash], bounds.has_changed = weight, True
+    bounds.least[header.hash] = weight
+    bounds.has_changed = True

@@ -1,9 +1,13 @@
-"""Adapter that describes to the hunt any protocol built on the *kit*, the base classes for writing protocols.
+"""What randomised fault testing (the *hunt*) checks in any protocol built on the *kit*, our protocol base classes.
 
-The *hunt* is randomised testing with faults; `sim.harness.adapter` documents what it asks of an adapter. A *world* is a
-simulated network of engines. It is *healed* when its faults end, and has *settled* when its replicas have executed all
-transactions. A *liar* is a Byzantine replica. A protocol is *clocked* if its rounds are fixed time *slots*. The base
-class `Plain` learns the protocol's messages and its unit of time (`unit_ms`) from a fault-free run.
+The hunt runs a *world*, a simulated network of replicas, and asks the protocol's *adapter* how to judge it:
+
+1. While it injects faults and Byzantine replicas (*liars*), the `checkers` watch safety.
+2. It ends the faults, and waits until all transactions are executed.
+3. It calls `finish`, which watches the idle network for a livelock.
+
+Most protocols should stop starting rounds when idle. In a *clocked* protocol, rounds are fixed time *slots* that pass
+in any case, so it is compared with its own behaviour in a run without faults.
 """
 
 from raclette.protocols.kit.lab.adversary import KitAdversary
@@ -15,19 +19,24 @@ from raclette.sim.harness.slots import IDLE_UNITS as CLOCKED_IDLE_UNITS
 from raclette.sim.harness.slots import SignedRounds, Slots, slots_of
 from raclette.sim.harness.world import Checker, EngineWorld, Violation
 
-# The livelock check leaves the world without transactions for `IDLE_UNITS` times `unit_ms`. Up to `IDLE_ROUNDS` rounds
-# may pass in that time, since some were already under way.
-IDLE_UNITS, IDLE_ROUNDS = 8, 8
+# How long an idle protocol is watched, in multiples of `Kit.unit_ms`. Clocked ones use `CLOCKED_IDLE_UNITS` instead.
+IDLE_UNITS = 8
+# The rounds that may pass in that time, as slack for work that was already under way.
+IDLE_ROUNDS = 8
 
 
 class Kit(Plain):
-    """The hunt's adapter for a protocol built on the kit. `quorums` is the invariant that checks certificates."""
+    """The hunt's adapter for a protocol built on the kit.
 
-    adversary = KitAdversary
-    quorums: type[Quorums] = Quorums
-    # Extra time for recovery after an outage, in multiples of the outage's length. The cap of the kit's adaptive
-    # timeout doubles for each f+1 rounds that fail under live leaders, so after an outage one round may last 1/(f+1) of
-    # it. Recovery takes f+1 such rounds: the one under way, and those of f absent leaders.
+    It inherits `protocol` (the name), `round_of` (a message's round, or None) and `unit_ms` (the protocol's time scale:
+    its longest timeout in a fault-free run).
+    """
+
+    adversary = KitAdversary  # forges the liars' messages
+    quorums: type[Quorums] = Quorums  # the checker of certificates, which a subclass may replace
+    # After messages were lost for a time T, the hunt allows this many T more for recovery. The kit's timeout grows
+    # during the outage, until a round may last T/(f+1), where f is the number of tolerated faults. Recovery may take
+    # f+1 such rounds: the one under way, and those of f absent leaders. That makes about one T; the rest is slack.
     recovery_outages = 2
 
     def checkers(self) -> list[Checker]:
@@ -37,7 +46,7 @@ class Kit(Plain):
         return [*general, *lemma_checkers(self.protocol)]
 
     def finish(self, world: EngineWorld) -> None:
-        """Check for a livelock: replicas keep signing messages in new rounds though no transaction waits."""
+        """Run the world on without transactions, and raise Violation if the honest replicas are in a livelock."""
         has_running_liar = any(replica.up and not replica.honest for replica in world.instances)
         if has_running_liar:
             # `excuse` records for the hunt's report why a check is skipped.
@@ -45,7 +54,7 @@ class Kit(Plain):
         # With an idle interval, replicas are meant to make blocks without transactions.
         if has_running_liar or world.parameters.get("idle_interval_ms"):
             return
-        # From now on, `signed.first` gets a key for each round in which a replica signs a message.
+        # `signed` only records: its dict `first` gets a key for each round in which an honest replica signs from now.
         signed = SignedRounds(self.round_of)
         world.checkers.append(signed)
         slots = slots_of(self.protocol)  # None unless the protocol is clocked
@@ -55,28 +64,37 @@ class Kit(Plain):
         start_round = _highest_round(world)
         world.run_for(IDLE_UNITS * self.unit_ms(world.parameters))
         rounds_passed = _highest_round(world) - start_round
+        # A round counter that advances in silence is no livelock.
         has_signed_in_new_round = max(signed.first, default=start_round) > start_round
         if rounds_passed > IDLE_ROUNDS and has_signed_in_new_round:
             raise Violation("livelock", f"{rounds_passed} rounds pass though all transactions are final and none waits")
 
 
 def _check_idle_slots(world: EngineWorld, slots: Slots, signed: SignedRounds) -> None:
-    """Compare an idle clocked protocol with its run without faults: it becomes quiet, or it keeps finalising blocks."""
-    ms, height = CLOCKED_IDLE_UNITS * slots.unit_ms, _highest_final_height(world)
+    """Require an idle clocked protocol to behave as it did without faults, which `slots` has measured.
+
+    If it finalised empty blocks (`finalizes_idle`), it must finalise another. If it only kept signing (`signs_idle`),
+    a livelock looks like its normal behaviour, and nothing is checked. Otherwise it must become quiet.
+    """
+    idle_ms = CLOCKED_IDLE_UNITS * slots.unit_ms  # this unit is at least one slot
+    start_height = _highest_final_height(world)
     if slots.finalizes_idle:
-        if not world.run_until(lambda: _highest_final_height(world) > height, ms):
-            detail = f"no block becomes final in {ms:,} idle ms; without faults the protocol finalises empty blocks"
+        if not world.run_until(lambda: _highest_final_height(world) > start_height, idle_ms):
+            detail = (
+                f"no block becomes final in {idle_ms:,} idle ms; without faults the protocol finalises empty blocks"
+            )
             raise Violation("livelock", detail)
     elif slots.signs_idle:
         world.excuse("livelock: the protocol signs messages in idle slots without faults too")
     else:
-        world.run_for(ms)
+        world.run_for(idle_ms)
         if slots.keeps_signing(len(signed.first)):  # in more than half of the idle slots
             detail = f"replicas sign messages in {len(signed.first)} slots though every transaction is final"
             raise Violation("livelock", f"{detail}; without faults they become quiet")
 
 
 def _highest_final_height(world: EngineWorld) -> int:
+    """Return the height of the last final block among the honest replicas that are up (`alive`)."""
     return max(replica.height for replica in world.alive)
 
 
