@@ -1,11 +1,15 @@
 """Search of a state's records by content, with inverted indexes that are only in memory and affect no state root.
 
-A *record* is a state value, and a *term* an integer that is derived from it and can be searched for.
+The state maps keys to values (*records*), so finding a record by its content would take a scan. An index maps *terms*,
+integers derived from a record, back to keys. For example, `library/field_search.py` hashes each (field, value) pair of
+a JSON record into a term, and passes such a hash to `candidates_in`.
 
-A state is a stack of *parts* (`state`): the base on disk, segments with the changes of newer blocks, and the journal of
-the block being executed. Each part indexes its own records at its first search. So an index needs no knowledge of
-branches, and is freed with its part. Indexes only name candidates: the caller must read each from the state to confirm
-it.
+A state is a stack of *parts* (`chain/state.py`): the base on disk, the changes of newer blocks, and those of the block
+being executed. Each part owns an `Indexes` of its own records, and a search asks every part. So an index needs no
+knowledge of the chain's forks, and is freed with its part.
+
+A search yields only *candidates*: a record may since have been overwritten or deleted, and different contents may share
+a term. The caller must read each candidate from the state to confirm it.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -13,11 +17,15 @@ from typing import NamedTuple, TypeAlias
 
 from raclette.chain.ledger import StateReader
 
+# (key, record) pairs. The record is None if the key was deleted.
 _Rows: TypeAlias = Iterable[tuple[bytes, bytes | None]]
 
 
 class Indexer(NamedTuple):
-    """An index's definition: the prefix and length of its keys, and a pure function that gives a record's terms."""
+    """An index's definition. It covers the keys that begin with `prefix` and have exactly `key_bytes` bytes in all.
+
+    `terms` is a pure function from a record to its terms. Reuse one `Indexer`, since built indexes are cached under it.
+    """
 
     prefix: bytes
     key_bytes: int
@@ -25,7 +33,7 @@ class Indexer(NamedTuple):
 
 
 class _Postings:
-    """The keys of the records that have each term: one key in `first`, and any others in `further`.
+    """One built index. `first` maps a term to the first key that was added with it, and `further` to any others.
 
     Most terms have one key, and a list for each term would slow down the garbage collector.
     """
@@ -44,7 +52,7 @@ class _Postings:
 
 
 class Indexes:
-    """The indexes of one part of a state. They keep the terms of overwritten records."""
+    """The indexes of one part of a state, each built at its first search. No key is ever removed from an index."""
 
     __slots__ = ("_built",)
 
@@ -52,7 +60,10 @@ class Indexes:
         self._built: dict[Indexer, _Postings] = {}
 
     def candidates(self, indexer: Indexer, term: int, rows: Callable[[], _Rows]) -> Iterator[bytes]:
-        """Yield the keys whose records have or had the term. The first search reads the part's records from `rows`."""
+        """Yield the keys whose records have or had the term.
+
+        `rows()` returns the part's current records. It is called only if the index is not built yet.
+        """
         postings = self._built.get(indexer)
         if postings is None:
             postings = _Postings()
@@ -63,7 +74,7 @@ class Indexes:
             yield from postings.further.get(term, ())
 
     def add(self, changes: dict[bytes, bytes | None]) -> None:
-        """Extend the indexes with records that were written to the part. An interruption discards the indexes."""
+        """Add writes to the indexes built so far. The part must report each write here before its next search."""
         # Detach the indexes meanwhile, so that an exception leaves none half updated. A search then rebuilds them.
         built, self._built = self._built, {}
         for indexer, postings in built.items():
@@ -72,9 +83,10 @@ class Indexes:
 
 
 def candidates_in(state: StateReader, indexer: Indexer, term: int) -> Iterable[bytes]:
-    """Return the keys of all records with the term, and possibly other keys, in no defined order.
+    """Return the keys of all records with the term, in no defined order, possibly with repeats and other keys.
 
-    A state without the method `candidates` has no index, and gives all keys of the indexer.
+    A state with indexes has the optional method `candidates(indexer, term)`, which asks each of its parts. In any other
+    state, every key that the indexer covers is a candidate.
     """
     search: Callable[[Indexer, int], Iterable[bytes]] | None = getattr(state, "candidates", None)
     if search is None:

@@ -4,10 +4,16 @@ A snapshot is the state after one certified block, with the proof from genesis t
 its tables. No row is copied into a database: each is verified here, and `snapshot_install.py` makes the database's rows
 from the result.
 
-A *term* is the period of one validator set, and begins above its *base* block. A *border* is a term's last block with
-the proof of the next set, so the borders prove the current validators from genesis. A *reset* is a border that the
-operators imposed: it has no proof, so the receiver must know it already. The *trusted block* is one that the receiver's
-operator knows to be final.
+Trust passes from genesis to the state in three steps:
+
+1. A *term* is the period of one validator set, and begins above its *base* block. A *border* is a term's last block
+   with the proof of the next set. So the borders prove each term's validators, from genesis on.
+2. The validators' certificate proves the snapshot's newest header, the *top*. Parent hashes prove the older ones.
+3. The headers' Merkle roots prove the transactions, the receipts and the state.
+
+Former validators could still sign another history, so `_check_past` compares the snapshot with what the receiver knows.
+That includes a *trusted block*, which its operator knows to be final, and *resets*: borders that operators imposed
+without a proof.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -38,6 +44,7 @@ from raclette.store.row_file import Row, RowReader
 ROW_OVERHEAD = 160
 # The tables in the order in which a snapshot has them. CONSENSUS holds the borders.
 _ORDER = (Table.CONSENSUS, Table.HEADERS, Table.CERTIFICATES, Table.BODIES, Table.RECEIPTS, Table.STATE)
+_BLOCK_TABLES = _ORDER[2:5]  # certificates, bodies and receipts, each keyed by block hash
 _VERIFIER = Ed25519Verifier()
 
 
@@ -55,7 +62,7 @@ class Snapshot(NamedTuple):
 
     terms: Terms
     headers: list[Header]
-    certificates: dict[bytes, bytes]
+    certificates: dict[bytes, bytes]  # by block hash; only the top block is sure to have one
     blocks: list[tuple[Block, list[Receipt]]]
     state: dict[bytes, bytes]
     # The nodes of the state's trie, computed from `state`.
@@ -63,7 +70,8 @@ class Snapshot(NamedTuple):
 
     @property
     def kept(self) -> FirstKept:
-        """The numbers of the lowest whole block and the lowest header. 1 becomes 0, since every node has block 0."""
+        """The heights from which the receiver will have all blocks and all headers."""
+        # Every node has block 0, so a run down to block 1 leaves no gap. `FirstKept` expresses that as 0.
         lowest_block, _ = self.blocks[-1]
         return FirstKept(*(first.number if first.number > 1 else 0 for first in (lowest_block, self.headers[-1])))
 
@@ -90,15 +98,15 @@ def verify_snapshot(
     borders = (Border.decode(value) for _, value in tables.rows(Table.CONSENSUS))
     # Verify each border in turn, from term 0 on. A reset passes only if the receiver knows it.
     terms = Terms(known.terms.all[:1]).verified(borders, verifier, {*known.resets, *known.terms.borders})
-    headers = _decode_header_chain(tables.rows(Table.HEADERS, windows.snapshot_headers + 1), genesis)
+    headers = _decode_header_chain(tables.rows(Table.HEADERS, windows.snapshot_headers + 1), genesis)  # + 1: the top
     _check_past(terms, headers, known)
-    # The next three tables are keyed by block hash.
-    certificates, bodies, receipts = (dict(tables.rows(table, windows.snapshot_blocks)) for table in _ORDER[2:5])
-    recent = headers[: len(bodies)]
-    hashes = [header.hash for header in recent]
-    # The top block needs a certificate. Bodies and receipts must be those of the newest headers, in order, and every
-    # certificate must belong to one of these blocks.
-    if headers[0].hash not in certificates or not [*bodies] == [*receipts] == hashes or {*certificates} - {*hashes}:
+    certificates, bodies, receipts = (dict(tables.rows(table, windows.snapshot_blocks)) for table in _BLOCK_TABLES)
+    recent = headers[: len(bodies)]  # the headers that come with whole blocks
+    recent_hashes = [header.hash for header in recent]
+    is_top_certified = headers[0].hash in certificates
+    blocks_match_headers = list(bodies) == list(receipts) == recent_hashes
+    stray_certificates = set(certificates) - set(recent_hashes)
+    if not is_top_certified or not blocks_match_headers or stray_certificates:
         raise _forged("its certificates, bodies and receipts are not those of its last blocks")
     if headers[-1].number > max(1, headers[0].number - windows.snapshot_headers):
         raise _forged(f"it lacks the headers below {headers[-1].number}")
@@ -126,8 +134,10 @@ class _TableReader:
     """A file's rows, table by table, within a limit on their memory."""
 
     def __init__(self, rows: Iterable[Row], bytes_max: int) -> None:
-        self._rows, self._bytes_max, self._bytes = iter(rows), bytes_max, 0
-        self._next = next(self._rows, None)  # the first unread row: (table, key, value)
+        self._rows = iter(rows)
+        self._bytes_max = bytes_max
+        self._bytes = 0  # the estimated memory of the rows read so far, in all tables
+        self._next = next(self._rows, None)  # the first unread (table, key, value); None at the end of the file
 
     def rows(self, table: Table, count_max: int | None = None) -> Iterator[tuple[bytes, bytes]]:
         """Yield (key, value) up to the first row of another table. Exhaust this before reading the next table."""
@@ -168,19 +178,23 @@ def _check_past(terms: Terms, headers: Sequence[Header], known: Known) -> None:
     """Check that borders and headers are of one chain, which continues the known one and has the trusted block."""
     top, lowest = headers[0].number, headers[-1].number
     bases = {term.base.number: term.base.hash for term in terms.all}
-    # The snapshot's block hashes by number. Below, `hashes.get(n, h) != h` is true only if it has a different block n.
+    # The snapshot's block hashes by number. Below its lowest header, it has only the bases.
     hashes = bases | {header.number: header.hash for header in headers}
+
+    def has_rival_of(block: Header | TrustedBlock) -> bool:
+        return block.number in hashes and hashes[block.number] != block.hash
+
     border_hashes = {border.header.hash for border in terms.borders if not border.is_reset}
     # The nonce BORDER marks a term's last block. The snapshot must list each such header among its borders.
     all_listed = all(header.hash in border_hashes for header in headers if header.nonce == BORDER)
     # Also, no term's base may lie above the top block, or differ from the header at its height.
-    if not all_listed or max(bases) > top or any(hashes[term.base.number] != term.base.hash for term in terms.all):
+    if not all_listed or max(bases) > top or any(has_rival_of(term.base) for term in terms.all):
         raise _forged("its borders and its headers are not of one chain")
     if top <= known.final.number:
         raise PeerFault("old", f"it ends at block {top:,}, and the node has {known.final.number:,} already")
     # Removed validators can certify another past, so the terms that the node has seen must all be there.
     term_ids = {term.id for term in terms.all}
-    if known.terms.current.id not in term_ids or hashes.get(known.final.number, known.final.hash) != known.final.hash:
+    if known.terms.current.id not in term_ids or has_rival_of(known.final):
         raise PeerFault("other-past", f"it does not continue the node's block {known.final.number:,}")
     for reset in known.resets:
         if reset.header.number < top and reset not in terms.borders:
@@ -188,11 +202,15 @@ def _check_past(terms: Terms, headers: Sequence[Header], known: Known) -> None:
     trusted = known.trusted
     if trusted is None or trusted.number <= known.final.number:
         return
-    if hashes.get(trusted.number, trusted.hash) != trusted.hash:
+    if has_rival_of(trusted):
         raise PeerFault("other-past", f"its block {trusted.number} is not the trusted {trusted}")
-    # The trusted block must also vouch for the validators, but a header does not name its term. So it must be a term's
-    # base, or the snapshot must have all headers from its term's base up to it, which rules out a hidden border.
-    if trusted.number not in bases and not lowest - 1 <= terms.at(trusted.number).base.number < trusted.number <= top:
+    # A forger could include the trusted header but omit a border below it, and so keep removed validators in office.
+    # So the trusted block must be a term's base, or the snapshot must have every header from just above its term's base
+    # up to it. A border among those would have failed `all_listed`.
+    if trusted.number in bases:
+        return
+    first_of_term = terms.at(trusted.number).base.number + 1
+    if not lowest <= first_of_term <= trusted.number <= top:
         raise PeerFault(
             "not-trusted",
             f"it cannot be checked against the trusted block {trusted.number}; trust a block at which the validators "
@@ -212,8 +230,10 @@ def _decode_block(header: Header, body: bytes, receipts: bytes) -> tuple[Block, 
 def _drop_unproven(state: dict[bytes, bytes]) -> None:
     """Remove what the state root does not cover, though an honest state may have it.
 
-    That is code which no account uses, and the "has storage" placeholder of an account without storage slots. An
-    account's key is its address, and its value ends with its code hash. A slot's key has the address after one byte.
+    A sender could forge two things without changing the root: code that no account uses, and the *stub root* of an
+    account without storage slots. The stub root is a placeholder for the storage root, and means "has storage".
+
+    An account's key is its address, and its value ends with its code hash. A slot's key has the address after one byte.
     """
     owners = {key[1 : 1 + ADDRESS_BYTES] for key in state if is_slot(key)}  # the accounts that have slots
     unused = set(filter(is_code, state))
@@ -221,6 +241,7 @@ def _drop_unproven(state: dict[bytes, bytes]) -> None:
         if len(key) == ADDRESS_BYTES:
             if has_stub_root(value) and key not in owners:
                 state[key] = with_root(value, EMPTY_ROOT)  # replaces the placeholder
+            # The key's length alone does not prove that the value is an account.
             if unused and (code := code_key(value[-HASH_BYTES:])) in unused and is_account(value):
                 unused.remove(code)
     for key in unused:

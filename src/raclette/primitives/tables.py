@@ -4,7 +4,9 @@
 row into an *item*, such as one voter. `collect` then removes duplicates and writes the summary that the command prints.
 `ItemColumn` picks the column for lists that need only one.
 
-A *title* is a row of free text above the header or the data. A number's *mark* is its point or comma.
+    Payroll for May       a *title*: free text above the header or the data
+    name;amount (ETH)     the *header*, which is optional
+    alice;1,5             a data row; the point or comma in a number is its *mark*
 
 Each data row yields one item, or causes a TextError with its line number. The summary lists whatever is left out:
 titles, comments, other columns and duplicates. docs/reference/table-files.md describes the accepted forms.
@@ -49,8 +51,10 @@ _COMMENT = (
     r"(?![A-Z/0]+[!?]|N/A)"  # not an error of Excel
     r"[^\n]*"
 )
-# Group 1 is a quoted cell, which is matched so that a # inside it begins no comment.
+# Group 1 is a quoted cell, which is matched so that a # inside it begins no comment. Spaces that trail the cell are
+# matched outside the group and so get dropped, since the strict CSV reader would refuse them.
 _QUOTED_OR_COMMENT = re.compile(rf"({_QUOTED})(?: +(?=[,;\t#]|$))?|{_COMMENT}", re.MULTILINE)
+# A first line such as `sep=;`, by which a file names its delimiter for Excel.
 _DECLARED_DELIMITER = re.compile(r'\A\s*"?sep=([^\n"])"?[,;\t ]*$', re.MULTILINE)
 # A cell that can be a column's name: it has no digit, @, point or colon, and is no usual word for a missing value.
 _POSSIBLE_COLUMN_NAME = re.compile(
@@ -112,7 +116,9 @@ class Table:
 
     def error(self, message: str) -> TextError:
         """Return an error that points at the header's line or else at that of the first row."""
-        return TextError(message, next((row.line for row in (self.header, *self.rows[:1]) if row), 0))
+        if self.header:
+            return TextError(message, self.header.line)
+        return TextError(message, self.rows[0].line if self.rows else 0)
 
     def title(self, column: int) -> str:
         """Return how messages refer to a column: its name in quotes, or else its number, counted from 1."""
@@ -210,7 +216,8 @@ class Table:
         lines = []
         if self.used and (self.header or len(filled_columns) > 1):
             for status, columns in (("read", self.used), ("not read", filled_columns - self.used)):
-                lines += [f"columns {status}: {listing(map(self.title, sorted(columns)))}"] if columns else []
+                if columns:
+                    lines.append(f"columns {status}: {listing(map(self.title, sorted(columns)))}")
         return lines + self.notes
 
 
@@ -271,7 +278,7 @@ def collect(
         raise TextError(f"has no {noun}s; write one {noun} per row")
     items = [item for _, item in by_key.values()]
     first_items = ", ".join(map(show, items[:_SHOWN_MAX])) + (", ..." if len(items) > _SHOWN_MAX else "")
-    summary = [f"{len(items)} {noun}{'s' * (len(items) != 1)}: {first_items}", *remarks()]
+    summary = [f"{len(items)} {noun}{'' if len(items) == 1 else 's'}: {first_items}", *remarks()]
     if repeated:
         summary.append(f"repeated, counted once: {listing(repeated, _SHOWN_MAX)}")
     return Reading(items, [line for line, _ in by_key.values()], summary)
@@ -288,7 +295,8 @@ def parse_table(
     """
     table = _build_table(*_split_rows(text), is_header, is_item, needs_label)
     if table.header and len(table.header.cells) > 1 and table.delimiter != " " and "#" in text:
-        # A spreadsheet does not quote `#`, so below such a header it may be part of a cell. Parse again with that rule.
+        # This may be a spreadsheet's export, which does not quote a cell such as "Team #2". The first parse may have
+        # cut that off as a comment. Now that the header's line is known, parse again and keep such cells below it.
         return _build_table(*_split_rows(text, first_parse=table), is_header, is_item, needs_label)
     return table
 
@@ -304,22 +312,17 @@ def _build_table(
     """Divide the rows into titles, header and data. `parse_table` describes the last three arguments.
 
     The header is searched above the first row that has an item. In order of preference, it is a recognised row of
-    several cells, a row that merely looks like column names, or a recognised row of one cell.
+    several cells, a row that merely looks like column names, or a recognised row of one cell. Appends to `notes`.
     """
     data_start = next((index for index, row in enumerate(rows) if any(map(is_item, row.cells))), len(rows))
     top_rows = rows[: min(data_start, _HEADER_SEARCH_ROWS)]
     known_headers = [row for row in top_rows if is_header([column_name(cell) for cell in row.cells])]
     header = next((row for row in known_headers if len(row.cells) > 1), None)
-    if header is None and data_start < len(rows):  # a header with unknown names, such as in another language
-        # Take the first row that has a possible column name above each item of the first data row, and is at least as
-        # wide as that row. A table of one column gets no such header.
-        columns = [column for column, cell in enumerate(rows[data_start].cells) if is_item(cell)]
-        headings = (
-            row for row in top_rows if all(_POSSIBLE_COLUMN_NAME.fullmatch(row.at(column)) for column in columns)
-        )
-        labelled = (row for row in headings if not needs_label or any(map(_is_usual_column_name, row.cells)))
-        header = next((row for row in labelled if len(row.cells) >= len(rows[data_start].cells) > 1), None)
-        notes += [f"line {header.line} is the header: {listing(map(quoted, header.cells))}"] if header else []
+    first_data_row = rows[data_start] if data_start < len(rows) else None
+    if header is None and first_data_row is not None:
+        header = _guess_header(top_rows, first_data_row, is_item, needs_label)
+        if header:
+            notes.append(f"line {header.line} is the header: {listing(map(quoted, header.cells))}")
     # Accept a header of one cell, unless a single word stands above it: that word may be an item.
     if (
         header is None
@@ -330,18 +333,15 @@ def _build_table(
     titles = [row for row in top_rows if row.line < header.line] if header else []
     # Above a plain list without a header, rows of several words are titles, unless one of them looks like a list
     # of lower-case items, such as "alice,bob".
-    if (
-        header is None
-        and data_start < len(rows)
-        and len(rows[data_start].cells) == 1
-        and all(map(_has_several_words, top_rows))
-    ):
+    is_plain_list = header is None and first_data_row is not None and len(first_data_row.cells) == 1
+    if is_plain_list and all(map(_has_several_words, top_rows)):
         has_row_of_names = delimiter != " " and any(
             all(re.fullmatch(r"[a-z][\w-]*", cell) for cell in row.cells) for row in top_rows
         )
         titles = [] if has_row_of_names else top_rows
     notes += [f"line {row.line} is a title: {quoted(' '.join(row.cells))}" for row in titles]
-    rows = rows[len(titles) + (header is not None) :]
+    header_rows = 0 if header is None else 1
+    rows = rows[len(titles) + header_rows :]
     # Without a header, a row whose only cell has several words uses another delimiter than the rest. Split it up.
     if header is None and any(len(row.cells) == 1 and _has_several_words(row) for row in rows):
         rows = [
@@ -349,6 +349,18 @@ def _build_table(
         ]
         delimiter = " "
     return Table(header, rows, delimiter, notes)
+
+
+def _guess_header(top_rows: list[Row], data_row: Row, is_item: Callable[[str], bool], needs_label: bool) -> Row | None:
+    """Find a header with unknown names, as in another language, above a `data_row` of several cells."""
+    item_columns = [column for column, cell in enumerate(data_row.cells) if is_item(cell)]
+    for row in top_rows:
+        if needs_label and not any(map(_is_usual_column_name, row.cells)):
+            continue
+        names_item_columns = all(_POSSIBLE_COLUMN_NAME.fullmatch(row.at(column)) for column in item_columns)
+        if names_item_columns and len(row.cells) >= len(data_row.cells) > 1:
+            return row
+    return None
 
 
 def _is_usual_column_name(cell: str) -> bool:
@@ -377,8 +389,10 @@ def _without_comments(text: str, first_parse: Table | None) -> str:
     def replacement(match: re.Match[str]) -> str:
         """Return the text to keep of a match: a quoted cell, a # that is data, or nothing of a comment."""
         quoted_cell = match[1]
-        if quoted_cell or first_parse is None or match.start() < body_start or match.start() in quote_ends:
-            return quoted_cell or ""
+        if quoted_cell:
+            return quoted_cell
+        if first_parse is None or match.start() < body_start or match.start() in quote_ends:
+            return ""
         # A # in the middle of a line, or before a digit as in "#1", belongs to a cell.
         earlier_in_line = text[text.rfind("\n", 0, match.start()) : match.start()]
         if earlier_in_line.strip(" \n") or match[0][1:2].isdigit():
@@ -413,7 +427,8 @@ def _split_rows(text: str, first_parse: Table | None = None) -> tuple[list[Row],
     if delimiter == " ":
         text = re.sub(r"[^\S\n]", " ", text)
     reader = csv.reader(io.StringIO(text), delimiter=delimiter, skipinitialspace=True, strict=True)
-    rows, multiline_rows, line = [], [], 1
+    rows, multiline_rows = [], []
+    line = 1  # where the next record begins; `reader.line_num` is where the last one read ends
     try:
         for record in reader:
             cells = [_strip_cell(cell) for cell in record]
@@ -449,16 +464,15 @@ def _guess_delimiter(text: str) -> str:
 class ItemColumn:
     """The rules that find the one column of a list of voters or hosts.
 
-    An item is an address, which `is_item` recognises, or a one-word name such as "alice". `noun` is what messages call
-    an item. `names` are the headers that identify the column; `vague_names` are headers that count only if no column
-    has addresses. A file of a single row may list several addresses, or with `names_in_a_row` several one-word names.
+    An item is an address (of an account or a host) or a one-word name such as "alice". A file of a single row may list
+    several addresses side by side.
     """
 
-    noun: str
-    names: Sequence[str]
-    vague_names: Sequence[str]
-    is_item: Callable[[str], bool]
-    names_in_a_row: bool = False
+    noun: str  # what messages call an item
+    names: Sequence[str]  # column names that identify the column, best first
+    vague_names: Sequence[str]  # column names that count only if no column has addresses or one of `names`
+    is_item: Callable[[str], bool]  # recognises only addresses, not one-word names
+    names_in_a_row: bool = False  # whether a single row such as "alice,bob" is a list too
 
     def parse(self, text: str) -> Table:
         """Split text into header and rows. Raises TextError."""

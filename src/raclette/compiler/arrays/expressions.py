@@ -1,8 +1,16 @@
 """Types of compiled array functions, and the translation of their expressions to LLVM IR.
 
-These are the Python functions over numpy arrays that have the `@compiled` decorator. `arrays.translate` describes the
-supported subset of Python, and adds the statements. A *kind* is a type in that subset. An IR operand is text: a name
-that begins with `%`, or a constant.
+A Python function over numpy arrays with the `@compiled` decorator runs as machine code. `Expressions` walks its syntax
+tree and emits IR as text. The subclass in `arrays.translate` adds the statements; that module also describes the
+supported subset of Python. A *kind* is a type in that subset, as opposed to an LLVM type such as "i64".
+
+Translating an expression emits the instructions that compute it, and returns a `Value`: its kind and its IR operands.
+An operand is a name that begins with `%`, or a constant. For a signed `x`, the expression `x + 1` emits
+
+    %v.1 = load i64, ptr %x.at0
+    %v.2 = add i64 %v.1, 1
+
+and returns `Value(Scalar.SIGNED, ("%v.2",))`. So the order of calls here is the order of the generated code.
 """
 
 import ast
@@ -30,7 +38,7 @@ class Array(NamedTuple):
     """An array type. Rows are contiguous, but may be slices of longer ones.
 
     `item` is the LLVM type of an element, such as "i32" or "double", and `format` its `struct` code in Python's buffer
-    protocol.
+    protocol. With 0 `dimensions`, this is the type of one element's address, ready for a load or store.
     """
 
     item: str
@@ -46,7 +54,7 @@ class Array(NamedTuple):
 class Record(NamedTuple):
     """A named tuple's type: (name, kind) of each field. Its value points to the fields' parts, of 8 bytes each."""
 
-    fields: tuple[tuple[str, Any], ...]
+    fields: tuple[tuple[str, Any], ...]  # `Any` is a `Kind`, which is defined below
 
 
 Kind: TypeAlias = Scalar | Array | Record
@@ -55,7 +63,8 @@ Kind: TypeAlias = Scalar | Array | Record
 class Value(NamedTuple):
     """A typed value whose `parts` are IR names or constants.
 
-    An array's parts are its address, its lengths, and the byte strides of all but the last dimension.
+    A scalar has one part, and so has a record: its address. An array's parts are its address, its lengths, and the byte
+    strides of all but the last dimension. For a matrix, that is (address, rows, columns, bytes from row to row).
     """
 
     kind: Kind
@@ -78,7 +87,9 @@ def llvm_types(kind: Kind) -> list[str]:
     if isinstance(kind, Array):
         # The address, n lengths and n - 1 strides.
         return ["ptr", *["i64"] * max(2 * kind.dimensions - 1, 0)]
-    return ["ptr"] if isinstance(kind, Record) else [{Scalar.TRUTH: "i1", Scalar.FLOAT: "double"}.get(kind, "i64")]
+    if isinstance(kind, Record):
+        return ["ptr"]
+    return [{Scalar.TRUTH: "i1", Scalar.FLOAT: "double"}.get(kind, "i64")]
 
 
 def result_type(results: tuple[Scalar, ...]) -> str:
@@ -94,7 +105,7 @@ _BOOL_FORMAT = "?"
 
 
 class Functions(Protocol):
-    """The registry of called functions. `writes` is set if one of them changes an array."""
+    """The functions that are compiled together (`translate.Program`). `writes` is set if any stores to an array."""
 
     writes: bool
 
@@ -104,11 +115,15 @@ class Functions(Protocol):
 
 
 class Expressions(Flow[Value]):
-    """The expression translator. Each `_get_…` handles one kind of AST node.
+    """The translator of one function's expressions, for the argument types `kinds`. `_value` is the main entry point.
 
-    From the base classes: `_emit_named` emits an instruction and returns its result's name, and `_get` dispatches on
-    the node's type. Part `i` of a variable `x` is in the stack slot `%x.at<i>`. `_short_circuit` joins conditions as
-    `or` does (`stop_at=True`) or as `and` does, and `_all_of` joins those of a chained comparison.
+    It inherits from `Flow`:
+
+    - `_get`, which calls the method named after a node's class, such as `_get_binop` for `ast.BinOp`;
+    - `_emit_line`, which emits an instruction, and `_emit_named`, which also returns a new name for its result;
+    - `_new_name`, `_begin_block`, `_branch` and `_branch_if` for labels and jumps, and `_stack_slot` for a temporary;
+    - `_short_circuit`, which joins lazy conditions as `or` (`stop_at=True`) or `and` does; `_all_of` is an `and`;
+    - `_node`, the statement being translated, whose line error messages give.
     """
 
     def __init__(self, program: Functions, function: Callable[..., Any], kinds: tuple[Kind, ...]) -> None:
@@ -121,6 +136,7 @@ class Expressions(Flow[Value]):
         self._body = node.body
         self._parameters = [argument.arg for argument in node.args.args]
         self._kinds = kinds  # the type of each parameter
+        # The subclass declares the variables, and allocates the stack slot `%x.at<i>` for part `i` of a variable `x`.
         self._variables: dict[str, Kind] = {}
         # The result types, fixed by the first `return`; None until then.
         self.results: tuple[Scalar, ...] | None = None
@@ -132,7 +148,7 @@ class Expressions(Flow[Value]):
     # Values
 
     def _variable_type(self, value: Value) -> Scalar:
-        """Return the type of a variable that is initialised with this value."""
+        """Return the type of a variable that is initialised with this scalar. NUMBER and TRUTH become SIGNED."""
         if not isinstance(value.kind, Scalar):
             self._fail("expected a number, not an array or a named tuple")
         return value.kind if value.kind in (Scalar.UNSIGNED, Scalar.FLOAT) else Scalar.SIGNED
@@ -156,7 +172,9 @@ class Expressions(Flow[Value]):
         kinds = {self._variable_type(value) for value in values if value.kind not in (Scalar.NUMBER, Scalar.TRUTH)}
         if Scalar.UNSIGNED in kinds and len(kinds) > 1:
             self._fail("signed and unsigned numbers never mix: convert one with np.int64(…) or np.uint64(…)")
-        return Scalar.FLOAT if Scalar.FLOAT in kinds else kinds.pop() if kinds else Scalar.SIGNED
+        if Scalar.FLOAT in kinds:
+            return Scalar.FLOAT
+        return kinds.pop() if kinds else Scalar.SIGNED
 
     def _values(self, node: ast.expr) -> list[Value]:
         """Translate an expression into its values: several for a tuple or a call."""
@@ -181,7 +199,7 @@ class Expressions(Flow[Value]):
         return self._get(node)
 
     def _resolve(self, node: ast.expr) -> Any:
-        """Return the compile-time value of an expression, or None."""
+        """Return the Python object for a literal, a global, a builtin or an attribute of these; otherwise None."""
         if isinstance(node, ast.Constant):
             return node.value
         if isinstance(node, ast.Name) and node.id not in self._variables:
@@ -258,8 +276,9 @@ class Expressions(Flow[Value]):
         if not isinstance(item.kind, Array) or item.kind.dimensions:
             self._fail("a single item can be assigned to, not a row")
         item_type = item.kind.item
-        is_unsigned = value.kind is Scalar.UNSIGNED
-        scalar = Scalar.FLOAT if item_type == "double" else Scalar.UNSIGNED if is_unsigned else Scalar.SIGNED
+        # An integer element takes a value of either signedness, since only the bits are stored.
+        integer_kind = Scalar.UNSIGNED if value.kind is Scalar.UNSIGNED else Scalar.SIGNED
+        scalar = Scalar.FLOAT if item_type == "double" else integer_kind
         operand = self._coerce(value, scalar)
         self._program.writes = True
         if item.kind.format == _BOOL_FORMAT:
@@ -304,9 +323,9 @@ class Expressions(Flow[Value]):
         adjust = self._emit_named(f"and i1 {signs_differ}, {self._emit_named(f'icmp ne i64 {remainder}, 0')}")
         if is_modulo:
             return self._emit_named(f"add i64 {remainder}, {self._emit_named(f'select i1 {adjust}, i64 {b}, i64 0')}")
-        return self._emit_named(
-            f"sub i64 {self._emit_named(f'sdiv i64 {a}, {b}')}, {self._emit_named(f'zext i1 {adjust} to i64')}"
-        )
+        truncated = self._emit_named(f"sdiv i64 {a}, {b}")
+        excess = self._emit_named(f"zext i1 {adjust} to i64")
+        return self._emit_named(f"sub i64 {truncated}, {excess}")
 
     def _get_unaryop(self, node: ast.UnaryOp) -> Value:
         if isinstance(node.op, ast.Not):
@@ -314,10 +333,11 @@ class Expressions(Flow[Value]):
         value = self._value(node.operand)
         if isinstance(node.op, ast.USub) and value.kind is Scalar.NUMBER:
             return Value(Scalar.NUMBER, (str(-int(value.parts[0])),))
-        zero, ones = (Value(Scalar.NUMBER, (text,)) for text in ("0", "-1"))
         if isinstance(node.op, ast.USub):
-            return self._binary(ast.Sub(), zero, value)
-        return self._binary(ast.BitXor(), value, ones) if isinstance(node.op, ast.Invert) else value
+            return self._binary(ast.Sub(), Value(Scalar.NUMBER, ("0",)), value)
+        if isinstance(node.op, ast.Invert):
+            return self._binary(ast.BitXor(), value, Value(Scalar.NUMBER, ("-1",)))
+        return value  # unary plus
 
     # Booleans
 
@@ -330,10 +350,10 @@ class Expressions(Flow[Value]):
     def _is_true(self, value: Value) -> str:
         """Return an `i1` operand that tells whether a translated value is non-zero."""
         if value.kind is Scalar.NUMBER:
-            return str(int(value.parts[0] != "0"))
-        return (
-            value.parts[0] if value.kind is Scalar.TRUTH else self._compare("ne", value, Value(Scalar.NUMBER, ("0",)))
-        )
+            return "0" if value.parts[0] == "0" else "1"
+        if value.kind is Scalar.TRUTH:
+            return value.parts[0]
+        return self._compare("ne", value, Value(Scalar.NUMBER, ("0",)))
 
     def _get_boolop(self, node: ast.BoolOp) -> Value:
         """Translate `and` or `or` as a value. Operands must be booleans, since Python returns one of them."""

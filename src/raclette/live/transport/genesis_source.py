@@ -5,7 +5,10 @@ discovery server), and `GenesisSource.save` fetches the rest. The server (`boots
 few seconds, so a long download reconnects many times. See "Peers without a genesis file" in spec/network.md.
 
 Nothing that the server says is trusted: the caller computes the hash of block 0 from the file, and later connections to
-the named peers verify their keys as usual.
+the named peers verify their keys as usual. This module limits the time and space that a hostile server can waste.
+
+`Interrupted` is a failure that is worth a retry, and `PeerFault(reason, detail)` ends the download. `seed` is always
+our 32-byte private key for TLS, not a seed node.
 """
 
 import asyncio
@@ -42,13 +45,15 @@ PAUSE_SECONDS = 1.0
 PART_BYTES_MIN = 4 * KIBIBYTE
 # The longest time without a whole part.
 SILENCE_SECONDS = 60.0
-# The progress timeout is credited with this many bytes for each byte of the file. That allows for overhead: each time
+# The traffic that the minimum download speed assumes for each byte of the file. That allows for overhead: each time
 # the server closes the connection, the part under way is lost and another handshake is needed.
 LINK_BYTES_PER_BYTE = 3
-# A guard against JSON that would exhaust memory: parsing takes memory for each value, however short. A file must have
-# this many bytes for each opening bracket and for each comma, less an allowance in bytes. Real files pass, since the
-# shortest account has 46 bytes, and a storage slot 12.
-_BYTES_PER_BRACKET, _BYTES_PER_COMMA, _ALLOWANCE = 32, 8, 1 << 20
+# A guard against JSON that would exhaust memory: parsing takes memory for each value, however short. So each opening
+# bracket and each comma is charged some bytes, and the total may exceed the file's size by at most `_ALLOWANCE`.
+# Real files pass, since the shortest account has 46 bytes, and a storage slot 12.
+_BYTES_PER_BRACKET = 32
+_BYTES_PER_COMMA = 8
+_ALLOWANCE = 1 << 20
 # The largest answer: a part, 32 KiB for up to 73 addresses (64 peers, 8 nodes and a tracker) of at most 330 bytes, and
 # the chain's *resets*, which are changes of validators that operators have ordered without a vote.
 _FRAME_BYTES_MAX = GENESIS_PART_BYTES_MAX + 32 * KIBIBYTE + RESETS_BYTES_MAX
@@ -56,7 +61,7 @@ _READ_BYTES = 64 * KIBIBYTE
 
 
 class Interrupted(Exception):
-    """A retryable failure: the connection ended or the node is busy. `reason` is reported if retries fail."""
+    """A retryable failure: the connection ended or the node is busy. If `contact` gives up, it reports `reason`."""
 
     reason = "lost"
 
@@ -71,8 +76,9 @@ class _Closed(Interrupted):
 class GenesisSource:
     """A node or tracker that serves its genesis file.
 
-    `first` is the part at offset 0, which also has the file's size and other peers' addresses. `seed` is our private
-    key. `ip` and `own_ip` are the remote and the local end of the first connection.
+    `node` has the host and port that we dialled, and the id of whoever answered. `ip` and `own_ip` are the remote and
+    the local end of that connection. `first` is the part at offset 0. Like every part, it states the chain's identity
+    and the whole file's `size`; it alone has other peers' addresses.
     """
 
     node: PeerAddress
@@ -93,20 +99,23 @@ class GenesisSource:
 
     async def save(self, file: IO[bytes], progress: Callable[[int], None] = lambda done: None) -> None:
         """Write the whole file. `progress` gets the bytes written so far. Raises PeerFault, OSError."""
-        done = size_min = 0  # bytes written, and the least file size that their brackets and commas justify
+        done = 0
+        charged_bytes = 0  # for the brackets and commas so far: see `_BYTES_PER_BRACKET`
 
         def write_part(data: bytes) -> None:
-            nonlocal done, size_min
-            size_min += _BYTES_PER_BRACKET * (data.count(b"{") + data.count(b"[")) + _BYTES_PER_COMMA * data.count(b",")
-            if size_min > self.first.size + _ALLOWANCE:
+            nonlocal done, charged_bytes
+            brackets = data.count(b"{") + data.count(b"[")
+            charged_bytes += _BYTES_PER_BRACKET * brackets + _BYTES_PER_COMMA * data.count(b",")
+            if charged_bytes > self.first.size + _ALLOWANCE:
                 raise PeerFault("too-dense", f"{self.first.size:,} bytes")
             file.write(data)
             done += len(data)
-            extend_deadline(LINK_BYTES_PER_BYTE * len(data))
+            extend_deadline(LINK_BYTES_PER_BYTE * len(data))  # bound by the `async with` below
             progress(done)
 
         try:
-            # Each reported byte postpones the deadline by its transfer time on the slowest supported link.
+            # `extend_deadline(n)` adds the time that n bytes take on the slowest supported link, up to SILENCE_SECONDS
+            # from now. So a slow download succeeds, but a trickle times out.
             async with progress_timeout(SILENCE_SECONDS) as extend_deadline:
                 write_part(self.first.data)
                 await self._fetch_rest(write_part)
@@ -115,7 +124,9 @@ class GenesisSource:
 
     async def _fetch_rest(self, write_part: Callable[[bytes], None]) -> None:
         """Pass each part after the first to `write_part`, reconnecting as needed."""
-        done, failures, part_bytes = len(self.first.data), 0, GENESIS_PART_BYTES_MAX
+        done = len(self.first.data)
+        failures = 0  # connections in a row that brought no part
+        part_bytes = GENESIS_PART_BYTES_MAX
         while done < self.first.size:
             done_before = done
             try:
@@ -129,7 +140,8 @@ class GenesisSource:
                         done += len(part.data)
             except Interrupted as cause:
                 if done == done_before:
-                    failures, part_bytes = failures + 1, max(PART_BYTES_MIN, part_bytes // 4)
+                    failures += 1
+                    part_bytes = max(PART_BYTES_MIN, part_bytes // 4)
                     if failures == ATTEMPTS_MAX:
                         raise PeerFault("lost", f"{done:,} of {self.first.size:,} bytes came, then: {cause}") from None
                     await asyncio.sleep(PAUSE_SECONDS)
@@ -152,8 +164,8 @@ def describe_lag(done: int, size: int) -> str:
 async def contact(host: str, port: int, seed: bytes) -> GenesisSource:
     """Request the first part from a node or tracker, using the key of the 32-byte `seed`.
 
-    Raises PeerFault: "unreachable", "no-peer-port", "closed", "no-genesis", or from older versions "control-kind" and
-    "is-tracker".
+    Raises PeerFault. Its usual reasons are "unreachable", "no-peer-port" (TLS failed), "closed" or "lost" (all attempts
+    were interrupted), or the server's refusal: "no-genesis", or from older servers "control-kind" and "is-tracker".
     """
     cause = Interrupted()
     for attempt in range(ATTEMPTS_MAX):
@@ -162,8 +174,9 @@ async def contact(host: str, port: int, seed: bytes) -> GenesisSource:
         try:
             async with connect(host, port, seed) as connection:
                 # Each retry requests a quarter of the previous size, in case the link is slow.
-                first = await connection.ask(0, max(PART_BYTES_MIN, GENESIS_PART_BYTES_MAX >> 2 * attempt))
-                if first.offset or not len(first.data) <= first.size <= GENESIS_BYTES_MAX:
+                part_bytes = max(PART_BYTES_MIN, GENESIS_PART_BYTES_MAX >> (2 * attempt))
+                first = await connection.ask(0, part_bytes)
+                if first.offset != 0 or not len(first.data) <= first.size <= GENESIS_BYTES_MAX:
                     raise PeerFault("bad-genesis-part", f"a genesis file of {first.size:,} bytes")
                 node = PeerAddress(connection.node_id, host, port)
                 return GenesisSource(node, connection.ip, first, seed, connection.own_ip)
@@ -195,6 +208,7 @@ class _Connection:
             async with progress_timeout(ANSWER_SECONDS) as extend_deadline:
                 while data := await self._reader.read(_READ_BYTES):
                     extend_deadline(len(data))
+                    # `feed` buffers the data until a frame is whole. The first frame is the answer.
                     for tag, payload in self._frames.feed(data):
                         return _read_answer(tag, payload, expected)
         except (TimeoutError, OSError) as error:
@@ -244,6 +258,7 @@ async def connect(host: str, port: int, seed: bytes) -> AsyncIterator[_Connectio
         connection.send_control(encode_goodbye("genesis-received"))
     finally:
         writer.close()
+        # Wait only briefly for the TLS shutdown, which the server need not answer.
         with suppress(OSError, TimeoutError):
             async with asyncio.timeout(PAUSE_SECONDS):
                 await writer.wait_closed()

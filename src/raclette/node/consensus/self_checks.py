@@ -1,11 +1,17 @@
 """The node's checks of its own engine: they judge all effects of an event before the first is carried out.
 
-The engine is the consensus protocol's state machine. Its effects store *records*, send messages and move the chain. The
-checks stop the node before a bug in the engine makes it contradict itself. CHECK-n are rules of spec/self-checks.md.
+The engine is the consensus protocol's state machine. The checks stop the node before a bug in the engine makes it
+contradict itself. CHECK-n are rules of spec/self-checks.md. For each event, the engine returns *effects*:
 
-The protocol's `PromiseReader` extracts *promises* from records and messages. A *vote* binds one value to a *slot*, such
-as a block hash to a view and height. A *lock* is a *rank*, a tuple of numbers that must never fall. Promises bind only
-within their *scope*: b"" for the outermost engine, or the name of an inner engine that runs for one committee.
+- `Persist` stores a key and value (a *record*). Its promises must agree with those of earlier records.
+- `Broadcast`, `Send` and `Publish` send a message. Its promises must be in records already, to survive a crash.
+- `Adopt` moves the chain's head, and `Finalize` makes a block final. Neither may replace a final block.
+
+The protocol's `PromiseReader` extracts the *promises*. A *vote* binds one value to a *slot*, such as a block hash to a
+view and height. A *lock* is a *rank*, a tuple of numbers that must never fall. Promises can conflict only if they have
+the same `kind`, a name that the protocol chooses, and the same *scope*. The scope is b"" for the node's engine. If that
+runs an inner engine for each committee, `InnerPromises` gives their promises scopes of their own.
+
 A *term* is the period of one validator set; it begins above its `base` block.
 """
 
@@ -43,11 +49,15 @@ SCOPES_MAX = 4
 # if its record has been overwritten.
 SIGNATURES_MAX = VOTES_MAX // 2
 
+# For an engine without a reader. Only its blocks, terms and flushes are checked.
 _NO_PROMISES = PromiseReader(lambda key, value: (), lambda message: ())
 
 
 class WatchedSigner:
-    """A wrapper of the engine's signer. `recent` maps its latest signatures to True until their message is checked."""
+    """A wrapper of the engine's signer, which tells the engine's own messages from those that it only relays.
+
+    `recent` has the latest signatures, oldest first. Each maps to True until `SelfChecks` has checked its message.
+    """
 
     def __init__(self, signer: Signer) -> None:
         self._signer = signer
@@ -69,7 +79,7 @@ class _Stored:
 
     def __init__(self) -> None:
         self.votes: defaultdict[str, dict[tuple[int | bytes, ...], bytes]] = defaultdict(dict)
-        self.ranks: defaultdict[str, tuple[int, ...]] = defaultdict(tuple)
+        self.ranks: defaultdict[str, tuple[int, ...]] = defaultdict(tuple)  # (): none yet, below every rank
 
 
 class SelfChecks:
@@ -79,8 +89,8 @@ class SelfChecks:
         self.failure: SelfCheckFailed | None = None
         self._reader = optional_members(engine).promise_reader or _NO_PROMISES
         self._signer, self._chain, self._store = signer, chain, store
-        self._scopes: dict[bytes, _Stored] = {}
-        self._may_exceed_limits = False
+        self._scopes: dict[bytes, _Stored] = {}  # a cache that `_load` fills, in order of first use
+        self._may_exceed_limits = False  # asks `check` to trim that cache after the event
         # The engine if it supports changes of the validator set, and its terms as of the last check.
         self._terms_engine = engine if isinstance(engine, TermsEngine) else None
         self._terms = None if self._terms_engine is None else self._terms_engine.terms
@@ -89,10 +99,11 @@ class SelfChecks:
 
     def check(self, effects: tuple[Effect, ...]) -> None:
         """Check the effects of one event, in their order."""
+        # No effect is carried out yet, so these two follow where the effects so far will take the chain.
         head, final = self._chain.head, self._chain.finalized
         for effect in effects:
             if type(effect) is Persist:
-                key, value = effect
+                key, value = effect  # the value None deletes the record
                 if value is not None and (promises := self._reader.in_record(key, value)):
                     self._check_stored(promises, scope=b"")
             elif type(effect) is Broadcast or type(effect) is Send or type(effect) is Publish:
@@ -133,7 +144,7 @@ class SelfChecks:
     def _check_message(self, message: Message, final: Header) -> None:
         """Check a message if it is the first to carry a signature of this engine (CHECK-6)."""
         # A claim is a signature with its author and digest. A message's first claim is that of its author.
-        # `recent` has True only for a signature of ours whose message is still unchecked.
+        # Relayed messages are exempt, even those with our key, so that no peer can make a check fail.
         claims, recent = message.claims(), self._signer.recent
         if claims and recent.get(claims[0].signature) and (promises := self._reader.in_message(message)):
             self._check_sent(promises, b"", message, final)
@@ -174,7 +185,10 @@ class SelfChecks:
         self._fail(SECOND_VOTE, f"{vote.kind} at {_shown(vote.slot)} is 0x{vote.value.hex()} after 0x{earlier.hex()}")
 
     def check_flushed(self, following: Iterable[HostEffect]) -> None:
-        """Check that, among the node's effects after a record's write, a disk flush precedes the first sent frame."""
+        """Check that a disk flush precedes the first frame sent. Call this after carrying out an event's effects.
+
+        `following` is the I/O that the node has queued since it wrote the event's last record.
+        """
         for effect in following:
             if type(effect) is Flush:
                 return
@@ -182,12 +196,13 @@ class SelfChecks:
                 self._fail(UNSTORED, f"a {effect.kind} message would leave before the last record is on disk")
 
     def _load(self, scope: bytes) -> _Stored:
-        """Add the promises of a scope from the store, which has those of earlier runs too. Raises StoreDamaged."""
+        """Merge a scope's promises from the database into its cache entry, and return that. Raises StoreDamaged."""
         stored = self._scopes.setdefault(scope, _Stored())
         promises: list[Promise] = []
         read_records(load_records(self._store), lambda key, value: promises.extend(self._reader.in_record(key, value)))
         promises = list(_in_scope(promises, wanted=scope, scope=b""))
         votes = (promise for promise in promises if isinstance(promise, VotePromise))
+        # Insert low slots first, since `_shorten` drops entries in order of insertion.
         for vote in sorted(votes, key=attrgetter("kind", "slot")):
             stored.votes[vote.kind].setdefault(vote.slot, vote.value)
         for lock in (promise for promise in promises if isinstance(promise, LockPromise)):
@@ -217,6 +232,7 @@ class SelfChecks:
         An unknown block fails too, since the chain has dropped the blocks that conflict with a final one.
         """
         header = self._chain.header(block_hash)
+        # `head` is or descends from `final`, so its child needs no search. A block counts as its own ancestor.
         if header is None or not (header.parent_hash == head.hash or self._chain.is_ancestor(final.hash, block_hash)):
             detail = f"is no known descendant of the final block {final.number}, 0x{final.hash.hex()}"
             self._fail(FINAL_REPLACED, f"the new head 0x{block_hash.hex()} {detail}")
@@ -234,7 +250,7 @@ class SelfChecks:
 
     def _check_terms(self, terms: Terms, final: Header) -> None:
         """Check that the terms continue the former ones, each above a final block."""
-        former, self._terms = self._terms or terms, terms
+        former, self._terms = self._terms or terms, terms  # `or` is for the type checker: `_terms` is set here
         self._check_order(terms)
         # The list of terms may only grow: the formerly current term must still be at its index.
         count = len(former.all)

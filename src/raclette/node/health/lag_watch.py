@@ -1,19 +1,26 @@
 """Derivation of a node's `Horizon`, which tells clients whether its answers may be out of date.
 
-The input is a `HeightEvidence`. The node has the blocks from `first` to `head`. The chain's height `known` is proven.
-`believed` also counts a height that all peers claim, unless one has failed to show its headers; `claimed` counts it
-even then. `safe` is the last final block, or a deep one on a mined chain.
+A node learns the chain's height from peers, which may lie or be cut off. So `LagWatch.look` has two verdicts:
 
-`age_ms` is the age of the node's *assurance*, the last time at which peers confirmed that it is current. It is
-NO_EVIDENCE_MS if they never have, and None where no quorum decides blocks. There are two verdicts.
+- The node is *behind* while its head is below its *goal*, the height that it must catch up to. Wallets refuse to sign
+  at such a node, so neither a Byzantine peer beside honest ones nor blocks in transit may cause this verdict. Once
+  reached, the goal rises only if a lag of BEHIND_BLOCKS is proven, or the peers have pruned the node's next block.
+- The node *doubts* if it cannot rule out later blocks. A doubt is a text that only warns; "" means none.
 
-A node is *behind* if it knows of later blocks. Wallets refuse to sign at such a node, so neither a Byzantine peer
-beside honest ones nor blocks in transit may cause that verdict. A healthy node falls behind only if a lag of
-BEHIND_BLOCKS is proven, or its peers have pruned its next block. A node that is catching up, as after a start, also
-believes what all its peers claim, and stays behind until it has reached its *goal*, `_target_height`.
+For example, with BEHIND_BLOCKS = 10, a node that has caught up to block 100 is not behind when 105 is proven. A proof
+of 110 makes that its goal, and it stays behind until it has block 110, even when the lag has shrunk to one block.
 
-A node *doubts* if it cannot rule out later blocks, above all if its assurance is old. A doubt only warns. REP-n are
-rules of spec/repetition.md.
+The input is a `HeightEvidence`, in which `head <= known <= believed <= claimed`:
+
+- `first`, `head`: the lowest and the highest block that the node has.
+- `known`: the chain's proven height.
+- `claimed`: the height that all peers claim without proof, if that is higher.
+- `believed`: like `claimed`, but only `known` once a peer has failed to show the headers for its claim.
+- `safe`: the node's last final block, or a deep one on a mined chain.
+- `age_ms`: the age of the *assurance*, the peers' latest confirmation that the node is current. It is the huge
+  NO_EVIDENCE_MS if there was none yet, and None on a chain where no quorum decides blocks, and none is expected.
+
+REP-n are rules of spec/repetition.md.
 """
 
 from collections.abc import Sequence
@@ -48,10 +55,10 @@ class _MissingBlock(NamedTuple):
 
 
 class LagWatch:
-    """One node's lag, over time."""
+    """What a node remembers between calls of `look`: its goal, and two missing blocks that each cause a doubt."""
 
     def __init__(self) -> None:
-        # The node is catching up while its head is below this block. None until it knows where the chain is.
+        # The goal. None after a start, until the node has learnt the chain's height or stops waiting for it.
         self._target_height: int | None = None
         # The highest proven block that made the node behind. It is remembered after the peers that proved it have left.
         # In this field and the next, number 0 means none.
@@ -79,7 +86,7 @@ class LagWatch:
         if self._target_height is None or head < self._target_height or evidence.is_pruned_away:
             height = max(height, evidence.believed)
         if height - head >= BEHIND_BLOCKS or evidence.is_pruned_away:
-            self._target_height = height
+            self._target_height = height  # blocks in transit cannot explain this lag
         elif self._target_height is not None:
             # A small lag never raises the goal, but the goal falls if its evidence has gone.
             self._target_height = min(self._target_height, height)
@@ -88,16 +95,16 @@ class LagWatch:
             self._target_height = height
         goal = height if self._target_height is None else self._target_height
         self._update_missing_blocks(min(goal, evidence.known), evidence)  # remember only the proven part of the goal
-        # An obstacle is always reported. Other doubts matter only if the node is not behind anyway.
+        # Why the node is stuck is always reported. Other doubts matter only if the node is not behind anyway.
         doubt = self._why_stuck(evidence, conditions) or ("" if head < goal else self._doubt(evidence, conditions))
-        age_ms = None if evidence.age_ms == NO_EVIDENCE_MS else evidence.age_ms
-        # The horizon's `highest` block, the third field, is above the head only while the node is behind.
+        age_ms = None if evidence.age_ms == NO_EVIDENCE_MS else evidence.age_ms  # clients get None for both cases
+        # Clients take the node to be behind if the third field, `highest`, is above the head.
         return Horizon(evidence.first, head, height if head < goal else head, doubt, age_ms)
 
     def _update_missing_blocks(self, proven: int, evidence: HeightEvidence) -> None:
         """Record the `proven` height if the node lacks it, and forget missing blocks that are settled or refuted."""
-        # An assurance (given at `now` minus its age) from after `seen_at` refutes `_unfetched`. It does not refute
-        # `_lost`, since a restored validator's own confirmation counts towards its assurance.
+        # If peers confirmed the node as current (at `now` minus `age_ms`) after it saw `_unfetched`, that block is
+        # refuted. `_lost` is not: a validator's own confirmation counts too, even if its database has lost blocks.
         age_ms = NO_EVIDENCE_MS if evidence.age_ms is None else evidence.age_ms  # None counts as "never"
         if self._unfetched.is_settled(evidence) or evidence.now - age_ms * MILLISECOND > self._unfetched.seen_at:
             self._unfetched = _MissingBlock()
@@ -126,8 +133,8 @@ class LagWatch:
             return "no peer has reported the chain's height yet"
         if evidence.claimed - evidence.head >= BEHIND_BLOCKS:
             return f"its peers claim block {evidence.claimed:,}, but have not sent it"
-        # `misses_quorum` means that the unreachable validators are a quorum. The condition `no-quorum` begins before
-        # the assurance is old. Unless warned, users would take it for a halted chain, although the others may go on.
+        # The condition `no-quorum` looks like a halted chain. But if the unreachable validators are a quorum themselves
+        # (`misses_quorum`), they may go on without this node. Warn now, without waiting for the assurance to grow old.
         if evidence.misses_quorum and any(one.name == "no-quorum" for one in conditions):
             return "the validators that it cannot reach are enough to make blocks"
         if evidence.age_ms is not None and evidence.age_ms > EVIDENCE_AGE_MAX_MS:

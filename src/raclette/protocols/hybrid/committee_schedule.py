@@ -3,14 +3,15 @@
 The *snail chain* is a slow proof-of-work chain. It elects the committees that order the *log*, the chain with the
 transactions. A *seat* is one vote, and a miner may have several. HYB-n are rules of spec/hybrid.md.
 
-A *day* is the term of one committee:
+A *day* is the term of one committee. An *entry* names a log block, and is *recorded* once a snail block includes it
+with the signatures of a third of the day's seats. A day passes through these stages:
 
-- A day is *elected* by each snail block at a multiple of `election_interval`; without that, `committee_size` blocks
-  after the last election or when a third of the newest committee has complained. The seats go to the miners of the last
-  `committee_size` blocks, or of recent fruits (easier proofs of work). HYB-10, HYB-12, HYB-19
-- The previous committee *ends* its day with a block that names the election. The snail chain records that block with
-  the signatures of a third of its seats. HYB-13
-- Without such a record in time, the day is *closed by force* after its highest recorded block. HYB-14
+1. A snail block *elects* it (`_is_election_due`), and it becomes `Schedule.day`. The seats go to the miners of the last
+   `committee_size` snail blocks, or of recent fruits (easier proofs of work). HYB-10, HYB-12, HYB-19
+2. The next day is elected, and this one becomes `Schedule.before`. Its committee should now hand over, with a last log
+   block that names the new election. No further day is elected meanwhile.
+3. It *ends* when that block's entry is recorded (HYB-13), and moves to `Schedule.past`. If that takes too long, it is
+   *closed by force*: it ends with the highest log block recorded so far (HYB-14).
 
 A `Schedule` is the state after one snail block, and `Rules.step` computes the next one. Branches share the objects of
 their common past days. Unlike in Pass and Shi's paper, a day does not end by stop transactions, since every ledger
@@ -87,7 +88,8 @@ class StoredLinks(NamedTuple):
 class EndedDay:
     """Linked list of ended days. `jump` gives O(log n) lookup (Myers, "An applicative random-access stack", 1983).
 
-    All days from `same_since` to this one ended with the same log block.
+    `same_since` is a day's number: all days from that one to this one ended with the same log block. It is this day's
+    own number unless the day added no block to the log.
     """
 
     __slots__ = ("_before", "_jump", "day", "end", "same_since", "stored")
@@ -101,12 +103,13 @@ class EndedDay:
         # Set once this day is archived; it then replaces `_before` and `_jump`.
         self.stored: StoredLinks | None = None
         self._before = self._jump = before
-        # If the two jumps from `before` are equally long, this one spans both. Otherwise it leads to `before`.
+        # If the two jumps `before` -> `near` -> `far` are equally long, jump to `far`; otherwise only to `before`.
+        # Jumps thus span 1, 3, 7, 15, ... days.
         near = before.jump if before is not None else None
         far = near.jump if near is not None else None
         if before is not None and near is not None and far is not None:
-            number = near.day.number
-            if before.day.number - number == number - far.day.number:
+            first_jump_days = before.day.number - near.day.number
+            if first_jump_days == near.day.number - far.day.number:
                 self._jump = far
 
     @property
@@ -134,7 +137,7 @@ class Schedule(NamedTuple):
     entry: Entry | None  # the highest recorded entry of `day`
     entry_before: Entry | None  # the highest recorded entry of `before`
     complaints: frozenset[bytes]  # the members of `day` who have complained that it orders nothing
-    since: int  # the snail height from which the length of `day` counts
+    since: int  # the snail height from which the length of `day` counts: its election, or later after a forced closing
     past: EndedDay | None  # the ended days, newest first
 
     def days(self) -> Iterator[Day]:
@@ -186,11 +189,11 @@ class Schedule(NamedTuple):
 
 
 class ScheduleRecords(NamedTuple):
-    """Records of a snail block, with verified signatures: an entry, its signers, and (election, node) complaints."""
+    """What one snail block records for the schedule. The caller has verified the signatures."""
 
     entry: Entry | None = None
-    signers: tuple[bytes, ...] = ()
-    complaints: tuple[tuple[bytes, bytes], ...] = ()
+    signers: tuple[bytes, ...] = ()  # the node ids that signed `entry`
+    complaints: tuple[tuple[bytes, bytes], ...] = ()  # (the day's `snail_hash`, the complaining member's node id)
 
 
 class Rules:
@@ -198,13 +201,12 @@ class Rules:
 
     def __init__(self, parameters: Parameters, genesis_hash: bytes) -> None:
         """Read the rules from the parameters. `genesis_hash` is that of the log."""
-        # A committee has `committee_size` seats. If `interval` is 0, a regular day also lasts at least that many snail
-        # blocks. A snail block that is `stable_depth` deep is assumed never to be reverted. `patience` is the grace
-        # period, in snail blocks, before `cut_height` and again before `closing_height`.
+        # The seats of a full committee. If `interval` is 0, also the length of a regular day in snail blocks.
         self.committee_size = parameters.committee_size
-        self.interval = parameters.election_interval
-        self.stable_depth = parameters.stable_depth
-        self.patience = parameters.patience
+        # These three count snail blocks.
+        self.interval = parameters.election_interval  # only its multiples elect; 0 means no fixed heights
+        self.stable_depth = parameters.stable_depth  # a block this deep is assumed never to be reverted
+        self.patience = parameters.patience  # the time allowed for handing over, and again for recording entries
         self._genesis_hash = genesis_hash
         self._genesis_seats = parameters.node_ids
 
@@ -216,7 +218,10 @@ class Rules:
         )
 
     def cut_height(self, day: Day) -> int:
-        """Return the snail height from which the previous committee stops signing and only records count (HYB-15)."""
+        """Return the snail height at which the committee before `day` stops signing (HYB-15).
+
+        From then on its entries count only as far as they are recorded, since a forced closing would drop the rest.
+        """
         return day.elected + self.stable_depth + self.patience
 
     def closing_height(self, day: Day) -> int:
@@ -226,7 +231,10 @@ class Rules:
     def step(
         self, before: Schedule, snail_hash: bytes, records: ScheduleRecords, seats: Callable[[], tuple[bytes, ...]]
     ) -> Schedule:
-        """Return the schedule after the next block; `seats()` gives its election result. Raises InvalidBlock."""
+        """Return the schedule after the snail block `snail_hash`, given its parent's (`before`). Raises InvalidBlock.
+
+        `seats()` returns the node id for each seat that this block would elect. It runs only if an election is due.
+        """
         after = before._replace(number=before.number + 1)
         after = self._apply_entry(after, records)
         after = self._apply_complaints(after, records)
@@ -310,6 +318,7 @@ class Rules:
         if self.interval:
             # HYB-19: only the height decides. A node that could time the election could choose who gets the seats.
             return after.number % self.interval == 0 and after.number >= after.since
+        # HYB-12: complaints of a third of the seats replace a committee early.
         deposed = after.day.weigh(after.complaints) >= after.day.threshold
         return deposed or after.number - after.since >= self.committee_size
 
@@ -348,6 +357,7 @@ def in_charge(schedule: Schedule, final: tuple[int, bytes], named_day: Day) -> D
             return day
         if (end.number, end.block_hash) != final:
             return None
+        # The day ended exactly at `final`. Skip the later days that ended there too, without a block of their own.
         following = schedule.find(schedule.last_with_end_of(day.number) + 1)
         if following is None:
             return None

@@ -1,8 +1,16 @@
 """Tracking of snail block requests per peer, with adaptive retry timeouts (HYB-7).
 
-Snail blocks form the hybrid protocol's proof-of-work chain (spec/hybrid.md). A node syncs them in pages, and each
-request admits one answer. A retry can thus bring a page twice, even after the next page was requested. Answers carry no
-request id, so such duplicates are recognised by counting the answers and by their blocks. Times are in nanoseconds.
+Snail blocks form the hybrid protocol's proof-of-work chain (spec/hybrid.md). A node fetches them in *pages*: it asks
+a peer for the blocks above a height, and gets a batch, lowest first. The caller sends the messages. It reports each
+request to `SyncRequests.ask`, and each answer to `answered`, which says whether to process it.
+
+Answers carry no request id, so duplicates are recognised by counting, and by their blocks. For example:
+
+1. We request page 1, time out and request it again. The peer owes two answers.
+2. Page 1 arrives, and we request page 2. Again two answers are owed, of which one is *stale*: it is for page 1.
+3. Page 1 arrives again. It is dropped, since a stale answer was expected and its blocks bring no progress.
+
+Times are in nanoseconds.
 """
 
 from typing import NamedTuple
@@ -11,7 +19,7 @@ from raclette.chain.header import Header
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.hybrid.messages import SnailBlocks
 
-# Bounds of the retry timeout, which each retry doubles. The upper one allows a round trip over the slowest known links.
+# Bounds of the retry timeout, `RequestState.patience`. The upper one allows a round trip over the slowest known links.
 TIMEOUT_MIN = 1_000 * MILLISECOND
 PATIENCE_MAX = 64_000 * MILLISECOND
 # Most peers tracked; the least recently asked one is forgotten first.
@@ -24,11 +32,11 @@ class RequestState(NamedTuple):
     """Request state of one peer."""
 
     at: int = -PATIENCE_MAX  # when the last request was sent; the default means long ago
-    owed: int = 0  # outstanding answers
+    owed: int = 0  # requests sent minus answers received, including dropped duplicates
     upto: int = 0  # the last request was for blocks above this height
     stale: int = 0  # how many of the outstanding answers are to requests for earlier pages
-    tries: int = 0  # requests since the last accepted answer
-    patience: int = TIMEOUT_MIN  # the retry timeout
+    tries: int = 0  # requests since the last accepted answer; 0 allows a new one at once, even if answers are owed
+    patience: int = TIMEOUT_MIN  # the retry timeout; a retry doubles it, and a measured round trip adjusts it
 
 
 class SyncRequests:
@@ -63,22 +71,28 @@ class SyncRequests:
             del self._by_peer[next(iter(self._by_peer))]
 
     def answered(self, now: int, peer: bytes, answer: SnailBlocks, tip: Header | None) -> RequestState | None:
-        """Record an answer and return its request's state; None if it is unsolicited or a duplicate page.
+        """Record an answer and return None if the caller must drop it, as unsolicited or a duplicate.
 
-        `tip` is the last block of this peer's earlier pages, if the caller is still collecting them into a branch.
+        Otherwise return the peer's state, with `tries` and `patience` as they were at the last request. Its `upto` lets
+        the caller tell whether the page made progress.
+
+        `tip` is the last block of this peer's earlier pages while the caller holds them back, until their branch proves
+        heavier than its own. Otherwise it is None, and the page may begin anywhere.
         """
         state = self._by_peer.get(peer)
         if state is None or not state.owed:
             return None
         may_be_duplicate = state.stale > 0
         state = state._replace(owed=state.owed - 1, stale=max(state.stale - 1, 0))
-        blocks, timeout = answer.blocks, state.patience
-        continues_tip = not blocks or tip is None or blocks[0].parent_hash == tip.hash
-        # While answers for earlier pages are outstanding, this may be one of them. Accept it only if it is empty, or if
-        # it continues `tip` and reaches above the height that we asked from.
-        if may_be_duplicate and blocks and not (continues_tip and blocks[-1].number > state.upto):
-            self._by_peer[peer] = state
-            return None
+        blocks = answer.blocks
+        # The stale answer may have been lost, so only the blocks can show a duplicate. An empty page is accepted.
+        if may_be_duplicate and blocks:
+            continues_tip = tip is None or blocks[0].parent_hash == tip.hash
+            makes_progress = continues_tip and blocks[-1].number > state.upto
+            if not makes_progress:
+                self._by_peer[peer] = state
+                return None
+        timeout = state.patience
         if state.tries == 1:
             # Only a request without retries gives an unambiguous round-trip time. The timeout becomes twice that time,
             # but falls by at most half.

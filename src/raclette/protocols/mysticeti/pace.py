@@ -1,14 +1,19 @@
 """Pacing for Mysticeti: when a replica proposes its next vertex, and in which round.
 
-Each replica signs one *vertex* per round. Each leader of a round has a *slot*, in which its vertex is committed or
-skipped. A vertex's references (`Ref`) to the previous round are votes, which can decide a slot `WAVE` rounds after it.
-A vertex sent too early lacks some references, and a skipped round lacks the replica's vote. In both cases Byzantine
-replicas that are always first could keep every slot undecided.
+Each replica signs one *vertex* per round, with transactions and references (`Ref`) to earlier vertices. Each leader of
+a round r has a *slot*, which is decided by committing or skipping its vertex. Vertices of round r + 1 vote for that
+vertex by referring to it, and those of r + 2 (r + `WAVE`) certify it by referring to a quorum of votes. If honest
+replicas proposed too early or left out rounds, fast Byzantine ones could thus keep every slot undecided.
 
-`core` is the replica's engine. `core.quorum_round` is the highest round with vertices of a quorum,
-`core.pending_vertices` has the vertices with unordered transactions, and `core.proven` is the last block that a quorum
-has signed (*sealed*). `core.over(name, key, ms)` runs a timer, and returns whether `ms` have passed since its first
-call with this key. MYS-n are rules of spec/mysticeti.md.
+Before it proposes, the engine (`core`) asks `is_busy`, `next_round` and `allows`. These read from it:
+
+- `quorum_round`: the highest round with vertices of a quorum. The *current round* is the next one.
+- `pending_vertices`: the vertices with unordered transactions.
+- `final`: our last block, made from committed vertices; `proven`: the last one that a quorum has signed (*sealed*).
+- `over(name, key, ms)`: whether `ms` have passed since the first call with this name and key. That call starts a timer
+  which wakes the engine. The timer is cancelled when the engine stops asking, so it matters which calls are reached.
+
+MYS-n are rules of spec/mysticeti.md.
 """
 
 from collections import deque
@@ -29,12 +34,12 @@ ROUNDS_PER_TIMEOUT_STEP = 8
 
 
 class Pace:
-    """Pacing state of one replica. `proposal_times` holds the times (ns) at which it sent its latest vertices."""
+    """Pacing state of one replica. The engine appends the time (ns) of each of its vertices to `proposal_times`."""
 
     def __init__(self, core: "MysticetiEngine") -> None:
         self._core = core
         self.proposal_times: deque[int] = deque(maxlen=BURST)
-        # (hash of a final block, the vertices of which no transaction can be executed on that block).
+        # A cache of failed trial executions: the hash of the block on which they ran (b"": none yet), and the vertices.
         self._unexecutable: tuple[bytes, set[Ref]] = (b"", set())
 
     def is_busy(self) -> bool:
@@ -48,7 +53,7 @@ class Pace:
         return core.has_work(core.final) or self._has_executable_vertex() or seals_overdue
 
     def _has_executable_vertex(self) -> bool:
-        """Return whether the graph holds an executable transaction.
+        """Return whether a pending vertex has a transaction that justifies another round.
 
         A Byzantine replica can repeat old transactions indefinitely, and so keep an idle chain busy. After an empty
         block, transactions therefore count only if a trial execution succeeds. Otherwise all of them count.
@@ -81,7 +86,8 @@ class Pace:
         """
         core = self._core
         # `decided` is the last decided slot; its `rank` is its index among the round's leaders.
-        parent_round, decided = core.quorum_round, core.order.last
+        decided = core.order.last
+        parent_round = core.quorum_round
         is_round_decided = decided.rank + 1 >= len(core.leaders(decided.round))
         first_undecided_round = decided.round + 1 if is_round_decided else decided.round
         # The earliest round that needs our vertex: to certify the first undecided slot, or because we lead it.
@@ -89,6 +95,7 @@ class Pace:
         if core.me in core.leaders(parent_round):
             needed = min(needed, parent_round)
         current_round = parent_round + 1
+        # Skip the rounds below `needed`, and then propose in every round up to the current one.
         return min(current_round, max(last_proposed + 1, needed))
 
     def allows(self, round: int) -> bool:
@@ -99,14 +106,16 @@ class Pace:
         if round <= parent_round or not self._awaits_vertices(parent_round):
             return True
         timed_out = core.over("leaders", parent_round, self._leader_timeout_ms(parent_round))
-        # MYS-19: if the committee tolerates faults, keep waiting even after the timeout, until there is a quorum
-        # without the future-dated vertex.
-        return timed_out and not (core.committee.faults and self._is_misdated(parent_round))
+        # MYS-19: even after the timeout, wait for a quorum without the future-dated vertex. The exception is a
+        # committee that tolerates no faulty replica.
+        tolerates_faults = core.committee.faults > 0
+        return timed_out and not (tolerates_faults and self._is_misdated(parent_round))
 
     def _is_within_rate_limit(self, round: int) -> bool:
-        """Return whether `pace_ms` allows another vertex; BURST rounds may follow each other at once.
+        """Return whether another vertex keeps us within BURST vertices per `pace_ms`.
 
-        The timer's key is the round, not a time, since `core.now` stands still after the clock is set back.
+        After the clock is set back, `core.now` stands still, and only the timer ends the wait. Its key is the round,
+        since a time would then be the same for successive vertices.
         """
         core = self._core
         if len(self.proposal_times) < BURST:
@@ -115,7 +124,7 @@ class Pace:
         return remaining_ns <= 0 or core.over("pace", round, -(-remaining_ns // MILLISECOND))  # rounded up
 
     def _awaits_vertices(self, parent_round: int) -> bool:
-        """Return whether this round's leaders, or votes for the previous ones, are still awaited (MYS-18)."""
+        """Return whether the round lacks a leader, votes for the previous leaders (MYS-18), or a timely quorum."""
         core = self._core
         authors = core.graph.authors(parent_round)
         return parent_round > 0 and (
@@ -133,9 +142,8 @@ class Pace:
 
     def _leader_timeout_ms(self, parent_round: int) -> int:
         """Return the leader timeout, which grows with the number of undecided rounds (MYS-18)."""
-        return self._core.parameters.patience_ms * (
-            1 + (parent_round - self._core.order.last.round) // ROUNDS_PER_TIMEOUT_STEP
-        )
+        undecided_rounds = parent_round - self._core.order.last.round
+        return self._core.parameters.patience_ms * (1 + undecided_rounds // ROUNDS_PER_TIMEOUT_STEP)
 
     def eligible_parents(self, parent_round: int) -> list[Ref]:
         """Return the vertices of a round to which our next vertex should refer: the first of each author.
@@ -160,4 +168,5 @@ class Pace:
         # `vertex.block` holds the vertex's transactions. If it is absent, assume that there are some.
         has_work = vertex.due or vertex.block is None or bool(vertex.block.transactions)
         makes_block = has_work and ref.author in core.leaders(1)
-        return makes_block and vertex.header.timestamp > core.clock // SECOND + core.parameters.clock_drift_s
+        wall_clock_s = core.clock // SECOND
+        return makes_block and vertex.header.timestamp > wall_clock_s + core.parameters.clock_drift_s

@@ -1,11 +1,16 @@
 """The terms of a chain, and the verification of certificates across them. Everything here is pure and thread-safe.
 
+A *certificate* proves a block final by validators' signatures. Validators change, so a verifier must first learn who
+they were at that height. Each set therefore certifies its successor, and `Terms` follows these proofs from genesis.
+For example, if block 100 is the first border, term 0 has the blocks up to 100. Term 1 has 100 as its *base*, and
+certifies the blocks from 101 on.
+
 - A *term* is the period of one validator set. Its *record* lists the validators, their *seats* (voting weights), the
-  parameters, and the version number of the *rules*.
+  parameters, and the version of the *rules* that nodes must implement (here at most RULES_KNOWN).
 - A term ends with a *border*: a block whose `nonce` is BORDER and whose `mix_hash` is the next record's hash. Its
   certificate includes the validators' signed *approvals* of that record.
-- A *filler* is an empty block above a border, whose `nonce` is FILLER and whose `mix_hash` is the border's hash. It can
-  help to decide the border, but never becomes final.
+- A *filler* is an empty block above a border, whose `nonce` is FILLER and whose `mix_hash` is the border's hash.
+  It serves protocols that decide a block through later ones, but never becomes final itself.
 - A *reset* is a border that operators impose without a certificate.
 - A *label* is a prefix that names the term of a certificate or message. `inner` is the consensus protocol's own data,
   without a label or approvals.
@@ -72,7 +77,7 @@ class Term:
     # TERM-5: the chain id in everything that the term's validators sign. Each term has its own, so that no signature
     # is valid in two terms.
     domain: int
-    border: Border | None = None
+    border: Border | None = None  # the border that began this term; None for term 0
 
     @cached_property
     def number(self) -> int:
@@ -128,7 +133,8 @@ class Term:
 
         Raises ConfigError for unusable parameters.
         """
-        chain = cast(ChainView, _BaseOnlyChain(self.domain, self.base, self.base, self.base))
+        # The cast is needed because `_BaseOnlyChain` has only part of `ChainView`.
+        chain = cast(ChainView, _BaseOnlyChain(self.domain, genesis=self.base, head=self.base, finalized=self.base))
         # The engine is inactive (`False`) and has no stored records (`{}`), so a dummy key and beneficiary suffice.
         signer = IdealSignatures(b"").signer(b"")
         # `TermFrame` gives the engine the header rules for borders and fillers.
@@ -143,7 +149,7 @@ class Term:
         parameters: Mapping[str, Any] | None = None,
         rules: int | None = None,
     ) -> TermRecord:
-        """Return the next record, with these `seats` by node id, changed `parameters` and `rules`.
+        """Return the next record, with these `seats` by node id, changed `parameters` and `rules`. None keeps ours.
 
         Raises ConfigError if it is malformed, or has known rules and parameters that the protocol refuses.
         """
@@ -196,7 +202,10 @@ class Term:
         return tuple(node_id for node_id in record.validators if any(code.names(node_id) for code in new_codes))
 
     def shortfall(self, record: TermRecord, signers: Collection[bytes]) -> str:
-        """Describe the approvals that the record lacks besides those of `signers`; empty if they suffice (TERM-11)."""
+        """Return why the approvals of the node ids `signers` do not suffice for the record, or "" if they do.
+
+        TERM-11 requires a quorum of the current validators, every newcomer, and a quorum of the proposed validators.
+        """
         return (
             self._lacks_old_quorum(signers)
             or self._lacks_newcomer(record, signers)
@@ -223,14 +232,14 @@ class Term:
     # --- certificates -----------------------------------------------------------------------------------------------
 
     def labelled(self, inner: bytes) -> bytes:
-        """Prefix a certificate or evidence with the label; term 0 has none."""
+        """Prefix a certificate or evidence of misbehaviour with the label, unless it is empty or this is term 0."""
         return self.label + inner if self.number and inner else inner
 
     def border_of(self, header: Header, proof: BorderProof) -> Border:
         """Return the border with `proof` encoded as its certificate, which `read_border` decodes."""
         witness = b"" if proof.witness.hash == header.hash else proof.witness.encoded
         content = rlp.encode([proof.approvals.encode(), witness, proof.inner])
-        return Border(header, proof.approvals.record, self.label + content)
+        return Border(header, proof.approvals.record, self.label + content)  # labelled even in term 0
 
     def claims(self, header: Header, certificate: bytes, engine: Engine | None = None) -> tuple[Claim, ...]:
         """Return the signatures to verify for a block of this term to be final. Raises InvalidCertificate.
@@ -321,7 +330,7 @@ def read_border(header: Header, certificate: bytes) -> BorderProof:
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """The terms of a chain from genesis on, oldest first."""
+    """The terms of a chain from genesis on. `all[n]` is term n; term 0 is always there."""
 
     all: tuple[Term, ...]
 
@@ -366,7 +375,8 @@ class Terms:
 
         Raises InvalidCertificate, LaterTerm.
         """
-        term, (claimed, _) = self.at(header.number), label_of(certificate)
+        term, (claimed, _) = self.at(header.number), label_of(certificate)  # `claimed` is a term's number
+        # Our last term may have ended at a border that we have not seen, so a higher number is no fault.
         if term is self.current and (claimed > term.number or term.problem):
             raise LaterTerm("not-yet", term.problem or f"term {claimed} has not begun here; the last is {term.number}")
         # Term 0's certificates must have no label, except that of its border. All others must have their term's.
@@ -402,7 +412,8 @@ class Terms:
         terms = self
         for border in borders:
             header, record, term = border.header, border.record, terms.current
-            # A border must lie above its term's base. A reset may also be at the base itself, hence the added 1.
+            # A border must lie above its term's base. A reset may also be at the base itself, ending a term without
+            # blocks: `is_reset` counts as 1 in the sum.
             if not term.precedes(record) or header.number + border.is_reset <= term.base.number:
                 raise InvalidCertificate("border-order", f"term {record.number} does not follow term {term.number}")
             if border.is_reset:
@@ -419,7 +430,8 @@ class Terms:
     def restored(self, chain: ChainView, resets: Collection[Border]) -> "Terms":
         """Rebuild the terms up to the chain's last final block after a restart (TERM-25). Raises StoreDamaged.
 
-        Starting from term 0, it applies the final resets and stored borders in order, and checks that none is missing.
+        `self` has only term 0. Certified borders come from the chain's own certificates, which are not verified again.
+        Resets have no certificate, so the caller supplies them; those whose block is not final here are ignored.
         """
         last_certified = list(_last_certified(chain))
         borders = [reset for reset in resets if _is_final(chain, reset.header)]
@@ -463,11 +475,13 @@ def _last_certified(chain: ChainView) -> Iterator[tuple[Header, bytes]]:
     header: Header | None = chain.finalized
     while header is not None and header.number > chain.genesis.number:
         certificate = chain.certificate(header.hash)
+        # Not every final block has a certificate. A border must, so one without is yielded, and `restored` raises.
         if not certificate and header.nonce != BORDER:
             header = chain.header(header.parent_hash) or _unpruned_header_below(chain, header.number)
             continue
         yield header, certificate
         term_number, base_height = label_of(certificate)
+        # Stop at term 0, or at a damaged label that would not lead downwards.
         header = chain.canonical(base_height) if term_number and base_height < header.number else None
 
 

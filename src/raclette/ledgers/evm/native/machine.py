@@ -2,10 +2,13 @@
 
 The *kernels* are the functions of this package that LLVM compiles to machine code. They share a `layout.Machine` record
 with Python. When a kernel needs state, a precompile or more memory, it returns an ASK_* code with the arguments in that
-record. `NativeMachine` writes the answer there and calls the kernel again.
+record. `NativeMachine` writes the answer there and calls the kernel again, which resumes where it stopped. Writes to
+the state stay in the kernels' memory; `NativeMachine.changes` collects them for the whole block.
 
-A *word* has 32 bytes. The kernels store words little-endian, so addresses and hashes are reversed (`[::-1]`) on the
-way. An *ending* is the code for how a call ended; a *refusal* is the reason why a transaction cannot be in the block.
+- A `Region` is memory at a fixed address. It is freed with its Python object, even if a kernel still points to it.
+- A *word* has 32 bytes, little-endian unless noted. So addresses and hashes are reversed (`[::-1]`) on the way.
+- An *ending* is the code for how a call ended. A transaction that ends in failure is still part of the block.
+- A *refusal* is the reason why a transaction cannot be in the block.
 """
 
 import ctypes
@@ -86,19 +89,19 @@ SYSTEM_ADDRESS = bytes.fromhex("fffffffffffffffffffffffffffffffffffffffe")
 SYSTEM_GAS = 30_000_000
 # Analysed codes cached across blocks.
 CODES_KEPT_MAX = 1_024
-_EMPTY_HASH = EMPTY_CODE_HASH[::-1]
+_EMPTY_HASH = EMPTY_CODE_HASH[::-1]  # as a little-endian word
 # A precompile either reads little data or charges more than one gas per DATA_BYTES_PER_GAS bytes. So it is enough to
 # copy what the call's gas could pay for: a longer input runs out of gas on that prefix already.
 DATA_BYTES_MIN, DATA_BYTES_PER_GAS = 1_024, 32
 
 # `field_layout` describes a run of adjacent record fields, given its first and last field. It returns the run's byte
-# offset (`_AT`) and its `struct` format; `[1]` takes only the format.
+# offset (`_AT`) and its `struct.Struct`; `[1]` takes only the latter. Values are packed in the order of `layout`.
 _BLOCK_AT, _BLOCK = field_layout(Machine, "number", "precompiles")
 _RESULT_AT, _RESULT = field_layout(Machine, "gas_used", "logs_next")
 _REQUEST_AT, _REQUEST = field_layout(Machine, "wanted", "about")
 _CALL_AT, _CALL = field_layout(Machine, "call_gas", "answered")
 _ANSWER_AT, _WORD_ANSWER = field_layout(Machine, "answered", "answer")
-_ACCOUNT_ANSWER = field_layout(Machine, "answered", "answer_blank")[1]
+_ACCOUNT_ANSWER = field_layout(Machine, "answered", "answer_blank")[1]  # also at _ANSWER_AT
 _ACCOUNT = field_layout(WrittenAccount, "address", "wiped")[1]
 _SLOT = field_layout(WrittenSlot, "storage", "value")[1]
 _CODE = field_layout(Code, "hash", "delegates")[1]
@@ -106,7 +109,7 @@ _LOG = field_layout(layout.LogHead, "address", "length")[1]
 
 
 class Kernels:
-    """The compiled functions."""
+    """The kernels that Python calls. Each is documented at the function of the same name in `_KERNEL_MODULES`."""
 
     def __init__(self) -> None:
         """Load the kernels from the cache, or compile them in about three seconds. Raises CodeUnavailable."""
@@ -160,13 +163,13 @@ def _opcode_rules(fork: Fork) -> Region:
 def _fork_constants(fork: Fork) -> tuple[int, ...]:
     """Return the fork's surcharges for a cold account and a cold slot, and its last consecutive precompile."""
     has_cold_access = fork >= Fork.BERLIN
-    precompiles = map(int.from_bytes, precompiles_of(fork))
+    precompile_addresses = map(int.from_bytes, precompiles_of(fork))
     return (
         GAS_COLD_ACCOUNT - GAS_WARM if has_cold_access else 0,
         GAS_COLD_SLOT - GAS_WARM if has_cold_access else 0,
         # CODE_PADDING_BYTES (64) serves only as a bound that excludes P256VERIFY at 0x100, which the kernels test
         # separately.
-        max(address for address in precompiles if address < calls.CODE_PADDING_BYTES),
+        max(address for address in precompile_addresses if address < calls.CODE_PADDING_BYTES),
     )
 
 
@@ -181,15 +184,15 @@ def _analyse_code(code_hash: bytes, code: bytes) -> Region:
         length = len(code)
         region = Region(Code.size + 2 * length + calls.CODE_PADDING_BYTES)
         bytecode_at = region.address + Code.size
-        # The fields are hash, delegation target, length, pointers to bytecode and jump map, and the delegation flag.
-        # `analyse` fills in the jump map and any delegation (EIP-7702).
+        jump_map_at = bytecode_at + length + calls.CODE_PADDING_BYTES
+        # `analyse` fills in the jump map, which has one byte for each byte of code, and any delegation (EIP-7702).
         head = _CODE.pack(
             encode_word(int.from_bytes(code_hash)),
-            bytes(32),
+            bytes(32),  # the delegation's target
             length,
             bytecode_at,
-            bytecode_at + length + calls.CODE_PADDING_BYTES,
-            0,
+            jump_map_at,
+            0,  # whether the code is a delegation
         )
         region.write(region.address, head + code)
         kernels().analyse(region.address)
@@ -210,7 +213,7 @@ class NativeMachine:
         return check_and_pack(message, fork).flaw
 
     def __init__(self, fork: Fork, environment: Environment, reader: Reader) -> None:
-        """Load the kernels and set up the block. Raises CodeUnavailable."""
+        """Load the kernels and set up the block. `reader` gives the state before it. Raises CodeUnavailable."""
         if fork < Fork.LONDON:
             environment = environment._replace(base_fee=0)
         self._kernels = kernels()
@@ -222,7 +225,7 @@ class NativeMachine:
         self._reader = reader
         self._precompiles = precompiles_of(fork)
         self._gas_left = environment.gas_limit
-        # Accounts as they were before the block.
+        # Each account that the kernels have requested, as it was before the block; None if it did not exist.
         self._accounts_before: dict[bytes, AccountRecord | None] = {}
         # Keeps alive the codes that the kernels point to, even if the cache evicts them.
         self._codes: list[Region] = []
@@ -232,7 +235,7 @@ class NativeMachine:
         self._memory.write(_BLOCK_AT, self._pack_block())
 
     def __del__(self) -> None:
-        machine_memory = getattr(self, "_memory", None)
+        machine_memory = getattr(self, "_memory", None)  # absent if `__init__` raised
         if machine_memory is not None:
             machine_memory.give_back()
 
@@ -259,17 +262,16 @@ class NativeMachine:
 
     def transact(self, message: Message) -> Result | Refusal:
         """Execute one transaction after those before it, its fee included."""
-        # `flaw` is a refusal that holds in any state, `packed` the transaction in the kernels' layout, and `created`
-        # the address of the contract that it would create.
-        _, flaw, packed, created = check_and_pack(message, self._fork)
+        order = check_and_pack(message, self._fork)
         # A `free` message is a call without a fee, which takes none of the block's gas.
-        refusal = flaw or (None if message.free else self._check_against_block(message))
+        refusal = order.flaw or (None if message.free else self._check_against_block(message))
         if refusal is not None:
             return refusal
-        status = self._run(self._kernels.transact, packed)
+        status = self._run(self._kernels.transact, order.packed)
         if status != layout.DONE:
             return _REFUSALS[status]
         # `gross_gas` is the gas before refunds. Output and logs are ranges of addresses in the kernels' memory.
+        # The skipped field is the end of the output buffer's capacity.
         gas_used, gross_gas, ending, output_start, output_end, _, logs_start, logs_end = _RESULT.unpack_from(
             self._memory.control.bytes, _RESULT_AT
         )
@@ -281,7 +283,14 @@ class NativeMachine:
             _read_logs(ctypes.string_at(logs_start, logs_end - logs_start)) if logs_start != logs_end else ((), ())
         )
         return Result(
-            error is None, gas_used, output, logs, created if error is None else None, error, moves, gross_gas
+            succeeded=error is None,
+            gas_used=gas_used,
+            output=output,
+            logs=logs,
+            created=order.created if error is None else None,
+            error=error,
+            moves=moves,
+            gas_most=gross_gas,
         )
 
     def _check_against_block(self, message: Message) -> Refusal | None:
@@ -334,7 +343,8 @@ class NativeMachine:
             # `wanted` is the request's argument; `about` is the account that owns a requested slot or code.
             wanted, about = _REQUEST.unpack_from(shared.control.bytes, _REQUEST_AT)
             if status == layout.ASK_ROOM:
-                # Enlarge the buffers that are nearly full. `reindex` refills the hash table if that grows.
+                # `wanted` bytes are needed beyond the usual reserve. `reindex` refills the kernels' hash table of
+                # accounts and slots if that grows.
                 shared.make_room(decode_word(wanted), self._kernels.reindex)
             elif status == layout.ASK_PRECOMPILE:
                 self._call_precompile(_decode_address(wanted))
@@ -353,13 +363,13 @@ class NativeMachine:
             return encode_word(self._reader.slot(_decode_address(about), decode_word(wanted)))
         if request == layout.ASK_BLOCK_HASH:
             return self._reader.block_hash(decode_word(wanted))[::-1]
-        code_hash = wanted[::-1]
+        code_hash = wanted[::-1]  # the only request left is ASK_CODE
         region = _ANALYSED_CODES.get(code_hash) or _analyse_code(code_hash, self._reader.code(code_hash))
         self._codes.append(region)
         return encode_word(region.address)
 
     def _account_answer(self, address: bytes) -> tuple[bytes, bytes, int, int, int]:
-        """Return balance, code hash, nonce, existence, and whether the storage is known to be empty."""
+        """Load and remember an account. Return (balance, code hash, nonce, exists, storage is known to be empty)."""
         account = self._accounts_before[address] = self._reader.account(address)
         if account is None:
             return bytes(32), _EMPTY_HASH, 0, 0, 1
@@ -371,14 +381,15 @@ class NativeMachine:
     def _call_precompile(self, address: bytes) -> None:
         """Run a precompile in Python, and answer with the gas left, the output's address and length, and the ending."""
         control, precompile = self._memory.control.bytes, self._precompiles[address]
-        gas, data_at, length, _, _ = _CALL.unpack_from(control, _CALL_AT)
+        gas, data_at, length, _, _ = _CALL.unpack_from(control, _CALL_AT)  # the last two fields are for the answer
         data = ctypes.string_at(data_at, min(length, DATA_BYTES_MIN + DATA_BYTES_PER_GAS * gas))
         gas -= precompile.gas(data)
         output = precompile.run(data) if gas >= 0 else None
         if output is not None:
             outcome = gas, self._memory.store_precompile_output(output), len(output), layout.RETURNED
         else:
-            outcome = 0, 0, 0, layout.OUT_OF_GAS if gas < 0 else layout.PRECOMPILE_FAILED
+            ending = layout.OUT_OF_GAS if gas < 0 else layout.PRECOMPILE_FAILED
+            outcome = 0, 0, 0, ending
         _CALL.pack_into(control, _CALL_AT, *outcome, layout.ASK_PRECOMPILE)  # the last field names the request
 
     # The block's changes
@@ -410,7 +421,7 @@ class NativeMachine:
 
 
 def _decode_address(key: bytes) -> bytes:
-    """Convert a little-endian word to an address."""
+    """Convert a little-endian word to an address: its first 20 bytes, reversed."""
     return key[19::-1]
 
 
@@ -423,7 +434,7 @@ def _read_logs(data: bytes) -> tuple[tuple[Log, ...], tuple[Move, ...]]:
         # Addresses and topics are big-endian words here, so an address is a word without its first 12 bytes.
         address, topic_count, length = _LOG.unpack_from(data, offset)
         start = offset + _LOG.size
-        # For a move, this field holds MOVE plus its kind, and two words follow: receiver and value.
+        # For a move, `topic_count` holds MOVE plus its kind, and two words follow: receiver and value.
         if topic_count >= layout.MOVE:
             offset = start + 64
             receiver, value = data[start + 12 : start + 32], int.from_bytes(data[start + 32 : offset])

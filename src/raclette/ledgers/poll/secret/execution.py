@@ -1,12 +1,18 @@
 """Execution of the actions of secret elections. `rules` validates them, and `records` has the state's layout.
 
-The *committee* of trustees generates the election's key in a *ceremony*. Voters then cast encrypted ballots, and the
-trustees decrypt only the sum. A *link* is the account that the organiser gives a voter or trustee, and the *roll* lists
-the voters' current links by number. A *credential* is the key that signs a voter's ballots, and a *receipt* is a
-ballot's hash. SEC-n are rules of spec/belenios.md.
+An organiser announces an election and invites voters. The *committee* of trustees generates the election's key in a
+*ceremony* of messages (`Contribute`). Voters then cast encrypted ballots, which are multiplied by their weights and
+added up while encrypted. `threshold` trustees decrypt only that sum. SEC-n are rules of spec/belenios.md.
 
-`name` is the election's name. `write(state, name, label, value)` stores one of its records, or deletes it if the value
-is None; `Records` reads them. Trustees and the ceremony's rounds are numbered from 1, and voters from 0.
+- A *link* is the account that the organiser gives a voter or trustee. The *roll* lists the voters' current links.
+- A *credential* is the public key of a voter's ballots, and a *receipt* is a ballot's hash.
+- `write(state, name, label, value)` stores a record of the election `name` under a tuple such as ("voter", account).
+  The value None deletes it. `Records` reads the records. `name` is also each action's first field, the `_` in patterns.
+- Trustees and the ceremony's rounds are numbered from 1, and voters from 0.
+
+The chain's time advances only with blocks, so even an idle chain must make one when voting ends. `change_deadlines`
+schedules that block if genesis has `deadlineBlocks`. Other chains keep making blocks up to the latest time that
+`require_blocks_until` was given. So a new closing time goes to both.
 """
 
 from typing import assert_never
@@ -56,13 +62,15 @@ from raclette.primitives.hashing import keccak256
 
 
 def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, height: int, chain_id: int) -> None:
-    """Apply an action that passed `secret_obstacle` in a block at `height`, and log it (SEC-16)."""
+    """Apply and log an action of the block at `height` (SEC-16). `secret_obstacle` must have found it valid."""
     # `examine` returns the deferred verification of the action's proofs, and `VERDICTS.require` its result, which is
     # normally cached by now. That result is a ballot's weighted ciphertexts, or the election's key for the last message
     # of the ceremony; otherwise it is empty.
     proof_check = examine(action, sender, state)
     check_output = b"" if proof_check is None else VERDICTS.require(proof_check)
-    name, data, records = action.name, encode_secret(action), Records(action.name, state)
+    name = action.name
+    data = encode_secret(action)
+    records = Records(name, state)
     link_count = 0  # for the log: how many voters' links the action affects
     # `progress` has the election's end time and counters. It is stored at the end, after the action has updated it.
     progress = Progress(action.closes) if isinstance(action, Announce) else records.progress()
@@ -92,8 +100,7 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
                 _enrol(name, new, voter, state)
             progress = progress._replace(replaced=progress.replaced + link_count)
         case Close():
-            # The chain's time advances only with blocks, so even an idle chain makes a block at each *deadline*. Voting
-            # ends now, so the former end needs none.
+            # Voting ends now, so no block is needed at the former closing time.
             change_deadlines(state, remove=progress.closes)
             progress = progress._replace(closes=read_time(state))
         case Remove(_, accounts):
@@ -123,9 +130,10 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
     log = CASTS if isinstance(action, Cast) else TRACE
     kind = FIRST_KIND + KINDS.index(type(action))  # the number of the action's type
     sequence = progress.casts + progress.trace  # counts across both logs
-    event = Event(sequence, height, read_time(state), sender, keccak256(data), kind, link_count)
-    write(state, name, (log, getattr(progress, log)), event)
-    write(state, name, ("progress",), progress._replace(**{log: getattr(progress, log) + 1}))
+    event = Event(sequence, height, read_time(state), sender, data_hash=keccak256(data), kind=kind, size=link_count)
+    log_length = getattr(progress, log)
+    write(state, name, (log, log_length), event)
+    write(state, name, ("progress",), progress._replace(**{log: log_length + 1}))
 
 
 def _announce(action: Announce, sender: bytes, data: bytes, state: StateWriter, chain_id: int) -> None:
@@ -138,7 +146,6 @@ def _announce(action: Announce, sender: bytes, data: bytes, state: StateWriter, 
     count = count_elections(state)
     write(state, b"", ("name", count), action.name)
     write(state, b"", ("count",), count + 1)
-    # Even an idle chain must make a block at the closing time, or the voting would not end.
     require_blocks_until(action.closes, state, is_timed=True)
     change_deadlines(state, add=[action.closes])
 
@@ -146,7 +153,10 @@ def _announce(action: Announce, sender: bytes, data: bytes, state: StateWriter, 
 def _write_committee(
     name: bytes, attempt: int, threshold: int, trustees: tuple[tuple[str, bytes], ...], state: StateWriter
 ) -> None:
-    """Store the committee from (name, link) pairs. A trustee's account is its link until round 1 names another."""
+    """Store the committee for an `attempt` at the ceremony. `trustees` are (display name, link) pairs.
+
+    A trustee sends its actions from `account`: at first its link, then the account that it names in round 1.
+    """
     appointed = tuple(Trustee(name=label, link=link, account=link) for label, link in trustees)
     write(state, name, ("committee",), Committee(attempt, threshold, appointed))
 
@@ -158,7 +168,9 @@ def _enrol(name: bytes, account: bytes, voter: Voter, state: StateWriter) -> Non
 
 def _remove(account: bytes, progress: Progress, records: Records, state: StateWriter) -> Progress:
     """Remove a link (SEC-27). The last voter takes its number, so that the roll has no gap."""
-    name, voter, remaining = records.name, _require_voter(account, records), progress.voters - 1
+    name = records.name
+    voter = _require_voter(account, records)
+    remaining = progress.voters - 1  # also the last voter's number
     last_link = records.get("roll", remaining)
     # If the removed voter is the last one, the two writes after this call undo it.
     _enrol(name, last_link, _require_voter(last_link, records)._replace(number=voter.number), state)
@@ -169,7 +181,7 @@ def _remove(account: bytes, progress: Progress, records: Records, state: StateWr
 
 def _require_voter(account: bytes, records: Records) -> Voter:
     voter = records.voter(account)
-    assert voter is not None
+    assert voter is not None  # the action was validated
     return voter
 
 
@@ -191,6 +203,7 @@ def _cast(action: Cast, sender: bytes, data: bytes, added: bytes, records: Recor
     """Add a ballot to the encrypted sum, in place of the voter's previous one (SEC-15).
 
     `data` is the encoded action, and `added` its weighted ciphertexts. Returns the counters for the caller to store.
+    `combine` adds two sequences of ciphertexts element by element, unless it is given another operation.
     """
     name, voter, progress = action.name, _require_voter(sender, records), records.progress()
     ciphertexts = combine(records.get("sum"), added)
@@ -199,6 +212,7 @@ def _cast(action: Cast, sender: bytes, data: bytes, added: bytes, records: Recor
         earlier = weighted(decode_stored(voter.last).ballot.ciphertexts, voter.weight)
         ciphertexts = combine(ciphertexts, earlier, subtract)
     else:
+        # The first ballot binds its credential to this link.
         write(state, name, ("credential", action.ballot.credential), sender)
         progress = progress._replace(voted=progress.voted + 1, voted_weight=progress.voted_weight + voter.weight)
     write(state, name, ("sum",), ciphertexts)
