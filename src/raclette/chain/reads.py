@@ -1,12 +1,16 @@
 """Read-only queries of the chain: blocks, transactions, receipts, states and proofs.
 
-The *base* is the block whose state is on disk; it and its ancestors are *settled*. The in-memory *tree* holds the
-*line*, which is the head's branch above the base, and all side branches. Their states are *layers* of changes over the
-base. A locally *built* block enters the tree only once it is checked or used. The *archive* reads block records from
-the store. A *certificate* is the proof for a block that the *engine*, the consensus protocol, has stored.
+Recent blocks may still be replaced, so the disk holds the state of one older block, the *base*. The state after a later
+block is a *layer* of changes over its parent's. A query looks for a block in up to four places:
 
-A *checked* block has passed `Chain.check`, which validates and executes it. A tree node always has its header; its
-`block`, `executed` (receipts and decoded transactions) and `layer` are None while they are not in memory.
+- `_tree`: the blocks above the base, on all branches. Each has been *checked*: validated and executed by `Chain.check`.
+  A node always has its header; its `block`, `executed` (receipts and decoded transactions) and `layer` may be None.
+- `_built`: blocks that this node has made. They enter the tree only once they are checked or used.
+- `_archive`: the blocks on disk. The base and its ancestors are called *settled*; old ones may be pruned.
+- `_deleted`: blocks that a development chain has reverted.
+
+States below the base are rebuilt from *undo records*, the values that each block overwrote. `state` serves the chain's
+own thread. Other threads read a store snapshot: `frozen` finds the state at once, and `past` leaves that work to them.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -72,7 +76,7 @@ class DeletedBlocks:
 
 
 class ChainReads:
-    """The query methods and shared fields of `Chain`. The canonical chain is the branch of the head."""
+    """The queries and fields of its subclass `Chain`, which does the writing. *Canonical* is the head's branch."""
 
     def __init__(self, store: Store, executor: Executor, limits: ChainLimits) -> None:
         """Load the chain from an initialised store. Raises StoreDamaged."""
@@ -82,20 +86,20 @@ class ChainReads:
         self._deleted = DeletedBlocks()
         self._archive = Archive(store)
         self.genesis, self.head, self.finalized, base = reopen(self._archive)
-        # The numbers of the first unpruned block and header.
+        # Pruning has deleted the bodies below the number `kept.block` and the headers below `kept.header`.
         self.kept = records.read_kept(store)
-        # Whether the store already has the format for receipts with moves (internal transfers). `FORMAT` is the
-        # format without them.
+        # Only for `Chain`'s writes: whether the store has left the plain `FORMAT` for the one in which receipts can
+        # list *moves* (transfers inside a transaction).
         self._has_moves = store.get(Table.META, records.FORMAT_KEY) != int_to_bytes(records.FORMAT)
         self._base = Base(self._archive, base, executor, limits)
         self._tree = BlockTree()
         for header, reward in self._archive.tree():
             self._tree.add(TreeNode(header, reward))
-        # Hashes of the head's branch above the base, lowest first.
+        # The *line*: the canonical hashes above the base. `_line[0]` is the base's child, and the last is the head.
         self._line = self._read_line()
         # Finds a block's state as a layer or a trie, and rebuilds it if it is not in memory.
         self._versions = BlockStates(self._archive, self._tree, self._base, executor, limits)
-        # Locally built blocks by `Header.prehash`, which mining does not change.
+        # Each built block with its execution result, by `Header.prehash`: unlike the hash, mining does not change it.
         self._built: dict[bytes, Outcome] = {}
         # Caches the receipts and decoded transactions of the latest settled blocks.
         self._recent = RecentBlocks(limits.bodies_kept)
@@ -167,13 +171,13 @@ class ChainReads:
         """Yield up to `count` canonical headers from `number` up, undecoded, each with its certificate."""
         settled = range(max(0, number), min(number + count, self._base.number + 1))
         # The settled blocks' hashes come from the store in one batch, and the others from the line.
-        line = map(self._canonical_hash, range(max(number, self._base.number + 1), number + count))
-        hashes = [*self._archive.canonical_many(settled), *(hash_ for hash_ in line if hash_ is not None)]
+        above_base = map(self._canonical_hash, range(max(number, self._base.number + 1), number + count))
+        hashes = [*self._archive.canonical_many(settled), *(hash_ for hash_ in above_base if hash_ is not None)]
         store = self._archive.store
         headers, certificates = (store.get_many(table, hashes) for table in (Table.HEADERS, Table.CERTIFICATES))
         for block_hash, encoded, certificate in zip(hashes, headers, certificates, strict=True):
-            # A hash mismatch means damage, or the first block of a fork of another chain, which keeps its original
-            # hash. `_need_header` raises StoreDamaged for the former and accepts the latter.
+            # A header normally hashes to its key. The exception is the first block of a chain forked from another
+            # network, which keeps its hash from there. `_need_header` accepts that one, and raises for a damaged one.
             hash_matches = encoded is not None and keccak256(encoded) == block_hash
             header = encoded if hash_matches and encoded else self._need_header(block_hash).encoded
             yield EncodedHeader(block_hash, header), certificate or b""
@@ -243,7 +247,7 @@ class ChainReads:
         return headers
 
     def beside(self) -> Iterator[Block]:
-        """Yield the side-branch blocks, parents first, so that an engine can rebuild its tree after a restart."""
+        """Yield the side-branch blocks, parents first, so that consensus can rebuild its tree after a restart."""
         for header in self.headers_beside():
             node = self._tree.get(header.hash)
             yield (node and node.block) or self._archive.block(header)
@@ -254,11 +258,11 @@ class ChainReads:
         return sorted(headers, key=lambda header: header.number)
 
     def certificate(self, block_hash: bytes) -> bytes:
-        """Return the block's certificate, or empty bytes."""
+        """Return the proof that the consensus protocol has stored for the block, such as votes; b"" if none."""
         return self._archive.certificate(block_hash)
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
-        """Return the block's receipts, or None if the block is unknown."""
+        """Return the block's receipts, which may take executing it again; None if it is unknown or pruned."""
         node = self._tree.get(block_hash)
         if node is not None and node.executed is not None:
             return node.executed.receipts
@@ -319,7 +323,7 @@ class ChainReads:
         return None if header is None else self._history_state(header) or self._layer(header)
 
     def entries(self, header: Header | None = None) -> Iterator[tuple[bytes, bytes]]:
-        """Iterate over the state after a recent block, by default the head, from a store snapshot. Raises Misuse."""
+        """Iterate over each (key, value) of the state after a recent block, by default the head. Raises Misuse."""
         layer = self._layer(header or self.head)  # its `difference` turns the base's state into this one
         if layer is None:
             raise Misuse(f"the state of block {(header or self.head).number} is not kept")
@@ -345,12 +349,12 @@ class ChainReads:
         return PastState(self._archive.store.snapshot(), self._base.header, header, self._executor, self._limits)
 
     def frozen(self, block_hash: bytes) -> FrozenState | None:
-        """Return a state snapshot for another thread, or None if pruned. Use `past` below the base."""
+        """Return a state that outlasts changes of the chain; None if unavailable. Below the base, prefer `past`."""
         header = self._header_with_state(block_hash)
         layer = None if header is None else self._history_state(header) or self._layer(header)
         if header is None or layer is None:
             return None
-        # The store finds only canonical blocks by number, so pass along the ancestors on a side branch.
+        # Contracts ask for ancestors' hashes by number, which the store can answer only for canonical blocks.
         ancestor_hashes: dict[int, bytes] = {}
         while not self.is_canonical(header):
             header = self._need_header(header.parent_hash)
@@ -358,7 +362,7 @@ class ChainReads:
         return FrozenState(self._archive.store.snapshot(), layer, ancestor_hashes)
 
     def _header_with_state(self, block_hash: bytes) -> Header | None:
-        """Return the header if the block's state is available."""
+        """Return the header; None if the block is unknown, or is settled and older than `oldest_state`."""
         header = self.header(block_hash)
         if header is None:
             return None
@@ -391,6 +395,7 @@ class ChainReads:
         """Return the state trie after a known block, for Merkle proofs; None if it is unavailable."""
         if (built := self._built_outside_tree(header)) is not None:
             layer = self._layer(header)
+            # If building the block has left no trie, derive one from its layer.
             return built.trie or (None if layer is None else self._versions.trie_from_layer(header, layer))
         return self._versions.proof_trie(header)
 
@@ -421,7 +426,8 @@ class ChainReads:
         """Check the whole database and yield one line per problem, with table and key.
 
         Recomputes the base's trie, compares older states with their roots and re-executes the blocks above the base
-        (side branches only if `sides`). `reward_of` returns a block's reward, if the protocol is available.
+        (side branches only if `sides`). `reward_of` returns the reward that the consensus protocol prescribes for a
+        block; it is None if that protocol is not available.
         """
         yield from verify_chain(self._archive, self.genesis, self.head, self._base, reward_of, self.retention, plan)
         plan.progress("the latest blocks", 0, None)  # stage, blocks done, total (unknown)

@@ -1,8 +1,13 @@
 """Import of account keys from the file formats of wallets and tools.
 
-`read_key` detects the format from the text: JSON, PEM, or free text with a hexadecimal key or a BIP-39 recovery phrase.
-*Backup words* are Raclette's own format: the marker word `FORMAT_1`, then 24 words that encode the key itself. A
-*presale wallet* is the JSON file of Ethereum's presale of 2014.
+Users bring whatever their wallet exported, often with notes around it. Importing the wrong account would go unnoticed,
+so an ambiguous text is refused. `read_key` tells three formats apart:
+
+- JSON: an encrypted keystore, or a wallet of Ethereum's 2014 presale. Other JSON is searched as free text.
+- PEM, as OpenSSL writes it.
+- Free text with 64 hex digits or a *phrase*. That is either a BIP-39 recovery phrase, from which wallets derive many
+  accounts, or Raclette's *backup words*: the marker word `FORMAT_1`, then 24 words that encode the key itself.
+  `phrases_in` finds both kinds.
 """
 
 import re
@@ -33,23 +38,24 @@ from raclette.primitives.text import parse_json
 
 _KEY_FORMAT_HINT = "accepted: 64 hex digits of a number below the order of secp256k1"
 _QUOTES = "\"'`“”„‘’"
-# Text that wallets put around a key's digits: `export PRIVATE_KEY=...`, "Private key: ...", a comment.
+# The prefix that `_from_hex` strips from a key: `export PRIVATE_KEY=` or "Private key:".
 _LABEL = re.compile(r"(?:export )?[\w ]{0,40}(?:key|secret)[\w ]{0,20}[=:]", re.IGNORECASE)
 # A comment runs from "#" to the end of the line. A number, as in "Account #0", does not begin one.
 _COMMENT = re.compile(r"(?:^|\s)#(?!\d).*", re.MULTILINE)
-# A candidate for a private key: 64 hex digits among other text.
+# A candidate for a private key: exactly 64 hex digits, but not after "/", as in a URL or path.
 _HEX_CANDIDATE = re.compile(r"(?<![\w/])(?:0[xX])?([0-9a-fA-F]{64})(?!\w)")
 # Words in the label before a candidate, which tell a private key from a hash or a public key.
 _PRIVATE_WORDS = re.compile(r"priv|secret", re.IGNORECASE)
 _KEY_WORDS = re.compile(r"priv|secret|key", re.IGNORECASE)
 _NON_KEY_WORDS = re.compile(r"pub|hash|root|salt|\btx|transaction|block|signature", re.IGNORECASE)
-# The key's own address: alone on its line or labelled as such, not that of a contract or another account.
+# An address that the text gives as the key's own. Only punctuation, digits and the listed words may precede it on its
+# line: "My wallet address: 0x..." matches, and "Contract: 0x..." does not.
 _ADDRESS = re.compile(
     r"^(?:[\W\d_]|my|the|ethereum|eth|public|wallet|account|owner|addresses|address)*?"
     r"(?<![0-9a-z])(?:0x)?([0-9a-f]{40})(?!\w)",
     re.IGNORECASE | re.MULTILINE,
 )
-# JSON, possibly after other text.
+# Text that is meant as JSON: it starts with a bracket, a brace or a Markdown backtick, or has `{"` anywhere.
 _JSON = re.compile(r'[\[{`]|.*?\{\s*"', re.DOTALL)
 # Formats that are often mistaken for a private key, with their descriptions.
 _LOOKALIKE_FORMATS = (
@@ -115,7 +121,7 @@ def _from_text(text: str) -> AccountKey:
     if len(distinct_secrets) > 1:
         raise Misuse(f"has {len(distinct_secrets)} different keys; put each key into a file of its own")
     if not distinct_secrets:
-        # The key's digits may be divided by spaces. If they are not, this raises the most specific error.
+        # The last possibility is a key whose digits are divided by spaces. Otherwise this explains what is wrong.
         return _from_hex(text)
     key = candidates[0]
     stated_addresses = {address.lower() for address in _ADDRESS.findall(text)}
@@ -125,27 +131,35 @@ def _from_text(text: str) -> AccountKey:
             "import the private key of the address that you want"
         )
     if phrases and not stated_addresses:
-        # No address confirms the key, so reject a text whose path, index or passphrase selects another account.
+        # We derive only a phrase's first account, and no address confirms that it is the one meant. So raise if the
+        # text mentions a derivation path, account index or BIP-39 passphrase that selects another.
         check_first_account(text)
     return key
 
 
 def _hex_key_candidates(text: str) -> set[str]:
-    """Return the hex strings that may be private keys; only those labelled as keys, if there are any."""
+    """Return the strings of 64 hex digits that may be private keys, judged by their labels.
+
+    A label is the text before a candidate on its line or, if that has no word, the line above. "Tx hash" and "Public
+    key" exclude a candidate. If any is labelled as a key, those with a neutral label or none are dropped too.
+    """
     labelled: set[str] = set()
     others: set[str] = set()
     label_above = ""
     for line in text.split("\n"):
         previous_match_end = 0
         for match in _HEX_CANDIDATE.finditer(line):
-            label, previous_match_end = line[previous_match_end : match.start()], match.end()
-            label = label if re.search(r"\w", label) else label_above
+            text_before = line[previous_match_end : match.start()]
+            previous_match_end = match.end()
+            label = text_before if re.search(r"\w", text_before) else label_above
             if _NON_KEY_WORDS.search(label) and not _PRIVATE_WORDS.search(label):
                 continue
-            (labelled if _KEY_WORDS.search(label) else others).add(match[1].lower())
+            group = labelled if _KEY_WORDS.search(label) else others
+            group.add(match[1].lower())
         if re.search(r"\w", line):
             # A line without a candidate serves as the label of an unlabelled candidate on the next line.
-            label_above = "" if previous_match_end else line
+            has_candidate = previous_match_end > 0
+            label_above = "" if has_candidate else line
     return labelled or others
 
 
@@ -155,7 +169,8 @@ def _is_valid_secret(digits: str) -> bool:
 
 def _from_json(wallet: Any, passphrase: Callable[[], str]) -> AccountKey:
     """Read a keystore or presale wallet, or else search the JSON's values for an unencrypted key or phrase."""
-    if isinstance(wallet, list) and not all(isinstance(part, str) for part in wallet):  # web3.js: a list of keystores
+    # web3.js exports a list of keystores. A list of strings, such as a phrase's words, is searched as text below.
+    if isinstance(wallet, list) and not all(isinstance(part, str) for part in wallet):
         if len(wallet) != 1:
             raise Misuse(f"has a list of {len(wallet)} entries; save exactly one keystore per file")
         wallet = wallet[0]
@@ -165,6 +180,7 @@ def _from_json(wallet: Any, passphrase: Callable[[], str]) -> AccountKey:
         if _KEYSTORE_FIELDS & {key.lower() for key in wallet}:
             return decrypt_key(wallet, passphrase())
     text = "\n".join(_flatten_json(wallet))
+    # Search the words, not the keys: that also finds a vault that is nested, or quoted within a string.
     if set(re.findall(r"\w+", text)) >= _METAMASK_VAULT_FIELDS:
         raise Misuse("MetaMask's own vault, which only MetaMask opens; export the account's private key there")
     if not _hex_key_candidates(text) and not phrases_in(text):
@@ -173,7 +189,7 @@ def _from_json(wallet: Any, passphrase: Callable[[], str]) -> AccountKey:
 
 
 def _flatten_json(value: Any, name: str = "") -> Iterator[str]:
-    """Flatten JSON into "name: value" lines for `_from_text`."""
+    """Yield lines in which each value has its path as a label: {"my": {"key": "ab"}} gives " my key: ab"."""
     if isinstance(value, dict):
         for key, part in value.items():
             # A numeric key stands alone, since it may be the position of a word in a phrase: "1: legal".
@@ -188,8 +204,9 @@ def _flatten_json(value: Any, name: str = "") -> Iterator[str]:
 def _from_hex(text: str) -> AccountKey:
     """Read the whole text as one hexadecimal key, which spaces may divide. Raises Misuse with the likely mistake."""
     text = _COMMENT.sub("", text).strip()
-    # Remove a leading label, all white space and the surrounding quotes.
-    text = "".join(text[label.end() if (label := _LABEL.match(text)) else 0 :].split()).strip(_QUOTES)
+    if label := _LABEL.match(text):
+        text = text[label.end() :]
+    text = "".join(text.split()).strip(_QUOTES)
     digits = text[2:] if text[:2] in ("0x", "0X") else text
     if kind := next((kind for pattern, kind in _LOOKALIKE_FORMATS if re.fullmatch(pattern, text)), ""):
         raise Misuse(f"not a private key but {kind}; {_KEY_FORMAT_HINT}")
@@ -205,7 +222,10 @@ def _from_hex(text: str) -> AccountKey:
 
 
 def _from_pem(text: str, passphrase: Callable[[], str]) -> AccountKey:
-    text = text[max(0, text.find("-----BEGIN", text.find("-----END EC PARAMETERS"))) :]  # skip OpenSSL's EC PARAMETERS
+    # OpenSSL may put an EC PARAMETERS section before the key. Without one, both searches give -1 and nothing is cut.
+    parameters_end = text.find("-----END EC PARAMETERS")
+    key_start = text.find("-----BEGIN", parameters_end)
+    text = text[max(0, key_start) :]
     password = passphrase().encode() if "ENCRYPTED" in text else None
     try:
         key = load_pem_private_key(text.encode(), password)
@@ -220,8 +240,8 @@ def _from_phrase(phrase: str) -> AccountKey:
     """Return the key of backup words, or derive the first account of a valid phrase."""
     if (key := key_of_words(phrase.split())) is not None:
         return key
-    account = eth_account()
-    account.enable_unaudited_hdwallet_features()
+    account = eth_account()  # the class `Account` of the library eth-account
+    account.enable_unaudited_hdwallet_features()  # the library refuses `from_mnemonic` without this
     return AccountKey(bytes(account.from_mnemonic(phrase).key))
 
 
@@ -232,7 +252,7 @@ def _from_presale(wallet: Mapping[str, Any], passphrase: str) -> AccountKey:
         owner = str(wallet["ethaddr"]).lower().removeprefix("0x")
     except (KeyError, TypeError, ValueError):
         raise Misuse("not a usable presale wallet: expected the fields encseed and ethaddr") from None
-    for variant in passphrase_variants(passphrase):
+    for variant in passphrase_variants(passphrase):  # as typed, in each Unicode normal form, and stripped
         # This format uses the passphrase as its own salt.
         derived = pbkdf2_hmac("sha256", variant, variant, _PRESALE_ROUNDS, AES_BYTES)
         try:

@@ -1,9 +1,15 @@
 """Presentation of an election's counts: ranking, percentages, winners and ties. No consensus rule uses this.
 
-A `question` is a mapping with its text ("question"), its "answers", the number of answers that a voter may choose
-("max", and optionally "min"), and optionally whether it has a separate count of "blank" votes. "max" is also the number
-of *places* to be won. A counted ballot is *abstaining* if it chooses an answer such as "Abstain", *empty* if it chooses
-none, and otherwise *decided*. A *share* is a formatted percentage.
+The ledger only counts the votes for each answer. `result_of` turns those counts into a `Result`, and `results_of` does
+so for each question in a node's response. A `question` is a mapping:
+
+- "question" and "answers": its text, and the texts to choose from;
+- "max" and the optional "min": how many answers a voter chooses. "max" is also the number of *places* to be won;
+- "blank", optional: whether a voter may instead cast an explicit blank vote, which has a count of its own.
+
+A counted ballot is *abstaining* if it chooses an answer such as "Abstain", *empty* if it chooses none (a blank vote, or
+"min" is 0), and otherwise *decided*. With Yes 6, No 2 and Abstain 2, Yes has a *share* of 60 % of the counted ballots
+and 75 % of the decided ones.
 
 `webapp/static/booth/standings.js` does the same for the web pages.
 """
@@ -41,23 +47,24 @@ class Result(NamedTuple):
     question: str
     lines: list[Line]
     places: int
-    final: bool
-    # `winners` hold a place each, and `tied` answers tie for the last one. Both are empty until the result is `final`.
+    final: bool  # whether the counts can no longer change; until then the next three lists are empty
+    # With 3 places and the votes A 5, B 5, C 2, D 2, the `winners` are A and B, and C and D are `tied` for the place
+    # that is left. `ties` has a sentence for each of the two pairs.
     winners: list[str]
     tied: list[str]
-    ties: list[str]  # a sentence for each tie for a place, also among winners
+    ties: list[str]
     unit: str  # "heads" if each ballot counts once, "weights" if voters have weights
     ballots: int  # the number of counted ballots
     counted: int  # decided + abstaining + empty, all in `unit`
-    decided: int | None  # None, like `empty`, if the counts do not determine it
+    decided: int | None  # None, like `empty`, if the number of empty ballots is unknown (`_hides_empty`)
     abstaining: int
     empty: int | None
     replaced: int  # ballots that do not count because their voters voted again
-    unrevealed: int  # ballots that do not count because their commitments were not revealed
+    unrevealed: int  # in a commit-reveal poll, ballots that do not count because they are still only a hash
 
     @property
     def has_abstentions(self) -> bool:
-        """Whether the shares of the decided ballots exist, and differ from those of the counted ones."""
+        """Whether some ballots are decided and others abstaining or empty, so that the two shares differ."""
         return 0 < (self.decided or 0) < self.counted
 
     @property
@@ -80,8 +87,8 @@ class Result(NamedTuple):
         elif self.counted:
             notes.append(f"Decided: {self.decided:,}; abstaining: {self.abstaining:,}; empty: {self.empty:,}.")
         if self.counted:
-            second = f"; without abstentions, of {self.decided:,}" if self.has_abstentions else ""
-            notes.append(f"Shares are of {self.counted:,}{second}.")
+            decided_base = f"; without abstentions, of {self.decided:,}" if self.has_abstentions else ""
+            notes.append(f"Shares are of {self.counted:,}{decided_base}.")
         if self.replaced:
             notes.append(f"Replaced by a later ballot, and not counted: {self.replaced:,}.")
         if self.unrevealed:
@@ -118,7 +125,7 @@ def _allows_empty(question: Mapping[str, Any]) -> bool:
 
 
 def _hides_empty(question: Mapping[str, Any]) -> bool:
-    """Return whether a ballot can be empty without a trace in the counts."""
+    """Return whether empty ballots leave no trace: the ballots {A, B} and {} give the same counts as {A} and {B}."""
     return question.get("min") == 0 and question["max"] > 1 and not question.get("blank")
 
 
@@ -144,8 +151,9 @@ def format_share(count: int, total: int) -> str:
     for decimals in count_from(1):
         scale = 10**decimals
         rounded = (200 * scale * count + total) // (2 * total)  # percent times `scale`, rounded half up
-        # Stop unless the rounded value is a multiple of 50 % that the exact value is not.
-        if rounded % (50 * scale) or rounded * total == 100 * scale * count:
+        is_multiple_of_50 = rounded % (50 * scale) == 0
+        is_exact = rounded * total == 100 * scale * count
+        if not is_multiple_of_50 or is_exact:
             break
     return f"{rounded // scale}.{rounded % scale:0{decimals}} %"
 
@@ -162,36 +170,36 @@ def result_of(
 ) -> Result:
     """Return the result of a question from the count of each answer.
 
-    `counts` begin with the blank votes if the question has them. `counted` is the weight of all counted ballots, and
-    `ballots` their number if voters have weights.
+    `counts` follow the order of "answers", after the count of blank votes if the question has "blank". Without weights,
+    `counted` is the number of counted ballots and `ballots` is None. With weights, they are total weight and number.
     """
     answers, places, abstentions = question["answers"], question["max"], abstentions_of(question)
-    # (answer, votes) for each answer, skipping the leading count of blank votes.
-    pairs = list(zip(answers, counts[bool(question.get("blank")) :], strict=True))
-    ranked = sorted((pair for pair in pairs if pair[0] not in abstentions), key=lambda pair: -pair[1])
-    undecided = [(answer, votes) for answer, votes in pairs if answer in abstentions]
-    abstaining = sum(votes for _, votes in undecided)
+    first_answer = 1 if question.get("blank") else 0
+    answer_votes = list(zip(answers, counts[first_answer:], strict=True))
+    ranked = sorted((pair for pair in answer_votes if pair[0] not in abstentions), key=lambda pair: -pair[1])
+    unranked = [(answer, votes) for answer, votes in answer_votes if answer in abstentions]
+    abstaining = sum(votes for _, votes in unranked)
     empty = decided = None
     if not _hides_empty(question):
         blank = counts[0] if question.get("blank") else 0
         # With one vote per ballot, all weight that no answer got is empty. Otherwise only the blank count shows it.
-        empty = counted - sum(votes for _, votes in pairs) if places == 1 else blank
+        empty = counted - sum(votes for _, votes in answer_votes) if places == 1 else blank
         decided = counted - abstaining - empty
         if _allows_empty(question):
-            undecided.append(("(blank)", empty))
+            unranked.append(("(blank)", empty))
     lines = [
         Line(answer, votes, format_share(votes, counted), format_share(votes, decided or 0)) for answer, votes in ranked
     ]
-    lines += [Line(answer, votes, format_share(votes, counted), decided_share="") for answer, votes in undecided]
+    lines += [Line(answer, votes, format_share(votes, counted), decided_share="") for answer, votes in unranked]
 
     # Nobody wins or ties before the result is final, or if no answer has a vote.
     competing = ranked if final and any(votes for _, votes in ranked) else []
     # The runner-up is the best answer beyond the places. A winner needs more votes than it, and at least one.
     votes_by_rank = [votes for _, votes in competing]
     runner_up_votes = votes_by_rank[places] if len(competing) > places else None
-    is_tied = runner_up_votes is not None and votes_by_rank[places - 1] == runner_up_votes
+    is_last_place_tied = runner_up_votes is not None and votes_by_rank[places - 1] == runner_up_votes
     winners = [answer for answer, votes in competing if votes > (runner_up_votes or 0)]
-    tied = [answer for answer, votes in competing if is_tied and votes == runner_up_votes]
+    tied = [answer for answer, votes in competing if is_last_place_tied and votes == runner_up_votes]
     return Result(
         question=question["question"],
         lines=lines,
@@ -199,8 +207,8 @@ def result_of(
         final=final,
         winners=winners,
         tied=tied,
-        # Answers without votes can be reported only if they tie for the last place.
-        ties=list(_ties([(answer, votes) for answer, votes in competing if votes or is_tied], places)),
+        # Answers with 0 votes win nothing, so their tie is mentioned only if it is the one for the last place.
+        ties=list(_ties([(answer, votes) for answer, votes in competing if votes or is_last_place_tied], places)),
         unit="heads" if ballots is None else "weights",
         ballots=counted if ballots is None else ballots,
         counted=counted,
@@ -223,7 +231,8 @@ def _ties(ranked: Sequence[tuple[str, int]], places: int) -> Iterator[str]:
 def results_of(response: Mapping[str, Any]) -> list[Result]:
     """Return each question's result from the response to the ledger's query `tally` or `secret_election`.
 
-    Only the latter has "questions". Its ballots are encrypted, so the list is empty until the counts are published.
+    `tally` describes an unencrypted poll with one single-choice question. Only `secret_election` has "questions". Its
+    "result" has a list of counts for each of them once they are decrypted; until then this returns [].
     """
     if "questions" not in response:
         question = {"question": response["question"], "answers": response["choices"], "max": 1}
@@ -248,7 +257,8 @@ def results_of(response: Mapping[str, Any]) -> list[Result]:
 def with_results(response: Mapping[str, Any]) -> dict[str, Any]:
     """Return a query's response with its results (`results_of`) added as JSON.
 
-    "winners" is recomputed, since older nodes list abstentions there.
+    If the response has "winners", it is recomputed, since older nodes list abstentions there. Unlike `Result.winners`,
+    that key includes the tied answers.
     """
     results = results_of(response)
     winners = {"winners": results[0].winners + results[0].tied} if "winners" in response else {}

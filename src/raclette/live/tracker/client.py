@@ -1,16 +1,18 @@
 """The tracker client: registers this peer, learns of others, and resolves names.
 
-The *tracker* is the peer discovery server. A peer *joins* it with a signed *record* of its name and address, and is
-then *listed* until it leaves or falls silent. The tracker answers with *neighbours* to dial, as many as its *policy*
-says, and announces later changes. A *link* is an authenticated connection. See spec/network.md.
+A new node knows no peers, so it asks a discovery server, the *tracker* (spec/network.md):
 
-Received records are stored in the local *directory* (a `PeerBook`), so peers find each other without the tracker. Each
-is verified by its own signature: a tracker can hide peers but not forge their records. A peer that joins dials at once;
-the others dial listed peers that stay unlinked, since only one of two peers may be able to reach the other.
+1. Once it has a *link* (an authenticated connection) to the tracker, it *joins* with a signed *record* of its name and
+   address (`_join`). It is then *listed* until it leaves or falls silent; after that it is *away*.
+2. The tracker assigns peers to dial, and names its *policy*: how many links a peer should have (`_on_joined`).
+3. The client copies the tracker's list into its stored *directory*, `_book` (`_read_directory`), and applies later
+   announcements. So peers find each other while the tracker is down. A tracker can hide records but not forge them.
+4. `_review` keeps adding missing links. Both ends dial, since only one of two peers may be able to reach the other.
 
-`Neighbours` keeps the set of dialled peers: most are *chosen* at random, and *reserved* ones are dialled in any case.
-Each takes a *place*, of which the transport has a limited number. *Configured* peers come from the node's settings,
-and are dialled without this client.
+The peers that this client keeps dialling are its *neighbours*. Each takes a *place*, an outbound connection slot.
+`Neighbours` manages them: `reserve` dials a peer in any case, `choose` draws random ones until `count` are chosen (at
+most `places_max`), `review` replaces unreachable ones, and `fill` draws until there are enough links, inbound ones
+included. *Configured* peers come from the node's settings, and are dialled without this client.
 """
 
 import asyncio
@@ -61,7 +63,7 @@ _NEIGHBOURS_KEY = b"neighbours"
 # stored, and they are dialled first after a restart.
 _USEFUL_KEY = b"useful"
 USEFUL_MAX = 8
-# The number of validators that a non-validator dials. An attacker can register many peers, but no validator.
+# The fewest validators that a node dials, if it knows that many. An attacker can register many peers, but no validator.
 VALIDATORS_MIN = 4
 # How often useful peers are noted, and how often missing links are dialled and unreachable neighbours replaced.
 STORE_USEFUL_SECONDS, CHECK_SECONDS = 30.0, 1.0
@@ -120,13 +122,13 @@ class TrackerClient:
         """
         self.membership = membership
         self.joined = False
-        # False if, at our last join, the tracker had just started with an empty list and still awaited its former
-        # peers.
+        # The tracker's own statement at our last join: False if it had just started with an empty list and still
+        # awaited its former peers. `_refresh_succeeded` is about our copy of that list.
         self.is_list_complete = False
         # The reason of the last refusal. It stays "name-taken" after a join under a substitute `name`.
         self.refusal = ""
-        self._trouble = ""  # the refusal with its details
-        self.name = membership.name
+        self._trouble = ""  # for display: the last refusal that made us wait, with details; "" after a join
+        self.name = membership.name  # the name under which we join; it gets a suffix if another key holds it
         self._sequence = int.from_bytes(store.get(Table.PEERS, _SEQUENCE_KEY) or b"", "big")
         self._signer = signer
         self._transport = transport
@@ -137,20 +139,21 @@ class TrackerClient:
         # The configured peers and the tracker each take one of the places.
         self._neighbours = Neighbours(transport, places - len(configured) - 1, clock=_loop_time, locate=self._locate)
         self._policy = _read_policy((store.get(Table.PEERS, _POLICY_KEY) or b"").decode(errors="replace"))
-        # Peers that were listed here before the last join, and that the tracker has not named since.
+        # Peers that were listed here before the last join, and that the tracker has not named since. They may have left
+        # in our absence, so `_read_directory` delists those without a link.
         self._unconfirmed: set[bytes] = set()
-        self._has_whole_list = False  # no request of the latest `refresh` has gone unanswered
-        self._has_joined = False  # unlike `joined`, this stays set when the link is lost
+        self._refresh_succeeded = False  # no request of the latest `refresh` has gone unanswered
+        self._has_ever_joined = False  # unlike `joined`, this stays set when the link is lost
         self._useful_stored_at = 0.0
         self._book = PeerBook(store, membership.chain_id, DIRECTORY_MAX)
         # Requests that await the tracker's answer, by their id (the wire field `question`).
         self._open_requests: dict[int, asyncio.Future[wire.TrackerFrame]] = {}
         self._request_ids = itertools.count(1)
         self._is_linked = False
-        self._rejoin_timer: asyncio.TimerHandle | None = None
-        self._fallback_timer: asyncio.TimerHandle | None = None
+        self._rejoin_timer: asyncio.TimerHandle | None = None  # runs `_retry_join`
+        self._fallback_timer: asyncio.TimerHandle | None = None  # runs `_dial_without_tracker` once
         self._review_timer: asyncio.TimerHandle | None = None
-        self._list_task: asyncio.Task[None] | None = None
+        self._list_task: asyncio.Task[None] | None = None  # runs `_read_directory` after each join
 
     def start(self) -> None:
         """Dial the tracker, validators, useful peers and former neighbours.
@@ -203,10 +206,10 @@ class TrackerClient:
         }
 
     async def whois(self, name: str) -> dict[str, Any] | None:
-        """Return the holder of a name as JSON-able data, with the peers that were renamed from it in `namesakes`.
+        """Return the holder of a name as JSON-able data, with a list of its "namesakes".
 
-        If the name has no holder, the first namesake stands in. Return None if there is neither.
-        A peer whose name is taken joins under that name with the beginning of its id appended (`with_id`).
+        A *namesake* found the name taken, and joined as "<name>-<start of its node id>" (`with_id`). If the name has no
+        holder, the first namesake stands in. Return None if there is neither.
         """
         holder, namesakes = await self._holder_and_namesakes(name)
         shown = [_to_json(record) for record in (holder, *namesakes) if record is not None]
@@ -225,15 +228,16 @@ class TrackerClient:
             with suppress(PeerFault):
                 holder = PeerRecord.from_wire(reply.record, chain_id) if reply.HasField("record") else None
                 others = [PeerRecord.from_wire(other, chain_id) for other in reply.namesakes[:NAMESAKES_MAX]]
-                # Accept only records that are about this name. `name_key` normalises a name, and `wanted_by` gives the
-                # name from which a peer was renamed, shortened as by `stem_of`.
+                # The tracker could answer with valid records of other names. `name_key` folds case; `wanted_by` is a
+                # namesake's name without its suffix, and `stem_of` shortens ours as if to make room for that suffix.
                 if holder is None or name_key(holder.name) == name_key(name):
                     return holder, [other for other in others if wanted_by(other) == name_key(stem_of(name))]
+        # The answer is missing, invalid or about another name.
         return self._book.by_name(name), self._book.namesakes(name)
 
     async def refresh(self) -> int:
         """Read the tracker's whole list into the directory, from a random node id on; return the number of records."""
-        begin, self._has_whole_list = os.urandom(NODE_ID_BYTES), True
+        begin, self._refresh_succeeded = os.urandom(NODE_ID_BYTES), True
         count = await self._read_list(begin, b"\xff" * NODE_ID_BYTES, DIRECTORY_MAX)
         # Wrap around to the ids up to `begin`.
         return count + await self._read_list(b"", begin, DIRECTORY_MAX - count)
@@ -244,7 +248,7 @@ class TrackerClient:
         while count < count_max:
             answer = await self._ask(list=wire.List(question=next(self._request_ids), after=after))
             if answer is None:
-                self._has_whole_list = False
+                self._refresh_succeeded = False
                 break
             records = [record for record in answer.listed.records[:PAGE_RECORDS] if after < record.node_id <= last]
             for message in records:
@@ -348,10 +352,9 @@ class TrackerClient:
 
     def _on_joined(self, msg: wire.Joined) -> None:
         """Handle the answer to a join: retry after a refusal, or else dial the neighbours and read the list."""
-        # `self.refusal` is still the previous answer's, so the chained comparison holds for the first "stale" in a row.
+        # The chained comparison means: this answer is "stale", and the previous one (`self.refusal`) was not.
         if msg.refused == "stale" != self.refusal and (match := _KNOWN_SEQUENCE.search(msg.detail)) is not None:
-            # An earlier record of ours came from a clock that was ahead. Retry once immediately, then as after any
-            # refusal.
+            # An earlier record of ours came from a clock that was ahead, so retry at once above its sequence number.
             self.refusal, self._sequence = msg.refused, max(self._sequence, min(int(match[1]), SEQUENCE_MAX))
             self._join()
             return
@@ -375,7 +378,7 @@ class TrackerClient:
         _log.info("tracker-joined", name=self.name, neighbours=len(msg.neighbours))
         self._policy, self._unconfirmed = _read_policy(msg.policy), set(self._book.listed())
         self._dial_assigned(msg)
-        self._has_joined = True
+        self._has_ever_joined = True
         # Announcements cover only later changes, so read the list to learn of the peers that joined before us.
         if self._list_task is not None:
             self._list_task.cancel()
@@ -383,6 +386,7 @@ class TrackerClient:
 
     def _dial_assigned(self, reply: wire.Joined) -> None:
         """Dial the neighbours that the tracker has chosen, and keep them for the next start."""
+        # `known`: the directory before this reply. `assigned`: the addresses to draw from. `neighbours`: ids to store.
         known, assigned, neighbours = self._addresses(), [], []
         for message in reply.neighbours[:NEIGHBOURS_MAX]:
             record = self._learn(message)
@@ -397,7 +401,7 @@ class TrackerClient:
         # alternately from the assigned peers and from those that we knew before.
         sources = [assigned, known] if len(assigned) > self._neighbours.places_max else [assigned]
         # After the first join, cap the total by the policy: each restart of the tracker would otherwise add links.
-        self._neighbours.choose(*sources, count=self._dials_max if self._has_joined else None)
+        self._neighbours.choose(*sources, count=self._dials_max if self._has_ever_joined else None)
         batch = Batch()
         batch.put(Table.PEERS, _NEIGHBOURS_KEY, rlp.encode(neighbours))
         batch.put(Table.PEERS, _POLICY_KEY, str(self._policy or "").encode())
@@ -410,7 +414,7 @@ class TrackerClient:
             self._link_with_validators()
             # Let dials finish: a restarted tracker may not list a live peer yet, and linked peers are not delisted.
             await asyncio.sleep(ANSWER_SECONDS)
-            if self._has_whole_list:
+            if self._refresh_succeeded:
                 self._delist(self._unconfirmed - self._neighbours.linked())
                 return
 
@@ -494,7 +498,7 @@ class TrackerClient:
         self._send(ack=wire.Ack(ids=[announcement.id]))
 
     def _learn(self, message: wire.PeerRecord) -> PeerRecord | None:
-        """Store and return a valid record that is not outdated; return None otherwise."""
+        """List a peer in the directory and return its record; None if it is invalid, ours, stale or does not fit."""
         try:
             record = PeerRecord.from_wire(message, self.membership.chain_id)
         except PeerFault as fault:
@@ -556,7 +560,7 @@ class TrackerClient:
         self._transport.send((peer,), Lane.BLOCKS, encode(**body), "tracker", Service.TRACKER)
 
     async def _ask(self, **question: wire.Resolve | wire.List) -> wire.TrackerFrame | None:
-        """Return the tracker's answer, or None if it is not linked or times out."""
+        """Send one request, given as `resolve=` or `list=`. Return the answer; None without a link or on a timeout."""
         if not self._is_linked:
             return None
         (request,) = question.values()
@@ -572,15 +576,16 @@ class TrackerClient:
             del self._open_requests[request.question]
 
     def _complete_request(self, number: int, reply: wire.TrackerFrame) -> None:
-        question = self._open_requests.get(number)
-        if question is not None and not question.done():
-            question.set_result(reply)
+        future = self._open_requests.get(number)  # None if the request has timed out
+        if future is not None and not future.done():
+            future.set_result(reply)
 
 
 def _address_for_draw(record: PeerRecord) -> PeerAddress:
-    """Return the address by whose network a peer is grouped in random draws.
+    """Return the address that stands for a peer in random draws; `_locate` gives the ones that are dialled.
 
-    It prefers the host that the tracker saw, since the peer is reached there whatever host it announces.
+    Draws are spread over IP networks, which cost an attacker more than keys. A peer can announce any host, so this
+    prefers `seen_at`, the host from which the tracker saw it connect.
     """
     return PeerAddress(record.node_id, record.seen_at or record.host, record.port)
 

@@ -1,17 +1,17 @@
 """Collection of the node's own inputs to the health checks (`conditions.Facts`). Read-only.
 
-`facts_of` feeds the health rules, and `evidence_of` feeds `lag_watch.py`. The classes `Facts` and `HeightEvidence`
-document each field.
+The checks judge plain data, which this module gathers from the running node. `facts_of` tells the health rules whether
+the node can vote and make progress. `evidence_of` tells `lag_watch.py` whether the chain has gone on without it. The
+difficulty there is that a peer's *status*, its height and fork-choice weight, is unverified, and keys cost nothing.
+So a claim counts only if enough validators make it, or all peers do.
 
-The *engine* runs the consensus protocol. A *seat* is a unit of voting weight, and a *follower* has none. A *term* is
-the period of one validator set, and begins above its *base* block; in a *reset*, the operators impose a term without a
-vote. A node that has lost its stored votes does not sign until a *renewal* by the validators, which names a random
-*salt* of its database. A peer's *status* is its unverified report of its height and fork-choice weight. Keys cost
-nothing to create, so the mere number of peers that make a claim proves nothing.
-
-`engine.needs_certificate` says that a block needs a quorum's votes, unlike in proof of work. `config.active` is the
-operator's setting that the node should vote or mine. `node.out.now` is the time of the node's last event in
-nanoseconds, which `time_of_day` converts to wall-clock time.
+- The *engine* runs consensus. If it `needs_certificate`, blocks need a quorum's votes, and its validators are the
+  `voters`; in proof of work there are none. A *seat* is a unit of voting weight, and a *follower* has none.
+- A *term* is the period of one validator set, above its *base* block. In a *reset*, operators impose a term unvoted.
+- `node.record` says whether the node still has its stored votes. If not, it could contradict them, so it does not sign
+  until the validators grant a *renewal*. That names a code made from a random *salt* of the new database.
+- `config.active` is the operator's setting that the node should vote or mine.
+- `node.out.now` is the time (ns) of the node's last event. `time_of_day` converts it to wall-clock time.
 """
 
 from collections.abc import Mapping
@@ -42,12 +42,12 @@ def facts_of(node: "Node") -> Facts:
     # `silence` is a tuple of reasons not to sign: lost votes, or a seat that another database has taken. `reset_ahead`
     # is a reset whose term has not begun here.
     is_silenced = any(node.record.silence) or node.reset_ahead is not None
-    has_vote = me in voters and node.config.active and not is_silenced
+    has_vote = me in voters and node.config.active and not is_silenced  # has a seat and uses it
     term_handler = node.terms  # None if the protocol has no terms
     term = None if term_handler is None else term_handler.engine.terms.current
     base = 0 if term is None else term.base.number
     report, seats = _report_and_seats(node, voters)
-    # If the engine reports no seats, each validator has one.
+    # `reach` is compared with the engine's quorum, so it uses the engine's seats: one each if it reports none.
     weights, default_weight = ({}, 1) if report.seats is None else (report.seats, 0)
     role = "" if term_handler is None else _role(term_handler.engine, me, node.out.now)
     # `joined` marks a node that was set up to join a running chain, not as one of its validators.
@@ -56,16 +56,18 @@ def facts_of(node: "Node") -> Facts:
     # `salt` is empty unless votes are lost. That loss is reported only if the node would otherwise sign, now or later.
     would_sign = node.config.active and (me in voters or role == "newcomer" or has_mining or not voters)
     salt = node.record.salt if would_sign else ""
-    may_vote = bool(voters) and not needs_no_vote and not is_silenced
+    # Whether the operator of an active node should expect it to vote, even if it has no seat.
+    is_vote_expected = bool(voters) and not needs_no_vote and not is_silenced
     # The linked validators whose status says that they do not sign.
     silent = tuple(filter(links.is_silent, voters))
     signing_peer_seats = sum(weight for voter, weight in seats.items() if voter != me and voter not in silent)
-    # The reachable votes are counted for a validator even if it does not sign, unless another database has its seat or
-    # a reset lies ahead. They include the validators that it reaches only through another one's relay.
+    # Can this node reach a quorum? That is asked if it votes, or is one of several validators and has not left them.
+    # `reached` are the validators that sign, among itself and those that it reaches directly or by relay.
     has_left = node.record.silence.is_replaced or node.reset_ahead is not None
-    counts_reach = has_vote or (me in voters and len(voters) > 1 and not has_left)
-    reached = {*node.vote_relay.reach(), *([me] if has_vote else [])}.difference(silent) if counts_reach else ()
+    checks_quorum = has_vote or (me in voters and len(voters) > 1 and not has_left)
+    reached = {*node.vote_relay.reach(), *([me] if has_vote else [])}.difference(silent) if checks_quorum else ()
     # The wall-clock time since which an empty block is due; 0 if it is due whatever the clock shows, None if none is.
+    # Both the node's idle interval and the engine can ask for one, and the earlier counts.
     due_since = min((since for since in (node.idle.due_since(), report.due_since) if since is not None), default=None)
     # Where users mine each block by a command, a due block may take any time.
     awaits_request = node.config.active and node.config.mines_on_request and optional_members(engine).mines_on_request
@@ -73,6 +75,7 @@ def facts_of(node: "Node") -> Facts:
     return Facts(
         height=head.number,
         final=node.chain.finalized.number,
+        # Two estimates: the first counts the peers that claim a height, and the second weighs them by seats.
         highest=max(credible_height(node), _heights_of(node).known),
         # The block that the operator trusts, while no peer has shown the headers that lead to it.
         unproven=proof.trusted.number if (proof := node.sync.proof) and not proof.is_proven else None,
@@ -81,7 +84,7 @@ def facts_of(node: "Node") -> Facts:
         peers=len(links),
         waits=len(node.mempool) > 0 and node.chain.has_executable(),  # whether a transaction is ready for a block
         is_block_due=due_since is not None,
-        # How far the head's timestamp is ahead of our clock.
+        # How far (ns) the head's timestamp is ahead of our clock; 0 for genesis, and before the first event.
         head_lead=head.timestamp * SECOND - time_of_day(node.chain, node.out.now)
         if head.number and node.out.now
         else 0,
@@ -89,28 +92,28 @@ def facts_of(node: "Node") -> Facts:
         patience=None if awaits_request else report.patience,  # extra time for a due block; None: no limit
         is_mined=not engine.needs_certificate,
         voters=voters,
-        draws=report.draws,
+        draws=report.draws,  # whether committees are drawn by lot
         has_vote=has_vote,
         # Where mining elects the committee, having no seat at present is no problem.
-        wants_vote=node.config.active and may_vote and not has_mining,
+        wants_vote=node.config.active and is_vote_expected and not has_mining,
         votes_cast=node.votes_cast,
-        stands_aside=report.stands_aside,
+        stands_aside=report.stands_aside,  # it has abandoned a leader that the others still follow
         mines_slowly=report.mines_slowly,
         is_forked=report.is_forked,
         fork=fork_of(node.sync.forks.findings, engine, me),  # peers whose certificates contradict our final blocks
-        unlinked=node.vote_relay.missing() if counts_reach else (),
+        unlinked=node.vote_relay.missing() if checks_quorum else (),
         reach=sum(weights.get(voter, default_weight) for voter in reached),
-        quorum=report.quorum if counts_reach else 0,
+        quorum=report.quorum if checks_quorum else 0,
         turn=LeaderChanges(base if report.counted_from is None else report.counted_from, report.leaders_given_up),
         has_seat=me in voters,
         seats=seats,
         linked=frozenset(links.among(voters)),
-        signs=node.signs,
+        signs=node.signs,  # whether it would sign if it had a seat
         is_active=node.config.active,
         silent=silent,
         term=None if term is None else term.number,
         role=role,
-        code=salt and Code.of(salt, me).text,
+        code=salt and Code.of(salt, me).text,  # the renewal's code; "" if none is needed
         is_replaced=node.record.silence.is_replaced,
         can_renew=term is not None and signing_peer_seats >= term.committee.quorum,
         stopped="" if term is None else term.problem,  # why this release cannot follow the term
@@ -168,9 +171,9 @@ def _role(engine: TermsEngine, me: bytes, now: int) -> str:
 def credible_height(node: "Node") -> int:
     """Return the best chain height that this node has evidence for; at least its own.
 
-    Evidence is the operator's trusted block, checked headers, or the claims of more linked validators than may be
-    Byzantine (under a third, at least one). If fewer validators are linked, the lowest of their claims counts. With
-    fewer than two, as in proof of work, the lowest claim of all peers counts.
+    Evidence is the operator's trusted block, checked headers, or the highest claim left after skipping possible lies.
+    Of the linked validators' claims, the f highest are skipped: at least one, but never all. For f = 1 and the claims
+    90, 12 and 10, that gives 12. If under two validators have sent a status, the lowest claim of all peers counts.
     """
     links, own_weight = node.links, node.sync.weight
     voters = node.engine.validators() if node.engine.needs_certificate else ()
@@ -180,7 +183,7 @@ def credible_height(node: "Node") -> int:
     if len(statuses) < 2:
         statuses = list(links.reports())
         ignored = len(statuses)
-    ignored = max(0, min(ignored, len(statuses) - 1))
+    ignored = max(0, min(ignored, len(statuses) - 1))  # never skip all
     heights = sorted((status.height for status in statuses if status.weight > own_weight), reverse=True)
     trusted = 0 if node.awaited is None else node.awaited.number
     # The slice is the highest claim that is not ignored, or empty if too few peers claim a better chain.
@@ -194,6 +197,7 @@ def evidence_of(node: "Node", now: int = 0) -> HeightEvidence:
     reached = {node.node_id, *node.vote_relay.reach()} if node.vote_relay.is_voter(node.node_id) else seats
     return _heights_of(node)._replace(
         age_ms=node.sync.assurance.age_ms(now),  # the time since peers last confirmed that we are current
+        # The unreached validators are a quorum, so they could decide blocks without our noticing.
         misses_quorum=0 < quorum <= sum(weight for voter, weight in seats.items() if voter not in reached),
         now=now,
         safe=safe.number,  # the last final block or, in proof of work, one a few blocks below the head
@@ -203,7 +207,11 @@ def evidence_of(node: "Node", now: int = 0) -> HeightEvidence:
 
 
 def _heights_of(node: "Node") -> HeightEvidence:
-    """Collect the heights that sync and the peers' statuses show."""
+    """Estimate the chain's height in three grades, `known` <= `believed` <= `claimed`.
+
+    `known` rests on sync, the operator or enough validators. `claimed` also accepts a height that all peers claim.
+    `believed` accepts that only while none of them has failed to show its headers.
+    """
     first, head, links, own_weight = node.chain.first, node.chain.head.number, node.links, node.sync.weight
     voters = node.engine.validators() if node.engine.needs_certificate else ()
     report, seats = _report_and_seats(node, voters)
@@ -214,17 +222,16 @@ def _heights_of(node: "Node") -> HeightEvidence:
         # If no block can be decided without this node, the peers' claims are irrelevant. With committees drawn by lot
         # (`draws`), the seats do not show that.
         if len(voters) == 1 or (not report.draws and other_seats < report.quorum):
-            return HeightEvidence(first, head, known, known, known, is_indispensable=True)
+            return HeightEvidence(first, head, known, believed=known, claimed=known, is_indispensable=True)
     statuses = {peer: status for peer in links if (status := links.status(peer)) is not None}
     heights = {peer: status.height if status.weight > own_weight else 0 for peer, status in statuses.items()}
     # `claimed` is the height that all peers claim to have reached; 0 if one of them is not ahead of us.
     vouched, claimed = _vouched_height(heights, seats), min(heights.values(), default=0)
-    # Beyond what validators vouch for, only the height that all peers claim is believed, and only while none of them
-    # has failed to show its headers.
     agreed = claimed if all(map(node.sync.is_unrefuted, statuses)) else 0
+    # We are behind, and all peers that are ahead have pruned the block that we need next.
     is_pruned_away = max(vouched, agreed) > head and _lowest_unpruned(node) > head + 1
     known = max(known, vouched)
-    # The three heights after `head` are the fields `known`, `believed` and `claimed`, from most to least certain.
+    # The arguments after `known` are `believed`, `claimed` and `is_heard`.
     return HeightEvidence(first, head, known, max(known, agreed), max(known, claimed), bool(statuses), is_pruned_away)
 
 
@@ -253,7 +260,8 @@ def _report_of(engine: Engine, base: int) -> HealthReport:
 def _report_from_status(status: Mapping[str, Any], base: int) -> HealthReport:
     """Derive the report of a custom engine without `health_report` from the keys of its status.
 
-    The keys are those of the built-in engines' `status()`. An engine without "replica" is taken to draw its committees.
+    The keys are those of the built-in engines' `status()`, and a missing flag shows no problem. "replica" is the node's
+    number in a fixed committee, so an engine without that key is taken to draw its committees by lot.
     """
     fields = status.get("inner") or status  # if one engine wraps another, the inner one votes
     listed = fields.get("weights") or fields.get("seats")  # if a dict, its keys are node ids in hex, with 0x
@@ -274,7 +282,8 @@ def _report_from_status(status: Mapping[str, Any], base: int) -> HealthReport:
 def _leader_changes(fields: Mapping[str, Any], base: int) -> LeaderChanges:
     """Count the leaders abandoned in the term above block `base`: views, iterations without a block, or rounds."""
     if "dummies" in fields:
-        # Simplex: the final iterations that made no block, plus the dummy (skipped) iterations that the status lists.
+        # Simplex has one leader per iteration. Of the iterations up to "final_iteration", `final - base` made a block
+        # and the rest failed. "dummies" lists further skipped iterations.
         return LeaderChanges(base, fields["final_iteration"] - (fields["final"] - base) + len(fields["dummies"]))
     if "turns_lost" in fields:
         return LeaderChanges(base, fields["turns_lost"])

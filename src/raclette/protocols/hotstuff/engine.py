@@ -5,16 +5,16 @@ agree on a chain while at most f = floor((n-1)/3) are Byzantine. Votes go only t
 messages, and two rounds of votes finalise it. A leader that holds the previous view's certificate proposes at once;
 otherwise it waits one Delta to learn the highest certificate of every honest replica.
 
-spec/hotstuff.md numbers the rules that the code cites and justifies the deviations.
+*Delta* is the assumed bound on a message's delay. HS-n are rules of spec/hotstuff.md, which justifies the deviations.
 
-*Delta* is the assumed bound on a message's delay. A proposal's `below` is the certificate that it builds on, and a
-vote's `below` that certificate's view. `Again` proposes a certified block once more, to finalise it without a child. A
-`Standpoint` reports a replica's highest certificates.
+A view has one leader, and ends with a quorum of `Vote`s (a *certificate*) or of `Timeout`s. For example:
 
-The base class, `kit.Replica`, calls a view a *round*, a signed message a *word* and a certificate a `Quorum`. `say`
-signs, stores and sends a word, and `tell` sends a message as it is. `said` returns this replica's last word of a kind,
-and `heard` those of all replicas in a view. `keep` and `kept` store and load an unsigned message. `over(name, key, ms)`
-runs a timer and returns whether it has expired. `owes(tip)` says that a block up to `tip` still needs finality.
+1. View 5 certifies block B. A certificate's *rank* is its view, here 5.
+2. The leader of view 6 sends a `Proposal` of a child of B or, with nothing to order, proposes B `Again`. Either
+   carries B's certificate in its field `below` (the paper's justification).
+3. A replica votes with `below=5`, only the rank. That is now its *lock*: it refuses proposals on lower certificates.
+4. If view 6 is certified too, the two certificates form a `Decision`, and B is final. If it times out, each replica
+   sends the next leader its `Standpoint`: its highest certificate and its highest quorum of timeouts.
 """
 
 from typing import Any
@@ -35,6 +35,16 @@ class HotStuffEngine(Replica):
 
     The kit implements quorums, leaders and signatures (HS-1, HS-2, HS-3), signing once per view (HS-13), block checks
     (HS-23), retransmission (HS-31), block fetching (HS-43) and the `WINDOW` of views whose messages are kept (HS-51).
+
+    The kit, our base class, calls a view a *round* and a signed message a *word*; `quorum.word` is what a `Quorum` has
+    signed. It passes verified input to the `on_*` methods, which only record it, and then calls `advance`. It provides:
+
+    - `say` to sign, store and send a word, and `tell` to send a message as it is; both to all, unless given receivers;
+    - `said(kind)`, our last word of a kind, and `heard(kind, view)`, everyone's words by replica number;
+    - `keep` and `kept` to store and load an unsigned message;
+    - `over(name, key, ms)`: whether `ms` have passed since the first such call. It reruns `advance` at that time;
+    - `final`, the last final header, and `round_of(header)`, the view in which a block was proposed;
+    - `owes(tip)`: whether a block up to `tip` still needs finality.
     """
 
     name = "hotstuff"
@@ -48,13 +58,15 @@ class HotStuffEngine(Replica):
         self.certificates: dict[int, Quorum[Vote]] = {}
         # The timeout certificate of the highest view.
         self.timeouts: Quorum[Timeout] | None = None
-        # The first two let `_relay_certificate` and `_explain_refusal` act only once per view.
-        # `_decided_view` is the view of the first of the two certificates that made the last block final.
-        self._relayed_view = self._explained_view = self._decided_view = 0
+        # The last views that `_relay_certificate` and `_explain_refusal` have handled, so that each acts once per view.
+        self._relayed_view = self._explained_view = 0
+        # The view of the first certificate in the latest `Decision`. After an `Again` it can exceed `round_of(final)`.
+        self._decided_view = 0
         # The view whose leader was last sent our STANDPOINT, and our lock at that time.
         self._reported = (0, 0)
         # An adaptive timeout: it doubles when views fail on a slow network, and halves after fast final blocks.
         self.delta = self.adapt(self.parameters.delta_ms, self.parameters.delta_cap_ms)
+        # After a restart, recover our highest certificates, and with them the current view.
         self.on_standpoint(self.kept(Standpoint) or Standpoint(high=None, timeouts=None))
         # HS-12: a crash may have come after a block became final and before our STANDPOINT was stored, so also read
         # that block's certificates. The starting block, number `start`, was not certified by this committee.
@@ -66,7 +78,7 @@ class HotStuffEngine(Replica):
 
     @property
     def promise_reader(self) -> PromiseReader:
-        """The reader for the node's self-checks. It covers all `messages`, also those of a subclass, and the lock."""
+        """The decoder with which the node checks that our own messages never conflict or break the lock."""
         return with_lock(super().promise_reader)
 
     @property
@@ -115,7 +127,7 @@ class HotStuffEngine(Replica):
                 self.certificates.setdefault(view, quorum)
             while len(self.certificates) > WINDOW:
                 del self.certificates[min(self.certificates)]
-        # The kit reports quorums of other words too: a leader with a quorum's voting weight forms one by itself.
+        # The type test is needed: if one leader has a quorum's weight, the kit reports even its proposal as a quorum.
         elif isinstance(quorum.word, Timeout) and (self.timeouts is None or view > self.timeouts.word.round):
             self.timeouts = quorum
             # Report the failed view to the kit, which may lengthen Delta.
@@ -172,6 +184,7 @@ class HotStuffEngine(Replica):
 
     def _vote_if_safe(self, view: int) -> None:
         """Vote for the leader's proposal if it is valid and safe (HS-21)."""
+        # The kit admits a block only from the view's leader. `Again` has no block, so its sender is checked below.
         for proposal in self.heard(Proposal, view).values():
             certified_hash = self.final.hash if proposal.below is None else proposal.below.word.block_hash
             extends_certified = proposal.header.parent_hash == certified_hash
@@ -191,7 +204,8 @@ class HotStuffEngine(Replica):
     def excuses(self, round: int) -> bool:
         """Return whether a known certificate of an earlier view outranks this view's proposal (HS-24, HS-33).
 
-        Replicas may then refuse the proposal even on a fast network, so the view's failure is no sign of a short Delta.
+        The kit asks this about a failed view. Locked replicas may refuse such a proposal even on a fast network, so the
+        failure is no reason to lengthen Delta.
         """
         leader = self.leader(round)
         proposal = self.heard(Proposal, round).get(leader) or self.heard(Again, round).get(leader)
@@ -210,7 +224,7 @@ class HotStuffEngine(Replica):
 
     def _report_to_leader(self, view: int) -> None:
         """Send the highest certificate to the view's leader, and again if a late vote has raised the lock (HS-20)."""
-        if self._reported < (view, self.lock):
+        if self._reported < (view, self.lock):  # a later view, or the same view with a higher lock
             self._reported = view, self.lock
             self.tell(self.shows()[0], self.leader(view))
 
@@ -255,7 +269,7 @@ class HotStuffEngine(Replica):
 
     def _vote_again(self, view: int, again: Again, header: Header) -> None:
         """Persist a re-proposed block, which may only have been fetched, then vote for it (HS-43)."""
-        self.persist_branch(header, self.round_of)
+        self.persist_branch(header, self.round_of)  # a voter must still have the block after a crash
         self._vote(view, again.below.word.block_hash, rank(again.below))
 
     def _time_out(self, view: int, tip: Header) -> None:
@@ -286,14 +300,12 @@ class HotStuffEngine(Replica):
                 continue
             if second_block.hash == first_block.hash or second_block.parent_hash == first_block.hash:
                 # The proof includes the child's header, if there is a child, to link the two certificates.
-                self.finalize(
-                    first_block.hash,
-                    Decision(first, second, None if second_block.hash == first_block.hash else second_block),
-                )
+                child = None if second_block.hash == first_block.hash else second_block
+                self.finalize(first_block.hash, Decision(first, second, child))
                 return
 
     def announces(self, top: Header, proof: Decision) -> bool:
-        """Return whether this replica is one of the two leaders that collect the deciding votes (HS-42)."""
+        """Return whether we announce the final block `top`: the two leaders that collect its last votes do (HS-42)."""
         view = proof.second.word.round
         return self.me in (self.leader(view), self.leader(view + 1))
 
@@ -309,10 +321,12 @@ class HotStuffEngine(Replica):
     def proves(self, proof: Decision) -> bytes:
         """Return the hash of the block that two consecutive certificates finalise (HS-41)."""
         first, second, child = proof.first.word, proof.second.word, proof.child
-        # Without a child, both certificates must name the same block. Otherwise the child's header must link the two.
-        linked = (first.block_hash, first.block_hash) if child is None else (child.parent_hash, child.hash)
-        # The second votes must also be of the very next view, and built on the first certificate.
-        if linked != (first.block_hash, second.block_hash) or not second.round - 1 == first.round == second.below:
+        if child is None:
+            blocks_match = second.block_hash == first.block_hash
+        else:
+            blocks_match = child.parent_hash == first.block_hash and child.hash == second.block_hash
+        views_match = second.round == first.round + 1 and second.below == first.round
+        if not blocks_match or not views_match:
             raise InvalidCertificate("certificate-views", "not two views in a row for one block")
         return first.block_hash
 

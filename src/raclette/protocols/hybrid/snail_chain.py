@@ -1,17 +1,23 @@
 """Block tree of the snail chain, which the proof-of-work engine uses as its chain.
 
-The *snail chain* elects a committee for each *day* (term of office), which orders the blocks of the *log*. The *seats*
-(votes) go to the miners of recent blocks or of *fruits*, easier proofs of work that blocks include. A snail block's
-body is a list of *records*, among them fruits and a *proof*: a committee's signatures on a log block. A `TreeBlock` is
-any block of the tree with the data derived from it. HYB-n are rules of spec/hybrid.md.
+The hybrid protocol has two chains. A BFT committee orders transactions in the fast *log*. The slow, mined *snail chain*
+only elects that committee, anew for each *day* (term of office). HYB-n are rules of spec/hybrid.md.
 
-A snail block has an ordinary header with empty state fields; its transactions root commits to its `records`
-(`fruits.body_root`). The tree keeps the committee schedule after each block and validates records against it.
-Recent blocks are in memory; older ones move to the `SnailArchive`, from which they are read when needed (HYB-5).
+A snail block has no state. In place of transactions, `Block.transactions` holds *records*, which decode to a `Body`:
 
-A block's records are in `Block.transactions`. A day names its electing block by height (`elected`) and by hash
-(`snail_hash`). A proof's `entry` describes the signed log block; its `election` is the `snail_hash` of the signers'
-day.
+- `claim` names the block's miner;
+- `fruits` are easier proofs of work. A committee's *seats* (votes) go to the miners of recent fruits or, on a chain
+  without fruits, of recent blocks;
+- `proof`, if present, is a committee's signatures on a log block, which `proof.entry` describes;
+- `complaints` say that a committee orders nothing.
+
+The records of a branch determine its *schedule*: which days are elected, and which have ended. The tree keeps each
+block as a `TreeBlock`, with its body, total work and the schedule after it. A day is identified by the hash of the
+block that elected it, called `day.snail_hash` or `entry.election`; `day.elected` is that block's height.
+
+The engine adds blocks with `check` and picks the head with `adopt`. `archive_old` moves old blocks from memory to the
+`SnailArchive` on disk (HYB-5), and `prune` deletes them there. The archive's *index* maps a height to the hash on the
+head's branch.
 """
 
 from collections.abc import Callable, Container, Iterator
@@ -59,7 +65,7 @@ def snail_genesis(log_genesis: Header, difficulty: int) -> Header:
 
 
 class SnailChain:
-    """Tree of all snail blocks. `added` counts those that entered it since the start; `len` those in memory."""
+    """Tree of all snail blocks. `len` counts those in memory, and `added` all that `check` has added to this object."""
 
     def __init__(
         self,
@@ -76,25 +82,26 @@ class SnailChain:
         """
         self.chain_id = chain_id
         self.genesis = genesis
-        self.finalized = genesis
-        # Nanoseconds by which event time leads the wall clock. The hybrid engine copies it from the log's chain.
+        self.finalized = genesis  # never advances: proof of work has no finality
+        # For `ChainView`: by how many ns the node's event clock leads a wall clock that was set back. The hybrid engine
+        # copies it from the log's chain.
         self.ahead = 0
         self._rules = rules
         self._fruit_rules = fruit_rules
         self._make_records = fill
-        # `expected` is the number of fruits per block, and 0 on a chain without fruits.
-        self._heights_in_memory = max(
-            RECENT_BLOCKS, SEGMENT_WINDOWS * fruit_rules.freshness if fruit_rules.expected else 0
-        )
+        # An election reads the fruits of this many blocks. `expected`, the fruits per block, is 0 if there are none.
+        election_blocks = SEGMENT_WINDOWS * fruit_rules.freshness if fruit_rules.expected else 0
+        self._heights_in_memory = max(RECENT_BLOCKS, election_blocks)
         genesis_schedule = rules.first(genesis.hash)
         # The archive indexes the head's branch from `_archive.first` (1 unless it is pruned) to `_archive.height`.
         self._archive = SnailArchive(records or Archive(), chain_id, genesis_schedule.day)
-        # Genesis and the blocks that are not archived, and a heap of the latter's (number, hash).
+        # The blocks in memory, by hash: genesis, and all that are not archived yet.
         self._tree_blocks: dict[bytes, TreeBlock] = {
             genesis.hash: TreeBlock(Block(genesis), body=None, schedule=genesis_schedule, work=0)
         }
+        # A heap of their (number, hash), without genesis, so that the lowest is archived first.
         self._archive_queue: list[tuple[int, bytes]] = []
-        # Number -> hash on the head's branch, where the archive's index does not have it.
+        # Number -> hash on the head's branch, for genesis and the heights above the index.
         self._canonical: dict[int, bytes] = {0: genesis.hash}
         self.head = self._tree_block(self._hash_at(self._archive.height)).block.header
         self.added = 0
@@ -134,7 +141,7 @@ class SnailChain:
         return ()
 
     def has_pending(self, parent: Header) -> bool:
-        return True
+        return True  # a block is always worth mining, since elections need it
 
     def waiting(self, without: Container[bytes], of: Callable[[bytes], bool]) -> tuple[bytes, ...]:
         return ()
@@ -192,25 +199,26 @@ class SnailChain:
     def archive_old(self) -> list[bytes]:
         """Move the blocks of all branches that are far below the head to the archive, and return their hashes."""
         moved: list[bytes] = []
-        upto = self.head.number - self._heights_in_memory
-        while self._archive_queue and self._archive_queue[0][0] <= upto:
+        last_to_archive = self.head.number - self._heights_in_memory
+        while self._archive_queue and self._archive_queue[0][0] <= last_to_archive:
             number, block_hash = heappop(self._archive_queue)
             if self._hash_at(number) != block_hash:
                 self._archive.note_side(number, block_hash)  # The index omits side blocks, but pruning must find them.
             self._archive.add(self._tree_blocks.pop(block_hash))
             moved.append(block_hash)
         # Hand the same heights of the head's branch over to the archive's index.
-        while self._archive.height < upto:
+        while self._archive.height < last_to_archive:
             self._archive.extend(self._canonical.pop(self._archive.height + 1))
         return moved
 
     @property
     def lowest_parent(self) -> int:
         """The lowest height at which a block can get a child, whose validation needs unpruned ancestors."""
-        return self._archive.first + self._heights_in_memory if self._archive.first > 1 else 0
+        is_pruned = self._archive.first > 1
+        return self._archive.first + self._heights_in_memory if is_pruned else 0
 
     def prune(self, needed: int) -> None:
-        """Delete a few of the archived blocks that neither block `needed` nor a later one depends on."""
+        """Delete a few of the archived blocks on which no block from height `needed` up depends."""
         archive = self._archive
         # Validating a block may need its `_heights_in_memory` last ancestors, so those stay.
         keep_from = min(needed, archive.height) - self._heights_in_memory
@@ -222,7 +230,7 @@ class SnailChain:
         return block_hash not in self._tree_blocks and block_hash in self._archive
 
     def check_archive(self) -> None:
-        """Derive each indexed block's work and schedule again, and compare its records. Raises StoreDamaged."""
+        """Recompute each indexed block's work and schedule, and compare with the stored ones. Raises StoreDamaged."""
         parent_hash = self._hash_at(self.lowest_parent)
         for number in range(self.lowest_parent + 1, self._archive.height + 1):
             block = self._tree_block(self._hash_at(number)).block
@@ -261,7 +269,7 @@ class SnailChain:
         return self._tree_block(self._hash_at(max(0, self.head.number - depth))).schedule
 
     def signatures_in(self, block_hash: bytes) -> tuple[Claim, ...]:
-        """Return the signatures in a known block's records."""
+        """Return the signatures of a known block's proof and complaints. `check` does not verify them."""
         body = self._tree_block(block_hash).body
         return body.signatures if body is not None else ()
 
@@ -272,7 +280,7 @@ class SnailChain:
         return day if day is not None and day.snail_hash == block_hash else None
 
     def elected_before(self, day: Day) -> Day | None:
-        """Return the day before `day` on its electing block's branch."""
+        """Return the day that was still in office when `day` was elected; None if there was none or it is unknown."""
         tree_block = self._find(day.snail_hash)
         return tree_block.schedule.before if tree_block is not None else None
 
@@ -289,7 +297,8 @@ class SnailChain:
         end = self.schedule().end_of(day.number)
         top = self.head.hash if end is None else self._hash_at(end.at)
         if self._search_key != (day.snail_hash, top):
-            self._search_key, self._proofs = (day.snail_hash, top), list(self._proofs_below(day, top))[::-1]
+            self._proofs = list(self._proofs_below(day, top))[::-1]
+            self._search_key = (day.snail_hash, top)
         return next((proof for proof in self._proofs if proof.entry.number >= number), None)
 
     def _proofs_below(self, day: Day, top: bytes) -> Iterator[Proof]:
@@ -311,7 +320,7 @@ class SnailChain:
         return self.header(block_hash) if self.depth_of(block_hash) is not None else None
 
     def locator(self) -> tuple[bytes, ...]:
-        """Return hashes of the head's branch, newest first: the last few, then ever sparser, and genesis."""
+        """Return hashes from which a peer finds our common ancestor: our last 8, then at doubling gaps, and genesis."""
         numbers: list[int] = []
         number, stride = self.head.number, 1
         while number >= self._archive.first:
@@ -370,6 +379,7 @@ class SnailChain:
         return self._tree_blocks.get(block_hash) or self._archive.tree_block(block_hash)
 
     def _find(self, block_hash: bytes) -> TreeBlock | None:
+        """Return a block from memory or the archive; unlike `_tree_block`, None if it is unknown."""
         return self._tree_block(block_hash) if block_hash in self._tree_blocks or block_hash in self._archive else None
 
     def fruits_of(self, block_hash: bytes) -> tuple[bytes, ...]:
@@ -378,7 +388,7 @@ class SnailChain:
         return tuple(fruit.hash for fruit in body.fruits) if body is not None else ()
 
     def _elect_seats(self, block: Block, body: Body) -> tuple[bytes, ...]:
-        """Return the miners of the last blocks, oldest first, or of the fruits that the lottery picks (HYB-10)."""
+        """Return a node id per seat: the miners of the last blocks, oldest first, or of drawn fruits (HYB-10)."""
         seat_count = self._rules.committee_size
         if not self._fruit_rules.expected:  # This chain has no fruits. A body's `claim` names its miner.
             last = islice(self._bodies(block, body), seat_count)

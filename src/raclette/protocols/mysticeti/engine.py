@@ -4,17 +4,26 @@ Source: Kushal Babel et al., "Mysticeti: Reaching the Limits of Latency with Unc
 replica signs one *vertex* per round, with transactions and references to the previous round. References act as votes,
 and a leader's vertex is committed after three hops. Its history is ordered, executed and becomes a block.
 
-That block is final at once. Replicas then *seal* it: a quorum of signed SEALs is its *certificate* for other nodes.
-A *slot* is one leader's position in a round, and *seats* are voting weights. Rounds up to `order.expired_round` are too
-old to be ordered, and those up to the *horizon* are no longer needed at all. A *term* is the period of one validator
-set; its last block has a *mark* in its header, recognised by a non-zero `nonce`.
+A vertex passes through these stages:
+
+1. It waits in `arrivals` until its parents are present, and then enters `graph` (`_admit`).
+2. A round has several leaders, each with a *slot* (round, rank). `committer` commits or skips each slot, and `order`
+   makes a block of a committed vertex and its unordered ancestors. That block is at once `final`.
+3. Nodes without the graph need a proof, so replicas sign a SEAL of the block. A quorum of SEALs is its *certificate*.
+   `proven`, the last certified block, thus trails `final`.
+4. A vertex that is `parameters.depth` rounds below the last decided slot can no longer be ordered (`expired_round`).
+   As far below `proven` lies the *horizon*: no vertex up to it is needed, since a replica can start from `proven`.
+
+*Seats* are voting weights. A *term* is the period of one validator set, above block number `start`. Its last block has
+a *mark* in its header, recognised by a non-zero `nonce`.
 
 The base class `Replica`, of the protocol *kit*, calls `on_<message>` and then `advance`. It provides:
 
 - `say(word)` to sign, store and broadcast a *word* (a signed message), and `said(kind)`, our last word of a kind;
-- `heard(kind, round)`, the received words by author, and `tell(message, replica)` to send to one replica;
-- `me`, our replica number (None for an observer), and `teller`, the peer that sent the current message;
-- `over(name, key, ms)`, which runs a timer and returns whether `ms` have passed since its first call with this key.
+- `heard(kind, round)`, each author's first word, and `tell(message, replica)` to send to one replica;
+- `me`, our replica number (None for an observer), and `teller`, the node id of the current message's sender;
+- `over(name, key, ms)`, which returns whether `ms` have passed since its first call with this key. While such a timer
+  runs, the kit retransmits and calls `ask_again`, so some callers start one and ignore the result.
 
 MYS-n are rules of spec/mysticeti.md, which also justifies the deviations. TERM-n are in spec/terms.md.
 """
@@ -82,7 +91,7 @@ class MysticetiEngine(Replica):
         self.graph = Graph()
         # The vertices that wait for missing parents. A `Ref` names a vertex by round, author and digest.
         self.arrivals = Arrivals(self.graph)
-        # The vertices to which no other refers yet, as an ordered set.
+        # The vertices to which no other refers yet, as an ordered set: candidates for our next vertex's parents.
         self.unreferenced: dict[Ref, None] = {}
         # The vertices with transactions that are not ordered yet, and still can be.
         self.pending_vertices: dict[Ref, Vertex] = {}
@@ -90,7 +99,7 @@ class MysticetiEngine(Replica):
         self._stored: list[Vertex] = []
         # A cache of `leaders`, by the round modulo the number of seats; the rotation repeats after that many rounds.
         self._leaders: dict[int, list[int]] = {}
-        # Whether the graph has grown since the last search for decided slots.
+        # Whether `_decide` must search again: set when a round with a quorum gains a vertex, or the order is rebuilt.
         self._has_grown = True
         # The highest round with vertices of a quorum, and the highest with a vertex of ours.
         self.quorum_round = self.highest_own_round = 0
@@ -112,8 +121,9 @@ class MysticetiEngine(Replica):
         self.graph.forget(self.order.horizon)
         for vertex in sorted(self._stored, key=lambda vertex: vertex.round):
             self._admit(vertex, is_stored=True)
-        # Admit our last vertex, in case a crash came before it entered the graph. The kit has read its body into
-        # `restored`; an entry in `bodies` lets the kit delete a stored body later.
+        # `say` stores a vertex's header and body separately, and a crash may have come before `_admit` stored it whole.
+        # So rejoin our last vertex with its body. The kit has read such bodies into `restored`, and later deletes from
+        # disk those that are listed in `bodies`.
         last = self.said(Vertex)
         for block in self.restored:
             self.bodies[block.hash] = block.number
@@ -140,6 +150,7 @@ class MysticetiEngine(Replica):
         first = round % seats
         known = self._leaders.get(first)
         if known is None:
+            # `turns` has a replica number for each seat, so a replica with several seats repeats.
             in_turn = dict.fromkeys(self.committee.turns[(first + seat) % seats] for seat in range(seats))
             known = self._leaders[first] = list(in_turn)[: self.parameters.leaders]
         return known
@@ -174,6 +185,7 @@ class MysticetiEngine(Replica):
         if fault:
             self.accuse(ref.author, f"vertex-{fault}")
             return
+        # Report the author, unless this is a repeat of a waiting vertex, but admit the vertex all the same.
         if self._names_unknown_replica(vertex) and ref not in self.arrivals:
             self.accuse(ref.author, "vertex-parents")
         self._admit(vertex)
@@ -250,7 +262,8 @@ class MysticetiEngine(Replica):
             self._recent_sends, self._recent_since = Counter(), self.now
         sent = self._resend_state.setdefault(peer, {})
         max_backoff = REPEATS_MAX * repeat_ns
-        # These were sent recently, so they are sent again only if the peer names them, not as ancestors.
+        # A WANT asks for `refs` and their ancestors from round `since` on. Vertices that may still be on their way are
+        # left out as ancestors; they are resent only if the peer names them and their back-off is over.
         in_flight = {ref for ref, (resend_at, _) in sent.items() if self.now < resend_at + max_backoff}
         for wanted in want.refs:
             # Stop before the search: each requested vertex may have the whole graph as its ancestors.
@@ -261,7 +274,8 @@ class MysticetiEngine(Replica):
                 continue
             in_flight.discard(wanted)
             # Passing `peer` also adds the ancestors from before `since` that the peer seems to lack.
-            for ref in self.graph.history(wanted, min(want.since, wanted.round), in_flight, peer):
+            lowest_round = min(want.since, wanted.round)
+            for ref in self.graph.history(wanted, lowest_round, in_flight, peer):
                 if self._recent_sends[peer] < HANDED_MAX:
                     self._recent_sends[peer] += 1
                     delay = backoff if ref == wanted else repeat_ns
@@ -277,7 +291,7 @@ class MysticetiEngine(Replica):
         that is above `round`, since it may have lost its records.
         """
         by_author = self.graph.authors(min(self.quorum_round, round + WINDOW))
-        # Here and below, -1 is a number that no replica has.
+        # Each author has a list, with several vertices only if it equivocates. -1 is a number that no replica has.
         sample = by_author.get(self.me if self.me is not None else -1) or next(iter(by_author.values()), ())
         peer = self.committee.numbers.get(self.teller, -1)
         of_peer = (
@@ -285,8 +299,8 @@ class MysticetiEngine(Replica):
             for recent in (self.quorum_round + 1, self.quorum_round)
             if recent > round
         )
-        forgotten = next(filter(None, of_peer), [])
-        return [self.graph.vertices[ref.digest] for ref in (*sample[:1], *forgotten[:1])]
+        peers_latest = next(filter(None, of_peer), [])
+        return [self.graph.vertices[ref.digest] for ref in (*sample[:1], *peers_latest[:1])]
 
     def ask_again(self) -> None:
         """Repeat requests and SEALs that may have been lost."""
@@ -297,7 +311,8 @@ class MysticetiEngine(Replica):
         if self._awaits_seals():
             milestone = self.proven.number // MILESTONE * MILESTONE + MILESTONE
             last = self.final.number
-            for number in (milestone,) if milestone <= last else range(self.proven.number + 1, last + 1):
+            numbers = (milestone,) if milestone <= last else range(self.proven.number + 1, last + 1)
+            for number in numbers:
                 header = self.final if number == last else self.chain.canonical(number)
                 if header is not None:
                     self._seal(header)
@@ -313,7 +328,7 @@ class MysticetiEngine(Replica):
 
     def advance(self) -> None:
         """Commit, seal and propose, as far as the state allows."""
-        # The set of ordered vertices is unknown after a start or a block from a peer.
+        # After a start or a block from a peer, we must first work out which vertices the final blocks have ordered.
         if self.order.ordered is None:
             self.order.rebuild_ordered()
             self._has_grown = True
@@ -364,8 +379,8 @@ class MysticetiEngine(Replica):
         round = self.pace.next_round(last_proposed)
         if not self.pace.allows(round):
             return
-        takes_work = self.dates.admit_work(round)
-        raws = contents.transactions(self, round) if takes_work else ()
+        may_carry_work = self.dates.admit_work(round)
+        transactions = contents.transactions(self, round) if may_carry_work else ()
         # MYS-36: `frame`, the enclosing engine, returns a non-zero mark if it wants the term to end.
         mark = self.frame.mark(self.final, self.now)
         # A vertex carries its transactions in a `Block` that never joins the chain, and whose number is the round.
@@ -374,15 +389,15 @@ class MysticetiEngine(Replica):
             number=round,
             timestamp=self.clock // SECOND,
             beneficiary=self.beneficiary,
-            transactions_root=ordered_root(raws),
+            transactions_root=ordered_root(transactions),
             extra_data=extra_data(self.node_id, round),
             mix_hash=mark.mix_hash,
             nonce=mark.nonce,
         )
         self.pace.proposal_times.append(self.now)
         # `due` asks for a block although there are no transactions.
-        due = takes_work and not raws and not self.pending_vertices and contents.is_due(self)
-        self.say(Vertex(round, header, contents.parents(self, round - 1), due, block=Block(header, raws)))
+        due = may_carry_work and not transactions and not self.pending_vertices and contents.is_due(self)
+        self.say(Vertex(round, header, contents.parents(self, round - 1), due, block=Block(header, transactions)))
 
     def last_proposed_round(self) -> int:
         """Return the round of this replica's last vertex, from its records or from peers (MYS-44)."""
@@ -427,7 +442,7 @@ class MysticetiEngine(Replica):
             header = self.chain.header(header.parent_hash)
         if not path:
             return
-        # An ancestor's certificate is the quorum plus the headers up to the sealed block. Store the lowest first, so
+        # The certificate of `path[depth]` is the quorum plus the `depth` headers above it. Store the lowest first, so
         # that a crash skips no block: after a restart, only blocks above the last certified one are certified.
         # An ancestor that would need more than `descendants_max` headers gets no certificate of its own.
         for depth in reversed(range(min(len(path), self.descendants_max + 1))):
@@ -490,7 +505,7 @@ class MysticetiEngine(Replica):
             self._unreached_quorum = None
             self.on_quorum(ahead)
         elif self.over("behind", self.final.number, 2 * self.parameters.patience_ms):
-            self.finalize(ahead.word.block_hash, ahead)
+            self.finalize(ahead.word.block_hash, ahead)  # the kit fetches the block, and then calls `on_final`
 
     def on_final(self, proof: Quorum[Seal]) -> None:
         """Resume ordering from a final block that came from a peer."""
@@ -499,7 +514,7 @@ class MysticetiEngine(Replica):
         self._drop_old_vertices()
 
     def overtaken(self) -> None:
-        """Resume ordering from a block that sync has proven by a later certificate (TERM-36)."""
+        """Resume ordering if the node's block sync has finalised blocks without this engine (TERM-36)."""
         before = self.final
         super().overtaken()
         if self.final is not before:
@@ -536,7 +551,7 @@ class MysticetiEngine(Replica):
         return next((vertex.block for vertex in self.graph.vertices.values() if vertex.header.hash == block_hash), None)
 
     def restore(self, key: bytes, value: bytes) -> bool:
-        """Restore a vertex record (MYS-41)."""
+        """Decode a stored vertex into `_stored` (MYS-41). Return False if the key is not a vertex's."""
         if not key.startswith(VERTEX):
             return False
         record = self.committee.chain_id, self.committee.ids, value

@@ -3,11 +3,18 @@
 Retransmission follows Castro's thesis (2001, section 5.2): a stalled replica sends its status, and peers answer with
 what it lacks. Answers are bounded per peer and period.
 
-A *tick* is a firing of the retransmission timer, every `period` ns. The base class rate-limits incoming
-statuses and sends what `answers` returns. A view's *base* is the block that its first new proposal extends, and the
-*tip* is the last block accepted in the view. `core.active` is False during a view change; `core.me` is this replica's
-number, or None without a vote. `core.low` and `core.high` are the watermarks. By height, `core.voted` has the hash that
-this replica voted for in this view, and `core.slots` all replicas' votes. PBFT-n are rules of spec/pbft.md.
+A STATUS has the sender's view, whether it is active in it, and the heights of its final block, tip and low watermark.
+A restart has two steps: `restore` loads the stored state while the engine is constructed, and `rejoin` sends our
+messages again at the start event. PBFT-n are rules of spec/pbft.md.
+
+`core` is the state that all parts of the replica share. A block's height is PBFT's sequence number.
+
+- `me`: our replica number; None on a node without a vote.
+- `active`: False while we are still changing to `view`. `view_changes` has each replica's VIEW-CHANGE.
+- `base_height`, `base_hash`: the view's *base*, the block that its first new proposal extends.
+- `tip`: the last block accepted in this view, or None. `final`: the last committed block.
+- `low`, `high`: the watermarks, between which heights may be voted on.
+- `voted`: height -> the hash that we voted for in this view. `slots`: height -> everyone's PREPAREs and COMMITs.
 """
 
 from raclette.protocols.blocks import import_block
@@ -22,12 +29,16 @@ from raclette.protocols.retransmission import StatusBackoff, StatusResponder
 RESENT_PIPELINES = 2
 # CHECKPOINTs repeated in one answer.
 RESENT_CHECKPOINTS = 4
-# Ticks between the statuses of an idle replica.
+# Ticks between the statuses of a replica that is not stalled. It may have missed blocks without knowing.
 IDLE_TICKS = 8
 
 
 class Recovery(StatusResponder[Status]):
-    """Sender and responder of STATUS messages, and restorer of persisted state."""
+    """Sender and responder of STATUS messages, and restorer of persisted state.
+
+    The engine calls `on_tick` at each *tick* of its retransmission timer, every `period` ns. The base class receives
+    and rate-limits the peers' statuses, and sends back what `answers` returns.
+    """
 
     core: Core
 
@@ -38,7 +49,8 @@ class Recovery(StatusResponder[Status]):
         # Replica number -> the highest height that it has voted on above our high watermark.
         self._heights_ahead: dict[int, int] = {}
         self._backoff = StatusBackoff(IDLE_TICKS)
-        # The final height at the previous tick, and the time (ns) of our last STATUS broadcast.
+        # The final height at the previous tick, and the time (ns) of our last STATUS broadcast. The initial values make
+        # the first tick count as progress, and let a STATUS pass the rate limit even at time 0.
         self._final_at_tick = -1
         self._status_sent_at = -period
 
@@ -50,24 +62,25 @@ class Recovery(StatusResponder[Status]):
         `unsettled` says that the replica is waiting for something, so that a lost message could be blocking it.
         """
         core = self.core
-        stuck = unsettled and core.final.number == self._final_at_tick
+        stalled = unsettled and core.final.number == self._final_at_tick
         self._final_at_tick = core.final.number
-        if core.wanted and stuck:
-            # Repeat each open block request, to another replica.
+        if core.wanted and stalled:
+            # `wanted` holds the blocks that we have requested in vain. Ask another replica for each.
             core.ask_again()
         if core.me is None:
             return
         # The back-off counts ticks, and says when the next status is due.
-        if self._backoff.tick(stalled=stuck):
+        if self._backoff.tick(stalled=stalled):
             self.send_status()
-        if stuck and not core.active and core.me in core.view_changes:
+        if stalled and not core.active and core.me in core.view_changes:
             core.broadcast(core.view_changes[core.me])
 
     def status(self) -> Status:
         """Return this replica's STATUS."""
         core = self.core
-        tip = core.tip.number if core.tip is not None else core.start  # the height of the starting block
-        return Status(core.view, core.active, core.final.number, tip, core.low)
+        # Without a tip, report the height at which this engine began, so that the primary resends its proposals.
+        tip = core.tip.number if core.tip is not None else core.start
+        return Status(view=core.view, active=core.active, final=core.final.number, tip=tip, low=core.low)
 
     def send_status(self) -> None:
         """Broadcast this replica's STATUS."""
@@ -101,7 +114,8 @@ class Recovery(StatusResponder[Status]):
             answers.append(core.new_view)
         elif not core.active and me in core.view_changes and status.view <= core.view:
             answers.append(core.view_changes[me])
-        # If we have no NEW-VIEW to show, a commit certificate can bring the peer into our view (PBFT-37).
+        # A commit certificate helps a peer that lacks final blocks. It also proves that its view has begun, so it can
+        # stand in for a NEW-VIEW that we do not have (PBFT-37).
         if status.final < core.final.number or (view_is_behind and core.active and core.new_view is None):
             # Our last final block with its certificate; None if we cannot prove it.
             committed = self.decided(Committed, core.codec.finality_claims)
@@ -127,7 +141,8 @@ class Recovery(StatusResponder[Status]):
                 continue
             block = core.chain.block(prepare.block_hash)
             lacks_proposal = status.tip < height or status.view < core.view
-            # The base gets only a PREPARE, since it was proposed in an earlier view.
+            # A PRE-PREPARE is the primary's PREPARE with the block attached. The base gets only a PREPARE, since it was
+            # proposed in an earlier view.
             if core.is_primary and height > core.base_height and block is not None and lacks_proposal:
                 answers.append(PrePrepare.of(prepare, block.header, block))
             else:
@@ -142,23 +157,24 @@ class Recovery(StatusResponder[Status]):
     def restore(self, state: Restored) -> None:
         """Load view, votes and certificates from the records (PBFT-43)."""
         core = self.core
-        core.prepared = state.prepared
+        core.prepared = state.prepared  # the prepare certificate that our next VIEW-CHANGE must show
         for block in state.blocks:
             # `core.bodies` indexes the stored blocks by hash, so that each can be deleted once its height is final.
             core.bodies[block.hash] = block.number
-        if state.view > 0:
+        if state.view > 0:  # view 0 has no record, and `core` starts in it
             core.view, core.new_view = state.view, state.new_view
             core.base_height, core.base_hash = state.base_height, state.base_hash
         if state.checkpoint is not None and state.checkpoint.height <= core.final.number:
             core.checkpoint = state.checkpoint
             core.low = state.checkpoint.height
         if core.final.number > core.high:
-            # PBFT-30: state transfer went beyond the high watermark, so the low one follows without a certificate.
+            # PBFT-30: blocks synced from peers have passed the high watermark. Move the window to the last checkpoint
+            # height, although we have no certificate of that checkpoint.
             core.low = core.final.number - core.final.number % core.parameters.checkpoint_interval
         change = state.view_change
         if change is not None and change.view > core.view and core.me is not None:
             core.view, core.active = change.view, False
-            # Sign the VIEW-CHANGE again. That gives the same bytes, unless the database was copied from another node.
+            # We stopped during a view change. Sign it again: in a copied database it has another node's signature.
             core.view_changes[core.me] = core.own_view_change(change.view, change.checkpoint, change.prepared, core.me)
         if core.active:
             core.voted = {
@@ -187,7 +203,7 @@ class Recovery(StatusResponder[Status]):
     def _repeat_votes(self, me: int) -> None:
         """Resend own votes of this view, and restore the tip from the highest.
 
-        That block must be the last final one or descend from it; otherwise PBFT-15 determines the tip.
+        That block must be the last final one or descend from it. Otherwise normal ordering sets the tip (PBFT-15).
         """
         core = self.core
         for height, block_hash in core.voted.items():

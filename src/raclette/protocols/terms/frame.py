@@ -1,13 +1,18 @@
 """The hooks and the view of the chain that make an unchanged BFT engine end its term (TERM-20 to TERM-22).
 
-A *term* is the period of one validator set. Its BFT engine, the *instance*, starts above the block `base`. A *record*
-describes the next set, and is *approved* once enough signed approvals of it exist. The term ends with a *border*, a
-block that names such a record. Above the border the instance may build only empty *fillers*, since some protocols
-decide a block only after others have been built on it.
+A BFT engine knows only one validator set. To change the set, the node runs a new engine, an *instance*, for each
+*term* (period of one set), and lets the old instance decide where its term ends:
 
-Both kinds of block are recognised by their *mark*, the header's (`mix_hash`, nonce): a border has (record hash,
-`BORDER`), and a filler (border hash, `FILLER`). A *frame* (`engine.nesting`) is the set of hooks that the instance
-calls to mark and check blocks. TERM-n are rules of spec/terms.md.
+    base <- ordinary blocks <- border <- fillers
+
+The *border* names the *record* that describes the next set, and becomes the next term's `base`. It is allowed once the
+record is *approved*: enough signatures for it exist. Empty *fillers* follow only because some protocols decide a block
+after others are built on it; they never become final. Both kinds have a *mark* in the header's otherwise unused
+(`mix_hash`, `nonce`): a border has (record hash, `BORDER`), and a filler (border hash, `FILLER`).
+
+`instance.py` gives each instance a `TermFrame`, the hooks that set and check marks, and a `TermView` as its chain.
+`TermsEngine`, which runs the instances, enters each border that they build in its `BorderAttempts`, and withholds
+paused records from the frame's proposals. TERM-n are rules of spec/terms.md.
 """
 
 from collections.abc import Callable, Sequence
@@ -23,6 +28,7 @@ from raclette.protocols.terms.record import BORDER, FILLER
 # The nonces of blocks at or above the end of a term.
 END_NONCES = frozenset({BORDER, FILLER})
 # Called with `TO_VOTE` or `TO_PROPOSE`; returns the hashes of the records whose border is allowed, the preferred first.
+# Proposing is stricter: it also heeds the back-off, withdrawn approvals and those about to expire (TERM-20, TERM-21).
 Approved = Callable[[bool], Sequence[bytes]]
 TO_VOTE, TO_PROPOSE = False, True
 # TERM-20: the first and the longest pause (s) before a leader proposes a record's border again; each attempt doubles
@@ -32,13 +38,14 @@ RETRY_S, RETRY_MAX_S = 60, 480
 
 
 class Unapproved(NotYet):
-    """A border whose record this node does not know to be approved. It is no fault: the approvals may yet arrive."""
+    """A border whose approvals this node lacks. As for any `NotYet`, the instance keeps the proposal and retries."""
 
 
 class BorderAttempts:
-    """The back-off of a leader that has built a border: if the term goes on, that border has failed (TERM-20).
+    """A leader's back-off between its proposals of a border (TERM-20).
 
-    Times are seconds since 1970. `height` is that of the last border built, or 0.
+    Each attempt counts as failed at once, since a successful one ends the term. Times are seconds since 1970. `height`
+    is that of the last border built for any record, or 0.
     """
 
     def __init__(self, chain: ChainView) -> None:
@@ -59,7 +66,7 @@ class BorderAttempts:
         The record's pause must be over. If transactions wait, an ordinary block must also have become final at the
         height of the failed border.
         """
-        attempted_at, pause = self._pauses.get(record_hash, (0, 0))
+        attempted_at, pause = self._pauses.get(record_hash, (0, 0))  # no pause before the first attempt
         final = self._chain.finalized
         # The second test keeps borders from starving transactions, since a pause may be over before this leader's next
         # turn. `abs` allows for a clock that was set back.
@@ -67,9 +74,10 @@ class BorderAttempts:
 
 
 class TermFrame:
-    """The frame of the term above `base`. It leaves ordinary blocks to the enclosing frame `outer_frame`.
+    """The hooks (`nesting.Frame`) that the instance calls when it builds or checks a block above `base`.
 
-    The default, `ALONE`, stands for no enclosing engine: it leaves blocks unmarked and allows no empty ones.
+    Ordinary blocks are left to `outer_frame`, the hooks that `TermsEngine` itself was given, as is the time `now` (ns).
+    The default, `ALONE`, leaves them unmarked and allows no empty ones.
     """
 
     def __init__(self, base: Header, outer_frame: Frame = ALONE, approved: Approved = lambda _: ()) -> None:
@@ -109,7 +117,10 @@ class TermFrame:
             raise InvalidHeader("header-filler", f"block {header.number} lies above a border and is no filler")
 
     def worth(self, block: Block) -> bool:
-        """Return whether the block is worth ordering: a border always is, a filler never."""
+        """Return whether the block may be proposed for its own sake.
+
+        A border may, even if empty. A filler may not: an instance builds one only to decide an earlier block.
+        """
         nonce = block.header.nonce
         return nonce == BORDER if nonce in END_NONCES else self._outer_frame.worth(block)
 
@@ -119,7 +130,7 @@ class TermFrame:
 
 
 def border_below(header: Header) -> bytes:
-    """Return the hash of the border that this block is, or that this filler names."""
+    """Return a border's own hash, or that of the border below a filler. `header` must be one of the two."""
     return header.hash if header.nonce == BORDER else header.mix_hash
 
 
@@ -154,7 +165,7 @@ class TermView:
     @property
     def ahead(self) -> int:
         """Nanoseconds by which event time is ahead of the wall clock, after that clock was set back."""
-        return getattr(self._chain, "ahead", 0)
+        return getattr(self._chain, "ahead", 0)  # a chain need not have this member
 
     @property
     def finalized(self) -> Header:
@@ -165,9 +176,11 @@ class TermView:
         return b"" if block_hash == self.genesis.hash else self._unlabel(self._chain.certificate(block_hash))
 
     def has_pending(self, parent: Header) -> bool:
+        """Return whether transactions wait for a block on `parent`. After a border they wait for the next term."""
         return not self._frame.has_ended(parent) and self._chain.has_pending(parent)
 
     def build(self, parent: Header, draft: Draft) -> Block:
+        """Build a block from a `draft` that already has its mark. A filler gets no transactions; a border may."""
         block = self._chain.build(parent, draft._replace(transactions=()) if self._frame.has_ended(parent) else draft)
         if draft.nonce == BORDER:
             self._on_border(block.header)

@@ -1,13 +1,19 @@
 """Opcode loop of the compiled EVM, for one call frame. Source: Ethereum Yellow Paper, section 9.4 and appendix H.
 
-These functions are compiled to machine code (`raclette.primitives.kernel`). Integers wrap around. A frame,
-machine, account or slot is a pointer to a struct (`layout`), so `not u64(account)` tests for null. `loadN` and
-`storeN` access N bits at an address. Stack items are little-endian and EVM memory big-endian, hence `swap_bytes`.
+For speed, these functions are compiled to machine code (`raclette.primitives.kernel`), so read them as C:
 
-If an account, code, slot or block hash is not loaded, or a buffer is nearly full, the loop returns a
-request (ASK_*) to the *host*, the Python side. The instruction is repeated after the answer, so it must have had no
-effect, and saves `gas_before` as the frame's gas. `access_account` and `access_slot` warm an account or slot, and
-return the extra gas if it was cold (EIP-2929).
+- Integers are unsigned and wrap around. `loadN` and `storeN` access N bits at a raw address.
+- A `Frame` (one call), the `Machine` (what all calls share), an account and a storage slot are pointers to the structs
+  of `layout`. `not u64(account)` tests for null.
+- Stack items are little-endian and EVM memory is big-endian, hence `swap_bytes` between the two.
+
+Machine code can neither read the database nor enlarge its buffers, so it returns a *request* (ASK_*) to the *host*, the
+Python side. For example, SLOAD finds its slot not loaded, saves the frame as it was before the instruction, and returns
+ASK_SLOT. The host loads the slot, and `execute` starts again at the same SLOAD. So an instruction must make all its
+requests before it has any effect.
+
+Touching an account or slot can append to the machine's buffers. Such an instruction therefore first tests
+`is_nearly_full`: whether a buffer lacks the *reserve* of STEP_BYTES that suffices for one instruction.
 """
 
 from __future__ import annotations
@@ -100,15 +106,19 @@ def _opcode_error(rule: u64, stack_bytes: u64) -> u64:
 
 
 def execute(machine: Machine, frame: Frame) -> u64:
-    """Run the frame; return how it ended, a request to the host, or ENTER to leave an opcode to the module `calls`.
+    """Run the frame from its saved registers, and return the reason for stopping.
+
+    - STOPPED, RETURNED or REVERTED: the frame has ended, and holds its output and remaining gas.
+    - An error such as OUT_OF_GAS: the frame fails and forfeits its gas, so the registers are not saved.
+    - A request, or ENTER for an opcode that the module `calls` executes: the opcode is not yet run or paid for.
 
     It is one function so that the registers stay in variables instead of passing through memory at each step.
     """
-    bytecode = frame.code.text
+    bytecode = frame.code.text  # like `stack` and `memory`, the address of the first byte
     code_length = frame.code.length
     stack = frame.stack
     memory = frame.memory
-    rules = machine.rules
+    rules = machine.rules  # the address of this fork's table, with one 64-bit *rule* for each opcode
     pc = frame.pc
     gas = frame.gas
     top = frame.top  # points just past the top item; the stack grows upwards by 32 bytes per item
@@ -121,11 +131,12 @@ def execute(machine: Machine, frame: Frame) -> u64:
         stack_bytes = top - stack
         if stack_bytes < (rule >> 32) & 0xFFFF or stack_bytes > rule >> 48:
             return _opcode_error(rule, stack_bytes)
-        gas_before = gas
+        gas_before = gas  # saved with a request, so that the repeated instruction pays only once
         if gas < rule & 0xFFFFFFFF:
             return OUT_OF_GAS
         gas -= rule & 0xFFFFFFFF
         # Addresses of the two top items. So `top = first` pops one item, and `top = second` pops two.
+        # The third and fourth are at `top - 96` and `top - 128`. A result overwrites the deepest operand.
         first = top - 32
         second = top - 64
         match operation:
@@ -166,7 +177,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 store256(second, power(load256(first), exponent))
                 top = first
             case Op.SIGNEXTEND:
-                if load256(first) < 31:
+                if load256(first) < 31:  # the index of the sign byte, from the least significant
                     # Shift the sign byte to the top of the word, and back again with sign extension.
                     high_bits = 248 - 8 * load256(first)
                     store256(second, shift_signed(load256(second) << high_bits, high_bits))
@@ -216,7 +227,8 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 store256(first, leading_zeros(load256(first)))
             case Op.KECCAK256:
                 offset, count = load256(first), load256(second)
-                # `expand_memory` grows the memory to the range's end and charges for that; NO_GAS means that it failed.
+                # `expand_memory` grows the memory in place, and returns its size and the gas left. If the gas does not
+                # suffice, it returns NO_GAS, the largest u64, which `gas < gas_cost` alone would miss.
                 # A range beyond 32 bits always fails unless it is empty, so the casts to u64 below are safe.
                 memory_size, gas = expand_memory(machine, memory, memory_size, range_end(offset, count), gas)
                 gas_cost = GAS_KECCAK_WORD * words_of(u64(count))
@@ -240,9 +252,11 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 if not u64(account):
                     _save_registers(frame, pc, gas_before, top, memory_size)
                     return ASK_ACCOUNT
+                # Code is loaded separately: until then `account.code` is null, even if the account `has_code`.
                 if operation == Op.EXTCODESIZE and has_code(account) and not u64(account.code):
                     _save_registers(frame, pc, gas_before, top, memory_size)
                     return ask_code(machine, account)
+                # EIP-2929: like `access_slot`, this records the access, and returns the surcharge for a first one.
                 gas_cost = access_account(machine, account)
                 if gas < gas_cost:
                     return OUT_OF_GAS
@@ -263,7 +277,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 store256(top, frame.value)
                 top += WORD_BYTES
             case Op.CALLDATALOAD:
-                store256(first, word_at(frame.data, frame.data_length, load256(first)))
+                store256(first, word_at(frame.data, frame.data_length, load256(first)))  # zeros beyond the end
             case Op.CALLDATASIZE:
                 store256(top, u256(frame.data_length))
                 top += WORD_BYTES
@@ -359,6 +373,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 top += WORD_BYTES
             case Op.BLOBHASH:
                 index = load256(first)
+                # `blobs` points to the versioned hashes of the transaction's blobs (EIP-4844).
                 in_range = index < u256(machine.blob_count)
                 store256(first, load256(machine.blobs + 32 * u64(index)) if in_range else 0)
             case Op.BLOBBASEFEE:
@@ -384,7 +399,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 memory_size, gas = expand_memory(machine, memory, memory_size, range_end(offset, 1), gas)
                 if gas == NO_GAS:
                     return OUT_OF_GAS
-                store8(memory + u64(offset), load64(second))
+                store8(memory + u64(offset), load64(second))  # the item's lowest byte
                 top = second
             case Op.SLOAD:
                 if is_nearly_full(machine):
@@ -402,7 +417,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
             case Op.SSTORE:
                 if frame.static:
                     return WRITE_PROTECTED
-                # EIP-2200: a frame with no more than the stipend may not write.
+                # EIP-2200: the stipend, the free gas that comes with a payment, must not suffice for a write.
                 if machine.fork >= Fork.ISTANBUL and gas <= STIPEND:
                     return OUT_OF_GAS
                 if is_nearly_full(machine):
@@ -460,7 +475,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 journalled_store256(machine, address_of(slot.value), load256(second))  # a revert undoes this
                 top = second
             case Op.MCOPY:
-                to, offset, count = load256(first), load256(second), load256(top - 96)
+                to, offset, count = load256(first), load256(second), load256(top - 96)  # destination, source, bytes
                 memory_size, gas = expand_memory(
                     machine, memory, memory_size, range_end(to if to > offset else offset, count), gas
                 )
@@ -482,7 +497,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 store256(top, u256((load8(bytecode + pc + 1) << 8) | load8(bytecode + pc + 2)))
                 pc += 2
                 top += WORD_BYTES
-            case _ if operation in PUSHES:
+            case _ if operation in PUSHES:  # PUSH3 to PUSH32; the cases above are shortcuts
                 width = operation - Op.PUSH0
                 # Read 32 bytes, which the code's padding allows, and keep the first `width` of them.
                 store256(top, swap_bytes(load256(bytecode + pc + 1)) >> (256 - 8 * width))
@@ -500,9 +515,9 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 if frame.static:
                     return WRITE_PROTECTED
                 offset, count = load256(first), load256(second)
-                # `memory_size` must stay unchanged until no request can make the instruction repeat.
+                # The request below may repeat this instruction. With `memory_size` raised, the growth would be free.
                 new_size, gas_left = expand_memory(machine, memory, memory_size, range_end(offset, count), gas)
-                gas_cost = GAS_LOG_BYTE * u64(count)
+                gas_cost = GAS_LOG_BYTE * u64(count)  # the fixed gas has paid for the topics
                 if gas_left == NO_GAS or gas_left < gas_cost:
                     return OUT_OF_GAS
                 # The log buffer must have room for the data; the reserve STEP_BYTES covers header and topics.
@@ -533,8 +548,8 @@ def execute(machine: Machine, frame: Frame) -> u64:
 
 
 def _append_log(machine: Machine, address: u256, topic_count: u64, topics_top: u64, source: u64, length: u64) -> None:
-    """Append a log. Its topics are the stack items below `topics_top`, and its data is at `source`."""
-    head = LogHead(machine.logs_next)
+    """Append to the log buffer a `LogHead`, the topics (stack items below `topics_top`) and the data at `source`."""
+    head = LogHead(machine.logs_next)  # a pointer cast of the buffer's first free address
     head.address = swap_bytes(address)
     head.topics = topic_count
     head.length = length
@@ -543,4 +558,4 @@ def _append_log(machine: Machine, address: u256, topic_count: u64, topics_top: u
         store256(cursor, swap_bytes(load256(topics_top - 32 * index - 32)))
         cursor += 32
     copy(cursor, source, length)
-    machine.logs_next = cursor + ((length + 7) & (0 - u64(8)))  # padded to a multiple of 8
+    machine.logs_next = cursor + ((length + 7) & (0 - u64(8)))  # rounds up to a multiple of 8; the mask is ~7
