@@ -1,9 +1,17 @@
 """Lookup of a block's state: from memory, else by re-execution or from undo records.
 
-The *base* is the block whose state is on disk; it and its ancestors are *settled*. The *tree* holds all other blocks:
-the *line* (the head's branch above the base) and side branches. A state has two forms: a *layer* of changes over the
-base, for reading values, and a *trie*, for roots and proofs, which loads unchanged nodes from disk on demand. An *undo
-record* holds the values that a settled block overwrote.
+The disk holds the full state of only one block, the *base*. Every other state is derived from it on demand:
+
+    genesis ... A -- B -- base -- C -- head      A, B and the base are *settled*.
+                      `-- S                      All others are in the *tree*: the *line* (C, head) and side blocks (S).
+
+- A block of the tree has a `TreeNode`, which caches its state and its `changes`, the values that it wrote. A cached
+  field is None if it was dropped or never computed; executing the block again restores it.
+- A settled block's state comes from *undo records*, the values that each settled block overwrote. For blocks too old
+  for those, `proof_trie` uses the *per-key history*, a table of each key's former values.
+
+A state has two forms. A *layer* is an overlay on the base's state, for reading values. A *trie* is its Merkle trie, for
+roots and proofs, and loads unchanged parts from disk. Both read the disk, so `on_base_moved` must repair them.
 """
 
 from collections import OrderedDict
@@ -29,12 +37,12 @@ class BlockStates:
     """Gives `Chain` the layer or trie of any known block, and keeps them valid when the base moves."""
 
     def __init__(self, archive: Archive, tree: BlockTree, base: Base, executor: Executor, limits: ChainLimits) -> None:
-        self._archive = archive
+        self._archive = archive  # the stored blocks; its `need_header` raises StoreDamaged for a missing one
         self._tree = tree
         self._base = base
-        self._executor = executor
+        self._executor = executor  # `execute` runs a block; `update` returns a new trie with changes applied
         self._limits = limits
-        # States of the base's ancestors by block hash, oldest entry first. The trie is None until it is needed.
+        # Hash of an ancestor of the base -> (layer, trie or None until needed), in the order of insertion.
         self._past: OrderedDict[bytes, tuple[StateLayer, StateTrie | None]] = OrderedDict()
 
     def layer(self, header: Header) -> StateLayer | None:
@@ -59,7 +67,7 @@ class BlockStates:
         return node.trie
 
     def _build_trie_stepwise(self, node: TreeNode) -> bool:
-        """Build the node's trie block by block; return False if that is not possible.
+        """Set the tries up to `node` block by block; return False if its changes or the trie to start from are gone.
 
         This is safer than applying all changes to the base's trie at once. Suppose that one block changes a trie node
         and a later block restores it. A trie built in one step sees no change, and relies on the copy on disk. But that
@@ -70,6 +78,7 @@ class BlockStates:
         while cursor is not None and cursor.trie is None and cursor.changes is not None:
             path.append(cursor)
             cursor = self._tree.get(cursor.header.parent_hash)
+        # `path` runs from `node` backwards, so start with the trie of its last entry's parent.
         trie = self.trie(self._archive.need_header(path[-1].header.parent_hash)) if path else None
         if trie is None:
             return False
@@ -79,12 +88,12 @@ class BlockStates:
 
     def proof_trie(self, header: Header) -> StateTrie | None:
         """Return the trie like `trie`, or None if that would read too much history."""
-        # Only a block that is too old for undo records has a state from the per-key history. Its trie needs a scan of
-        # the whole history, which `layer_from_history` refuses if there are too many rows.
+        # `state_from_history` serves as a test of age: it returns None for a block within reach of undo records.
         if header.hash in self._tree or self._base.state_from_history(header) is None:
             return self.trie(header)
         cached = self._past.get(header.hash)
         if cached is None:
+            # This scans the whole per-key history, and returns None if that has too many rows.
             layer = self._base.layer_from_history(header)
             if layer is None:
                 return None
@@ -95,7 +104,7 @@ class BlockStates:
     def ensure_changes(self, node: TreeNode) -> None:
         """Make sure that `node.changes` is set, by executing the block again if necessary."""
         if node.changes is None:
-            node.layer = None
+            node.layer = None  # `_replay` executes only blocks without a layer
             self._replay(node)
 
     def verify(self, is_chosen: Callable[[Header], bool]) -> Iterator[str]:
@@ -109,6 +118,7 @@ class BlockStates:
                 if layer is None or trie is None:
                     yield f"table undo, key {parent.hash.hex()}: the state that a block of the tree builds on is gone"
                 else:
+                    # Run only for its checks: it raises InvalidBlock if the result differs from the header.
                     self._executor.execute(self._archive.block(node.header), node.reward, layer, trie)
                 receipts = self._archive.receipts(node.header.hash)  # None if the block was never canonical
                 encoded = [receipt.encode() for receipt in receipts or ()]
@@ -123,7 +133,7 @@ class BlockStates:
 
     def attach_outcome(self, node: TreeNode, outcome: Outcome, parent: StateLayer) -> None:
         """Store the `outcome` of a block's execution in its `node`; `parent` is the state before the block."""
-        node.executed = outcome.executed
+        node.executed = outcome.executed  # the receipts and decoded transactions
         node.changes = outcome.changes
         node.trie = outcome.trie
         node.layer = parent.child(node.header.number, outcome.changes)
@@ -142,17 +152,18 @@ class BlockStates:
             if node.header.hash in descendants:
                 node.layer = self._descendant_layer(node, node.layer, overwritten, memo)
                 if node.trie is not None:
-                    # The base's storage tries are now on disk, so each trie can free those that it shares with it.
+                    # Free the storage tries (one per contract) that it shares with the base: they are on disk now.
                     node.trie.drop_shared_storages(self._base.trie)
             else:
-                # The layer keeps the overwritten values beneath its own, so that its reads give the same results.
+                # The layer *preserves* the overwritten values beneath its own, so its reads give the same results.
                 node.layer.preserve_base_values(overwritten, memo)
                 # The trie's unloaded nodes were those of the old base. It is rebuilt from the new base on demand.
                 node.trie = None
-        self._base.trie.drop_storages()
+        self._base.trie.drop_storages()  # last, since the loop compares the other tries with these
 
     def _descendant_layer(self, node: TreeNode, layer: StateLayer, overwritten: Changes, memo: MergeMemo) -> StateLayer:
         """Return the layer of a block whose ancestor is the new base."""
+        # A parent outside the tree is the base itself.
         parent_node = self._tree.get(node.header.parent_hash)
         parent = self._base.layer() if parent_node is None else parent_node.layer
         if layer.preserved_count and parent is not None and node.changes is not None:
@@ -163,9 +174,10 @@ class BlockStates:
         return layer
 
     def drop_side_layers(self, line: set[bytes]) -> None:
-        """Drop the states of older side blocks beyond `side_layers_max` or `side_keys_max`.
+        """Bound the memory of side blocks: keep the cached states of those added last, and drop the others.
 
-        `line` holds the hashes of the line's blocks. Only the keys that layers preserve from former bases count.
+        `line` holds the hashes of the line's blocks. `side_layers_max` limits the number of states kept, and
+        `side_keys_max` the total of the values that their layers preserve from former bases (`preserved_count`).
         """
         side_nodes = [node for node in self._tree if node.layer is not None and node.header.hash not in line]
         spare_keys = self._limits.side_keys_max
@@ -176,6 +188,7 @@ class BlockStates:
                 node.layer = node.trie = node.changes = node.executed = node.block = None
 
     def _settled_layer(self, header: Header) -> StateLayer | None:
+        """Return a settled block's layer, or None without undo records. One below the base is then in `_past`."""
         if header.hash == self._base.header.hash:
             return self._base.layer()
         cached = self._past.get(header.hash)
@@ -198,7 +211,7 @@ class BlockStates:
         layer = self._settled_layer(header)
         if layer is None:
             return None
-        trie = self._past[header.hash][1]
+        trie = self._past[header.hash][1]  # `_settled_layer` has ensured this entry
         if trie is None:
             trie = self.trie_from_layer(header, layer)
             self._past[header.hash] = (layer, trie)
@@ -214,7 +227,7 @@ class BlockStates:
         return trie
 
     def _replay(self, node: TreeNode) -> None:
-        """Execute checked blocks again, from the nearest one whose state is at hand up to `node`."""
+        """Execute `node` again, after its ancestors back to the nearest that has a layer or is settled."""
         path: list[TreeNode] = []
         cursor: TreeNode | None = node
         while cursor is not None and cursor.layer is None:

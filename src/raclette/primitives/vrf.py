@@ -3,14 +3,24 @@
 Only the key holder can compute the output for an input. The output is unique and publicly verifiable, so a lottery
 based on it can be neither predicted nor redrawn.
 
+With the curve's base point B, the secret scalar a and the public key Y = a·B, it works as follows:
+
+1. Hash Y and the input `alpha` to a curve point H (`point` in the code). The output is a hash of `gamma` = a·H.
+2. Prove that gamma and Y share the factor a, as in Schnorr signatures: take a `nonce` k, and commit to u = k·B and
+   v = k·H. The `challenge` c is a hash of (Y, H, gamma, u, v), and the `response` is s = k + c·a.
+3. The verifier recomputes u = s·B - c·Y and v = s·H - c·gamma, and checks that they give the same challenge.
+
+The curve has 8 (the *cofactor*) times as many points as the prime-order group that B generates. Multiplying by 8 maps
+any point into that group, which *clears the cofactor*. Points are 32-byte encodings, and scalars are little-endian.
+libsodium's `noclamp` functions use a scalar as given, without forcing some of its bits as `vrf_key` does.
+
 Source: RFC 9381, sections 5.1 to 5.5 (suite 0x03); the curve arithmetic is libsodium's. Deviation: a `gamma` or public
 key that is not canonical or not in the prime-order group is rejected (the RFC clears the cofactor instead; the output
-would be the same). Try-and-increment is not constant time, but depends on the input's hash, never on the secret key.
+would be the same). The running time of `_encode_to_curve` varies, but only with the input and the public key.
 
-Signatures and proofs derive their nonces from the same secret, over different inputs. They would share a nonce only if
-a node signed a point from `_encode_to_curve`; nodes sign SHA-256 digests and TLS transcripts, so that needs a preimage.
-
-Names follow the RFC: `alpha` is the input, and `gamma` is the input's curve point times the secret scalar.
+Using one nonce twice would reveal `a`. An Ed25519 signature's nonce is a hash of `nonce_key` and the message, and a
+proof's of `nonce_key` and H, so a node must never sign the bytes of an H. Nodes sign only SHA-256 digests and TLS
+transcripts, so an attacker would need a hash preimage to make one do that.
 """
 
 from hashlib import sha512
@@ -36,17 +46,17 @@ SCALAR_BYTES = 32
 PROOF_BYTES = POINT_BYTES + CHALLENGE_BYTES + SCALAR_BYTES
 OUTPUT_BYTES = 64
 
-# Every hash that has a domain starts with the suite and the separator of its purpose, and ends with `_DOMAIN_BACK`.
+# Domain separation: the hashes for H, the challenge and the output are of `_SUITE`, a purpose, data and `_DOMAIN_BACK`.
 _SUITE = b"\x03"
 _ENCODE, _CHALLENGE, _OUTPUT = b"\x01", b"\x02", b"\x03"
 _DOMAIN_BACK = b"\x00"
 # The field's prime and the order of the prime-order group (RFC 7748, section 4.1).
 _PRIME = 2**255 - 19
 _ORDER = 2**252 + 27742317777372353535851937790883648493
-_Y_MASK = 2**255 - 1
+_Y_MASK = 2**255 - 1  # an encoded point has its y coordinate in these bits, and the sign of its x coordinate in bit 255
 # The y of the two points with x = 0. Since -0 = 0, setting their sign bit would give a second encoding of each.
 _X_IS_ZERO = (1, _PRIME - 1)
-_TRIES_MAX = 256
+_TRIES_MAX = 256  # the counter of `_encode_to_curve` is one byte; about every second try succeeds
 
 
 class VrfKey(NamedTuple):
@@ -72,7 +82,7 @@ def prove(key: VrfKey, alpha: bytes) -> bytes:
     """Return the deterministic 80-byte proof for `alpha` (RFC 9381, section 5.1)."""
     point = _encode_to_curve(key.public_key, alpha)
     gamma = _multiply(key.scalar % _ORDER, point)
-    # RFC 9381, section 5.4.2.2.
+    # The nonce is secret but deterministic (RFC 9381, section 5.4.2.2).
     nonce = int.from_bytes(sha512(key.nonce_key + point).digest(), "little") % _ORDER
     u = crypto_scalarmult_ed25519_base_noclamp(nonce.to_bytes(SCALAR_BYTES, "little"))
     challenge = _challenge(key.public_key, point, gamma, u, _multiply(nonce, point))
@@ -95,8 +105,7 @@ def verify(public_key: bytes, alpha: bytes, proof: bytes) -> bytes | None:
         return None
     gamma, challenge, response = parts
     point = _encode_to_curve(public_key, alpha)
-    # Pad the challenge to a little-endian scalar, and recompute the prover's commitments: u = s·B - c·public_key, where
-    # B is the base point, and v = s·point - c·gamma.
+    # Step 3 above. Trailing zeros extend the challenge to a scalar of the same value.
     c = challenge + bytes(SCALAR_BYTES - CHALLENGE_BYTES)
     try:
         u = crypto_core_ed25519_sub(
@@ -138,13 +147,14 @@ def _is_point(data: bytes) -> bool:
 
 
 def _is_canonical(data: bytes) -> bool:
-    """Return whether an encoded point (255 bits of y, then the sign of x) has a reduced y and no negative zero x."""
-    y = int.from_bytes(data, "little")
-    return (y & _Y_MASK) < _PRIME and not (y >> 255 and (y & _Y_MASK) in _X_IS_ZERO)
+    """Return whether `data` is no alternative encoding: its y is below the prime, and its x is not "minus zero"."""
+    encoded = int.from_bytes(data, "little")
+    return (encoded & _Y_MASK) < _PRIME and not (encoded >> 255 and (encoded & _Y_MASK) in _X_IS_ZERO)
 
 
 def _encode_to_curve(salt: bytes, alpha: bytes) -> bytes:
-    """Try and increment: hash until the hash is a point, then clear the cofactor. RFC 9381, section 5.4.1.1."""
+    """Return H: hash with a rising counter until the hash is a point ("try and increment", RFC 9381, 5.4.1.1)."""
+    # `salt` is the public key Y.
     for counter in range(_TRIES_MAX):
         candidate = sha512(_SUITE + _ENCODE + salt + alpha + bytes((counter,)) + _DOMAIN_BACK).digest()[:POINT_BYTES]
         if not _is_canonical(candidate):
@@ -152,14 +162,15 @@ def _encode_to_curve(salt: bytes, alpha: bytes) -> bytes:
         try:
             point = _times_eight(candidate)
         except SodiumRefused:
-            continue
-        if _is_point(point):
+            continue  # no point of the curve has this y
+        if _is_point(point):  # rules out the identity, which a candidate of small order gives
             return point
     raise Misuse("no point of the curve in 256 tries: once in 2**256 inputs")
 
 
 def _times_eight(point: bytes) -> bytes:
     """Multiply a point by the cofactor. Raises SodiumRefused if it is not on the curve."""
+    # Double three times, since libsodium's multiplication refuses points outside the prime-order group.
     for _ in range(3):
         point = crypto_core_ed25519_add(point, point)
     return point

@@ -3,19 +3,15 @@
 A *kernel* is a function in the subset of Python that `primitives.kernel` defines. Its integers are unsigned and have
 fixed widths. A *record* is a struct at an address, and a *table* is a module-level tuple of integers.
 
-An expression becomes a `Value`: its `text` is an IR name (`%…`) or a literal, and `bits` is its width. `bits == 0`
-marks an untyped constant, which is folded here or takes the other operand's width. A variable `x` is in the slot
-`%x.at`.
+`_value` walks an expression's syntax tree, appends IR text to the current function, and returns a `Value`: the `text`
+of an IR operand (a name `%…` or a literal) and its width in `bits`. A bool has 1 bit. `bits == 0` marks an *untyped
+constant*, which is folded here or takes the other operand's width. With `x: u64`, `x + 2 * 3` becomes roughly:
 
-The base classes supply:
+    %a = load i64, ptr %x.at       each variable lives in a stack slot `%<name>.at`
+    %b = add i64 %a, 6             the result is Value("%b", bits=64)
 
-- `_emit(instruction, bits, record)` emits an instruction, and returns its result as a `Value` of that width. If the
-  result is the address of a record, `record` is its class. A `Kind` is such a type, (bits, record), without a value.
-- `_coerce(value, bits)` gives a constant that width and requires it of other values; `_cast` converts between widths.
-- `_resolve` returns the Python object that a name means at compile time, or None. `_fail` raises KernelError.
-- `_pointer` turns an integer address into an IR pointer.
-- `_shared` holds what all functions share. Its method `table` registers a table and returns the IR name.
-- `_lists` has the length of each list `x = [0] * n`, whose elements are separate variables.
+Addresses are 64-bit integers. That of a record also carries the record's class, in `Value.record`. A `Kind` is a type,
+(bits, record), without a value.
 """
 
 import ast
@@ -28,7 +24,7 @@ from raclette.compiler.kernels.writer import Kind, Signature, Value, Writer, res
 from raclette.primitives import kernel
 from raclette.primitives.kernel import WIDTHS, Record
 
-# Python operator -> IR opcode.
+# Python operator -> IR opcode. `ARITHMETIC` has those that are the same for signed and unsigned integers.
 _ARITHMETIC = ARITHMETIC | {ast.RShift: "lshr", ast.FloorDiv: "udiv", ast.Mod: "urem"}
 # How to evaluate an operator at compile time, if both operands are untyped constants.
 _FOLDED: dict[type[ast.operator], Callable[[int, int], int]] = {
@@ -44,6 +40,7 @@ _FOLDED: dict[type[ast.operator], Callable[[int, int], int]] = {
     ast.Mod: lambda a, b: a % b,
     ast.Pow: lambda a, b: a**b,
 }
+# Python comparison -> unsigned predicate of IR's `icmp`. `_FOLDED_COMPARISONS` must have the same keys.
 _PREDICATES = {ast.Eq: "eq", ast.NotEq: "ne", ast.Lt: "ult", ast.LtE: "ule", ast.Gt: "ugt", ast.GtE: "uge"}
 _FOLDED_COMPARISONS: dict[type[ast.cmpop], Callable[[int, int], bool]] = {
     ast.Eq: lambda a, b: a == b,
@@ -63,7 +60,19 @@ _DECLARATIONS = {
 
 
 class Expressions(Writer):
-    """The expression translator. Each `_get_…` handles one kind of AST node."""
+    """The translator of one function's expressions. It inherits:
+
+    - `_get(node)` calls the method named after the node's class, such as `_get_binop`. Calls end up in `_call`.
+    - `_emit(instruction, bits, record)` appends to `_lines`, and returns the instruction's result as a `Value` of that
+      type. `_emit_line` is for instructions without a result.
+    - `_coerce(value, bits)` gives an untyped constant that width, and requires it of other values. `_cast` zero-extends
+      or truncates. `_pointer` turns an address into an IR pointer.
+    - `_resolve` returns the Python object that a name means at compile time, or None. `_fail` raises KernelError.
+    - `_variables` has each local's `Kind`, and `_lists` the length of each list `x = [0] * n`, whose elements are the
+      separate variables `x.0`, `x.1` and so on.
+    - `_shared` belongs to the whole IR module: the kernels' `signatures`, the `declarations` of the LLVM intrinsics in
+      use, and `table`, which registers a table and returns its IR name.
+    """
 
     def _truth(self, node: ast.expr) -> str:
         """Translate a condition, and return it as an IR operand."""
@@ -141,7 +150,10 @@ class Expressions(Writer):
         return self._emit(f"select i1 {is_zero.text}, i{bits} 0, i{bits} {result.text}", bits)
 
     def _shift(self, opcode: str, left: Value, right: Value) -> Value:
-        """Emit a shift. A count of the width or more, undefined in IR, gives 0 or the sign (`ashr`)."""
+        """Emit `left` shifted by `right` bits: leftwards ("shl"), or rightwards with zeros ("lshr") or sign ("ashr").
+
+        A count of the width or more is undefined in IR. Here it shifts all bits out.
+        """
         if not left.bits:
             self._fail("a shifted constant needs a width, such as u64(1)")
         bits = left.bits
@@ -154,7 +166,7 @@ class Expressions(Writer):
             return self._emit(f"ashr i{bits} {left.text}, {bits - 1}", bits) if opcode == "ashr" else Value("0", bits)
         # The count is known only at run time. If it is out of range, `ashr` shifts by `bits - 1`, which leaves only
         # sign bits; the other shifts use the count 0, and their result is then replaced by 0.
-        right = self._cast(right, max(right.bits, 64))
+        right = self._cast(right, max(right.bits, 64))  # only widens: truncating could bring a huge count into range
         in_range = self._emit(f"icmp ult i{right.bits} {right.text}, {bits}", bits=1)
         fallback = f"i{right.bits} {bits - 1 if opcode == 'ashr' else 0}"
         safe_count = self._emit(f"select i1 {in_range.text}, i{right.bits} {right.text}, {fallback}", right.bits)
@@ -201,7 +213,7 @@ class Expressions(Writer):
         for part in among.elts:
             is_equal = self._compare(ast.Eq(), value, self._value(part))
             any_equal = self._emit(f"or i1 {any_equal.text}, {is_equal.text}", bits=1)
-        return self._emit(f"xor i1 {any_equal.text}, {int(negated)}", bits=1)
+        return self._emit(f"xor i1 {any_equal.text}, {int(negated)}", bits=1)  # xor 1 negates; xor 0 changes nothing
 
     def _compare(self, operator: ast.cmpop, left: Value, right: Value) -> Value:
         if type(operator) not in _PREDICATES:
@@ -243,11 +255,11 @@ class Expressions(Writer):
         line_count = len(self._lines)
         value = self._value(node)
         del self._lines[line_count:]
-        self._terminated = False  # the current basic block is open for further instructions
+        self._terminated = False  # the basic block that we return to has no closing branch yet
         return Kind(value.bits, value.record)
 
     def _list_variable(self, node: ast.Subscript) -> str:
-        """Return the variable behind a list element with a constant index."""
+        """Return the name of the variable that holds a list element. The index must be a constant."""
         name = node.value.id if isinstance(node.value, ast.Name) else ""
         index = self._constant_int(self._value(node.slice))
         if not 0 <= index < self._lists.get(name, 0):
@@ -317,13 +329,14 @@ class Expressions(Writer):
         returned = self._emit(f"call {return_type} @{signature.name}({operands})", results[0].bits, results[0].record)
         if len(results) == 1:
             return [returned]
-        # Several results come back as one IR struct.
+        # Several results come back as one IR struct, so only the `text` of `returned` is meaningful.
         return [
             self._emit(f"extractvalue {return_type} {returned.text}, {index}", kind.bits, kind.record)
             for index, kind in enumerate(results)
         ]
 
-    # Built-in functions. `_load` and `_store` access `bits` of memory, but their values have at least 64 bits.
+    # Built-in functions, called through `_INTRINSICS`. Like `_call`, each returns a list of results.
+    # `_load` and `_store` access `bits` of memory, but kernels see at least a u64: `load8` extends, `store8` truncates.
 
     def _load(self, address: Value, bits: int) -> list[Value]:
         loaded = self._emit(f"load i{bits}, ptr {self._pointer(address)}, align 1", bits)
@@ -373,11 +386,13 @@ class Expressions(Writer):
     def _scratch(self, count: Value) -> list[Value]:
         """Reserve `count` bytes in the function's stack frame, and return their address."""
         name = f"%{self._new_name('scratch')}"
+        # `_allocas` go to the function's entry, so a call within a loop gets the same bytes each time.
         self._allocas.append(f"  {name} = alloca [{self._constant_int(count)} x i8], align 32")
         return [self._emit(f"ptrtoint ptr {name} to i64", bits=64)]
 
 
 # The translator of each built-in function of `primitives.kernel`, whose docstring there says what it does.
+# Each is called with the `Expressions` object and the translated arguments.
 _INTRINSICS: dict[Any, Callable[..., list[Value]]] = {
     kernel.load8: lambda self, address: self._load(address, 8),
     kernel.load32: lambda self, address: self._load(address, 32),

@@ -1,16 +1,22 @@
 """The transport of live nodes: TLS 1.3 links, one per pair of peers.
 
-A *link* is an authenticated connection, and a *frame* one message on it. Its first frame, the *hello*, describes the
-sender. Frames wait in *lanes*, send queues of different priorities. A *wanted* peer is redialled whenever it has no
-link. Peers of one *network* (IPv4 /24, IPv6 /64) share limits. The *tracker* is the peer discovery server, and a
-*clone* or *twin* is a second process with the same node key. `link.dialled` is the address that we dialled, or None
-for an inbound link. Durations in `limits` are nanoseconds. See spec/network.md.
+`Listener` accepts connections, and `Dialer` redials each *wanted* peer while it has none. Every connection is a `Link`,
+which carries *frames* (messages) from *lanes* (send queues by priority). `TlsTransport` decides which links to keep,
+and tells its *handler* of frames and of peers that go up or down. See spec/network.md. A link's states are:
 
-If two nodes dial each other at once, both keep the connection dialled by the smaller node id (of several from one
-dialler, the newest). The other is *retired*: its queue moves to the winner and it is read to its end, so frames may be
-reordered for a moment. A restarted peer has a new random `instance` id in its hello, and always replaces its old link.
+- OPENING: until TLS has proven the peer's public key, its node id, and `admit` has judged its first frame, the *hello*.
+- UP: it is the peer's current link.
+- RETIRED: another link has won. This one is only read to its end, so frames may be reordered for a moment.
+- CLOSED: `link.reason` says why, as "code" or "code: detail".
 
-A certificate only conveys the peer's public key, which is its node id; see `tls.py`.
+A hello has a random `instance` id of its process, which tells apart the causes of a second link with one peer:
+
+- The same instance: a *duplicate*, as when both sides dial at once. Both choose the same winner (`_outranks`).
+- Another instance: the peer has restarted, so the new link wins. If two instances keep replacing each other, they are
+  *clones*, processes that run with the same key. `Clones` collects the signs of that.
+
+`link.dialled` is the address that we dialled, or None for an inbound link. Peers of one *network* (IPv4 /24, IPv6 /64)
+share limits. Durations in `limits` are nanoseconds.
 """
 
 import asyncio
@@ -82,7 +88,7 @@ class TlsTransport:
         """Create a transport for the key of the 32-byte `seed`.
 
         `listen` is None for no listener; port 0 picks a free one. `advertise` is the address for others, by default
-        `listen`. `awaits_address` allows an address that the machine does not have yet.
+        `listen`. `awaits_address` allows listening on an IP address that the machine does not have yet.
         """
         self.node_id = Ed25519Signer(seed).public_key
         self.chain = chain
@@ -100,7 +106,8 @@ class TlsTransport:
         )
         # Source of answers to peers without a genesis file; None: they are refused.
         self.bootstrap: Bootstrap | None = None
-        # Applied to each new link, and to all links about once a second; None: all peers are admitted.
+        # The operator's access rule: (node id, role) -> why the peer is refused, or "". It is applied to each new link,
+        # and to all links about once a second. None: all peers are admitted.
         self.admission: Admission | None = None
         self._handler: TransportHandler | None = None
         # Node id -> the peer's current link. A closed duplicate stays here while its replacement is opening.
@@ -108,15 +115,15 @@ class TlsTransport:
         self._opening_or_retired: set[Link] = set()
         # Node id -> the end of its ban. This and the times below are seconds of the event loop's clock.
         self._bans: dict[bytes, float] = {}
-        self._refusals = RefusalMemory()
+        self._refusals = RefusalMemory()  # why each peer's last connection failed, for `obstacles` and the log
         self._stopping = False
-        # The handler, if it can rank peers for eviction.
+        # The handler, if it can tell validators and useful peers from others. With None, no peer is privileged.
         self._peer_ranking: ValuesPeers | None = None
         # When an inbound link was last evicted for a new one.
         self._evicted_at = -math.inf
-        # An estimate of the bytes queued for all peers. It only grows, until `_limit_queues` recounts.
+        # An upper estimate of the bytes queued for all peers: `send` adds, and only `_limit_queues` recounts.
         self._queued_bytes = 0
-        # A leaky bucket of received bytes per network: (level, time of its last update). Least recently used first.
+        # A leaky bucket of received bytes per network: (debt in bytes, time of update). Least recently used first.
         self._network_buckets: dict[str, tuple[float, float]] = {}
         self._watcher: asyncio.Task[None] | None = None
         self._listener = Listener(
@@ -261,7 +268,7 @@ class TlsTransport:
         return link.network if link is not None else ""
 
     def moving(self) -> frozenset[bytes]:
-        """Return the peers whose link is busy with a transfer."""
+        """Return the peers whose link is in the middle of sending or receiving, so that timeouts can allow for it."""
         return frozenset([peer for peer, link in self._links.items() if link.is_moving()])
 
     def source(self, peer: bytes) -> str:
@@ -282,7 +289,7 @@ class TlsTransport:
         return (host, self.port) if host else ("", 0)
 
     def renew_address(self, tracker: bytes) -> tuple[str, int]:
-        """Return our (host, port) to announce to the tracker with this node id.
+        """Return our (host, port) to announce to the tracker (the peer discovery server) with this node id.
 
         With `finds_address`, the host is the local end of the tracker's link, and later hellos carry it too.
         """
@@ -322,12 +329,16 @@ class TlsTransport:
     # -- the interface `link.LinkOwner`, which the links call
 
     def admit(self, link: Link) -> bool:
-        """Admit a link after a valid hello; return whether its peer is newly linked. Raises PeerFault."""
+        """Decide on a link after its valid hello. Raises PeerFault to refuse it.
+
+        Return True if the handler must be told that the peer is up. False means a duplicate: whichever of the two links
+        has won, the peer stays up and the handler notices nothing.
+        """
         peer = link.node_id
         if self._stopping:
             raise PeerFault("shutdown")
         if peer == self.node_id:
-            # Another instance id counts as meeting a clone. With our own, this process has merely dialled itself.
+            # Count 1 if the other end is a clone of this node, and 0 if this process has merely dialled itself.
             self.clones.met += link.hello_instance != self.hello.instance
             raise PeerFault("self", "this is your own key")
         if self._banned_for(peer) > 0:
@@ -340,17 +351,20 @@ class TlsTransport:
         # An inbound link needs a free slot, unless we want the peer or have a link with it.
         if older is None and link.dialled is None and peer not in self._dialer.wanted:
             self._free_inbound_slot(link)
+        # The peer has restarted: report its old process as down, and go on as if it had no link.
         if older is not None and older.hello is not None and older.hello.instance != link.hello_instance:
             older.close("restarted")
-            if self._links.get(peer) is older:  # it was closed before, so `close` has not removed it
+            if self._links.get(peer) is older:  # a closed duplicate that `on_link_closed` has left in place
                 self._report_down(peer, older)
             older = None
+        # A duplicate that loses to the link that we have.
         if older is not None and older.state is State.UP and not self._outranks(link, older):
             if link.dialled is None:
                 raise PeerFault("duplicate")
             # The peer has accepted this connection and may have sent frames over it, so retire it instead of closing.
             link.yield_to(older)
             return False
+        # The new link is the only one, or the winner.
         self._opening_or_retired.discard(link)
         self._links[peer] = link
         if older is None:
@@ -382,6 +396,7 @@ class TlsTransport:
             raise PeerFault("full", f"{len(slots)} inbound links")
 
     def _slot_of(self, link: Link) -> InboundSlot:
+        """Describe a link for `choose_eviction`, which spares validators and the most useful peers."""
         useful = self._peer_ranking.usefulness(link.node_id) if self._peer_ranking is not None else 0
         return InboundSlot(link.node_id, link.network, link.since, self._is_validator(link.node_id), useful)
 
@@ -444,7 +459,7 @@ class TlsTransport:
         """Forget the link; the peer is down unless another connection to it is about to take over."""
         self._opening_or_retired.discard(link)
         peer = link.node_id
-        if self._links.get(peer) is not link:
+        if self._links.get(peer) is not link:  # it was never admitted, or has been replaced
             self._note_refusal(link)
         elif link.reason == "duplicate" and self._has_opening_link(peer):
             # The peer has retired this link for one whose handshake has not finished here. Give that one time.
@@ -492,7 +507,7 @@ class TlsTransport:
             self._handler.on_down(peer, reason_code)
 
     def _note_refusal(self, link: Link) -> None:
-        """Count a connection that never became a link; retired duplicates are no refusal."""
+        """Count and log why a link closed without being admitted, by either side's choice. Duplicates are left out."""
         reason_code = link.reason.partition(":")[0]
         if reason_code in ("duplicate", "refused-duplicate", "shutdown"):
             return
@@ -502,7 +517,8 @@ class TlsTransport:
         self._count_refusal(reason_code)
         dialled = link.dialled is not None
         peer = link.dialled.node_id if link.dialled is not None else link.node_id
-        # Log a known peer's reason only when it changes, since dials are repeated.
+        # `peer` is empty if an inbound link failed before showing its key. For all others, log the reason only when it
+        # changes, since dials are repeated.
         if not peer or self._refusals.is_news(peer, link.reason, dialled=dialled, address=link.dialled):
             _log.info("link-refused", peer=str(link.dialled or link.address), reason=link.reason)
 

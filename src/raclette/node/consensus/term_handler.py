@@ -1,16 +1,20 @@
 """The node's part in validator changes: submitted approvals and resets, their relay, and the start of a term.
 
-A *term* is the period of one validator set. Its *record* lists the validators and their *seats* (voting weights), and
-it begins above its `base`, the *border* block that ended the term before. A change needs *approvals*, signatures of the
-next record by current validators and by *newcomers*, who would join. A *reset* is a change that the operator orders
-without a vote. `TermsEngine` decides all this and keeps the term's approvals in its `book`; see spec/terms.md.
+A *term* is the period of one validator set. Its *record* lists the validators and their *seats* (voting weights). It
+begins above its `base`, the last block of the term before, which is also called a *border*. A term ends in two ways:
 
-An approval goes hop by hop to every node, over each link once per `REPEAT_DELAY`. A peer gets it when its status shows
-that it has reached the term, since it would drop it before. A timer gathers changes, so a validator that keeps changing
-its approval causes at most one message per link and `RELAY_DELAY`.
+- By *approvals*: signatures of the next record by current validators and by the *newcomers*, who would join.
+- By a *reset*: the operator names the border and the next record, without a vote.
 
-A peer's *status* is the message in which it reports its head and its last final block. `mark` labels a rare branch that
-randomised tests must reach.
+`TermsEngine` decides all this (spec/terms.md), and collects approvals in its `book`, a new one for each term. This
+handler spreads them hop by hop to every node, with two timers:
+
+- "relay" fires `RELAY_DELAY` after the book has changed or a peer has reported its *status* (head and final height).
+  It sends each peer what is new to it. The delay limits the traffic from a validator that keeps changing its approval.
+- "repeat" fires every `REPEAT_DELAY` while there are approvals, and sends all of them again.
+
+Peers that have not reached the term get nothing, since they would drop it. Times are in nanoseconds. `mark` labels a
+rare branch that randomised tests must reach.
 """
 
 from collections.abc import Callable
@@ -40,7 +44,7 @@ LINK_PATIENCE = 15 * SECOND
 
 
 class TermHandler:
-    """Handler of one node's terms. `newcomers` are the proposed validators, which get links like validators."""
+    """Connects one node's `TermsEngine` to its clients, peers and timers."""
 
     def __init__(
         self,
@@ -51,18 +55,20 @@ class TermHandler:
         blocks: ConsensusRelay,
         term_started: Callable[[Term], None],
     ) -> None:
-        # `port` queues events for the engine, `out` collects the node's effects, and `blocks` frames messages.
+        # `port` queues events for the engine, `out` collects the node's effects, and `links` iterates over the ids
+        # of the connected peers. `blocks` is used only to encode consensus messages for the wire.
         self.engine, self._port, self._out, self._links, self._blocks = engine, port, out, links, blocks
-        self._term_started = term_started
+        self._term_started = term_started  # the node's callback for each change of term
+        # The newcomers of records that more than f seats have approved. The node keeps links to them as to validators.
         self.newcomers: tuple[bytes, ...] = ()
-        self._term = engine.terms.current
-        # The book and its change counter at the last call of `look`. A counter of 0 means that it never had approvals.
+        self._term = engine.terms.current  # lags behind the engine's term until the next `look`
+        # The book and its `version` at the last `look`. The version counts changes: 0 means no approval so far.
         self._last_book, self._last_version = engine.book, 0
-        # Peer -> the approvals that it was sent.
+        # Peer -> the approvals that it has been sent since the last "repeat".
         self._sent: dict[bytes, list[Approvals]] = {}
         # Whether the timers "relay" and "repeat" are running.
         self._relay_scheduled = self._repeat_scheduled = False
-        # The hash of the record that this node would approve as a newcomer, and since when it waits for links (ns).
+        # The hash of the record that this node would approve as a newcomer, or b"", and since when it waits for links.
         self._awaited_record, self._awaited_since = b"", 0
 
     def submit(self, approvals: Approvals, verifier: Verifier) -> None:
@@ -81,15 +87,18 @@ class TermHandler:
         self._port.enqueue(Received(self._out.now, self._links.node_id, Reset(border)))
 
     def has_links(self, record: TermRecord) -> bool:
-        """Return whether this newcomer is linked to a quorum of the record's seats, or has waited long enough."""
+        """Return whether this newcomer is linked to a quorum of the record's seats, or has waited long enough.
+
+        The engine asks before it approves joining. A call with another record than the last starts the wait anew.
+        """
         if self._awaited_record != record.hash:
             self._awaited_record, self._awaited_since = record.hash, self._out.now
-        committee = self.engine.terms.current.committee_of(record)
+        committee = self.engine.terms.current.committee_of(record)  # the proposed validators, not the current ones
         linked = seats_of(committee, {self._links.node_id, *self._links})
         return linked >= committee.quorum or self._out.now >= self._awaited_since + LINK_PATIENCE
 
     def knows_rules(self) -> bool:
-        """Return whether this release can follow the current term."""
+        """Return whether this release of the software implements the consensus rules of the current term."""
         # `problem` is empty, or says why this release cannot follow the term and what to install.
         return not self.engine.terms.current.problem
 
@@ -121,7 +130,7 @@ class TermHandler:
             self._out.set_timer(OWNER, "relay", RELAY_DELAY)
 
     def fired(self, name: str) -> None:
-        """Send each peer of this term the approvals that it was not sent lately."""
+        """Handle the timer "relay" or "repeat": send each peer of this term the approvals that are not in `_sent`."""
         if name == "repeat":
             self._repeat_scheduled = False
             mark("approvals-repeated")
@@ -135,7 +144,7 @@ class TermHandler:
             receivers = tuple(peer for peer in peers if message not in self._sent.get(peer, ()))
             if receivers:
                 self._out.transmit(receivers, Lane.CONSENSUS, self._blocks.frame(message, public=False), message.kind)
-        self._sent.update(dict.fromkeys(peers, messages))
+        self._sent.update(dict.fromkeys(peers, messages))  # each peer now has all; the shared list is never changed
         if messages and not self._repeat_scheduled:
             self._repeat_scheduled = True
             self._out.set_timer(OWNER, "repeat", REPEAT_DELAY)
@@ -156,8 +165,8 @@ class TermHandler:
 
     def peers_ahead(self, final: int) -> frozenset[bytes]:
         """Return the peers that appear to be in a later term; `final` is this node's last final height. Unverified."""
-        # The engine notes the highest term that any message or certificate has named (`heard_term`), and the peers
-        # whose messages named a later one than ours. Once a later term is named, a higher final block counts too.
+        # No peer counts until some message or certificate has named a later term (`heard_term`). Then those count that
+        # have sent such a message (`engine.peers_ahead`), and those that report a higher final block than ours.
         links, ahead = self._links, self.engine.peers_ahead
         if self.engine.heard_term <= self._term.number:
             return frozenset()

@@ -1,32 +1,33 @@
 """Scheduling of sync's header downloads: which peers to follow, and how far.
 
-One *main download* follows a peer that *claims* a better head in its unverified status message. *Fetches* follow a
-block (and its ancestors) that the consensus engine needs, and move to another peer on failure. `machine.Sync` calls
-this scheduler. `HeaderCheck` validates the answers: a download *holds* headers until their branch is heavier than ours
-or proven by a certificate (a quorum's signatures), and then *releases* them into the queue of bodies to request.
+A node that is behind must get headers from peers that may be slow or lie, without letting one of them occupy it.
+`machine.Sync` calls this scheduler, which runs two kinds of `HeaderDownload`:
 
-A branch too long to hold (`is_long`) is downloaded twice. The first pass *folds* it: it keeps only the last hash of
-each *span* of headers. The second pass checks the headers against these hashes; only then does a download have `marks`.
+- The one *main download* follows a peer that *claims* a better head in its unverified status message. After its *turn*
+  (`turn_headers` or `turn_time`) it yields to another such peer, and is *suspended* in `waiting` if it has to resume.
+- A *fetch* gets the headers up to its `target`, a block that the consensus engine needs and the peer `owner` has named.
+  It moves to another peer on failure. While we are far behind it is *deferred*, as it would repeat the main download.
 
-A main download yields to other peers after its *turn* (`turn_headers` or `turn_time`), and resumes later. Fetches start
-at our head, so they are deferred while the node is far behind: they would only repeat the main download.
+Before `after_answer` is called, `HeaderCheck` has validated the answer and updated the download:
 
-An answer is *barren* if it releases no header and brings no missing certificate. A peer is backed off if
-its main download ends with a barren answer. Where blocks need certificates, headers cost no work to invent, so a long
-run of barren answers has the same effect. Thus a peer that invents headers gets about one request a second (TERM-37).
-A *doubted* claim was not fulfilled, and is ignored for a while.
+- `tip` is the last accepted header, or None, and `taken` counts all accepted ones.
+- `held` headers wait until their branch outweighs ours or is proven by a certificate (a quorum's signatures). They then
+  enter the *queue* of blocks whose bodies are requested. `released` says that the branch so far has qualified.
+- `barren` counts the answers in a row that queued no header and brought no missing certificate, even if valid.
+- `ended` says that it cannot go on for now, as at a *border*, the last block of one validator set.
 
-A *border* is the last block of one validator set. TERM-n are rules of spec/terms.md. Times are in nanoseconds.
+A branch too long to hold (`is_long`) is downloaded twice. In the first pass, `fold(span, keep)` replaces all held
+headers but the last `keep` by one hash per `span` headers. The second pass must match these hashes, its `marks`.
 
-The fields of a `HeaderDownload` that matter most here:
+A peer that does not deliver is restrained through its `SyncPeer`:
 
-- `target`: the hash that a fetch wants; empty for a main download. `owner` is the peer that named this block.
-- `tip`: the last header received. `taken` counts the accepted headers, and `barren` the barren answers in a row.
-- `released`: whether the branch so far has qualified for the queue of bodies.
-- `ended`: whether the download cannot go on for now, as at a border.
+- `failed` and `back_off_briefly` *back it off*: it gets no new work until `backoff_end`.
+- `pause(now, n, limits)` bars it only from main downloads, until `main_download_from`: by default for n seconds. Where
+  blocks need certificates, headers cost no work to invent, so n is the number of barren answers (TERM-37).
+- `doubt_claim` ignores its claim for a while, and `forget_claim` until its next status.
 
-`SyncPeer.failed` starts a back-off that doubles with each failure in a row; `SyncPeer.pause` delays only that peer's
-main downloads. Effects for the node go to `requests.out`. `mark(...)` labels a rare case that random tests must reach.
+Effects for the node go to `requests.out`. Times are in nanoseconds. TERM-n are rules of spec/terms.md. The function
+`mark`, unrelated to `marks`, labels a rare case that random tests must reach.
 """
 
 from collections import Counter
@@ -65,7 +66,7 @@ class DownloadScheduler:
         queue: BlockQueue,
         requests: Requests,
     ) -> None:
-        # Up to this height, the engine's previous run may have left blocks without their certificates.
+        # Stored blocks up to this height may lack their certificates. `Sync.start` sets it when the engine starts.
         self.uncertified_height = 0
         self.main: HeaderDownload | None = None
         # Active fetches by the hash of their target.
@@ -74,7 +75,7 @@ class DownloadScheduler:
         self.deferred: dict[bytes, bytes] = {}
         # Main downloads between their turns, by peer.
         self.waiting: dict[bytes, HeaderDownload] = {}
-        # The peer that had the last turn.
+        # The peer that has just yielded its turn, which `start` avoids once; otherwise b"".
         self._last_main_peer = b""
         self._deferred_timer_runs = False
         self._chain = chain
@@ -115,15 +116,16 @@ class DownloadScheduler:
             self._defer(peer, block_hash)
 
     def _make_room(self, peer: bytes, fetch_counts: Counter[bytes]) -> bool:
-        """Drop the newest deferred fetch of the highest `rank`, if that exceeds `peer`'s; return whether it did."""
+        """Evict a deferred fetch of an owner who deserves it less than `peer`; return whether there was one."""
         validators = self._engine.validators()
 
-        def rank(owner: bytes) -> tuple[bool, int]:
+        def eviction_rank(owner: bytes) -> tuple[bool, int]:
             # Non-validators lose a fetch first, then whoever has most. The count includes `peer`'s new fetch.
             return owner not in validators, fetch_counts[owner] + (owner == peer)
 
-        evicted = max(reversed(self.deferred), key=lambda block_hash: rank(self.deferred[block_hash]), default=None)
-        if evicted is None or rank(self.deferred[evicted]) <= rank(peer):
+        # Of equal ranks, `reversed` makes the newest fetch lose.
+        evicted = max(reversed(self.deferred), key=lambda target: eviction_rank(self.deferred[target]), default=None)
+        if evicted is None or eviction_rank(self.deferred[evicted]) <= eviction_rank(peer):
             return False
         del self.deferred[evicted]
         return True
@@ -140,6 +142,7 @@ class DownloadScheduler:
         """Return whether another fetch may start now. None does while this node is over `fetch_gap` blocks behind."""
         gap = self._limits.fetch_gap
         downloads = [self.main] if self.main is not None else []
+        # Claims may be false, so the lag is measured by the headers that have really arrived.
         lags = len(self._queue) > gap or any(download.taken > gap for download in (*downloads, *self.fetches.values()))
         return not lags and len(self.fetches) < self._limits.fetches_at_once
 
@@ -219,16 +222,16 @@ class DownloadScheduler:
                 download.barren = 0
                 self._suspend_main(now, download)
             elif self._is_turn_over(now, download) and download.released:
-                # The next download continues from the queued headers.
+                # Nothing is held, so there is nothing to suspend: the next download continues from the queue.
                 self.main, self._last_main_peer = None, download.peer
             elif self._is_turn_over(now, download):
                 self._suspend_main(now, download)
-            elif quickly or not download.released:
+            elif quickly or not download.released:  # even a slow peer goes on if ending would lose held headers
                 self._continue(now, download)
             else:
                 self.main = None  # the peer is slow, and its headers are queued, so any peer may continue from there
             return
-        # The download is over. Compare what the peer has delivered with what it claimed.
+        # The download is over. If it ends on a barren answer while the peer still claims more, the claim fell short.
         self.main = None
         if download.barren and self.is_better(sync_peer):
             # With certificates, headers cost no work to invent, so each barren answer lengthens the pause.
@@ -305,7 +308,7 @@ class DownloadScheduler:
         return [download for download in self.waiting.values() if len(download.held) > 1]
 
     def _after_fetch(self, now: int, download: HeaderDownload, useful: int) -> None:
-        """End, continue or reassign a fetch. A `deep` fork, far below our head, is left to the main download."""
+        """End, continue or reassign a fetch. A branch that forks `deep` below our head is left to the main download."""
         if self._is_stored_or_queued(download.target) or (download.ended and download.deep):
             self.fetches.pop(download.target, None)
         elif useful and not download.ended and download.taken < self._limits.fetch_headers_max:
@@ -341,7 +344,7 @@ class DownloadScheduler:
     def _reassign_fetch(self, now: int, download: HeaderDownload) -> None:
         """Ask another peer for the fetch, or give it up."""
         download.tried[download.peer] = None  # an ordered set of the peers that have failed this fetch
-        download.restart()
+        download.restart()  # forgets the tip and the held headers, but not `taken`
         download.ended = download.lost = False
         others = [p for p, one in self._requests.peers.items() if p not in download.tried and one.backoff_end <= now]
         if not others or len(download.tried) >= self._limits.fetch_peers_max:
@@ -351,7 +354,7 @@ class DownloadScheduler:
         self._ask_headers(now, download)
 
     def _continue(self, now: int, download: HeaderDownload) -> None:
-        """Request the download's next headers, or pause it until the queue has room for them."""
+        """Request the download's next headers, or, if the queue lacks room, leave it `paused` until `resume`."""
         queued = len(self._queue)
         if queued and queued + len(download.held) + self._limits.headers_per_request > self._limits.headers_max:
             mark("header-queue-full")
@@ -367,6 +370,7 @@ class DownloadScheduler:
             # Start at the final block, so that the answer has the missing certificates of the stored blocks above it.
             locator = (self._chain.finalized.hash,)
         download.paused = False
+        # `open` registers the request and its deadline. `hashes` is only for requests of bodies.
         download.request = request_id = self._requests.open(now, download.peer, download, hashes=(), locator=locator)
         count = min(self._requests.peers[download.peer].header_batch, self._limits.headers_per_request)
         if download.target and not download.taken:
@@ -382,6 +386,8 @@ class DownloadScheduler:
 
     def is_better(self, sync_peer: SyncPeer) -> bool:
         """Return whether the peer claims blocks or certificates that we lack."""
+        # `final`, `height`, `weight` and `head_hash` are the peer's claim; zero and empty if it has none in force.
+        # The first case: we may have all its blocks, but need its certificates to make them final.
         if sync_peer.final > self._chain.finalized.number and (self._lacks_proof or self._is_at_border(sync_peer)):
             return True
         if self._engine.needs_certificate:

@@ -1,16 +1,21 @@
 """Host of the inner BFT engine that a hybrid committee runs during its day (HYB-30 to HYB-38).
 
-A *day* is the term of one committee. Its *election* is the block of the proof-of-work *snail chain* that chose the
-members, and is *stable* once it is `stable_depth` deep. The *log* is the chain that the committees order. HYB-n are
-rules of spec/hybrid.md. A `Day` has the hash of its election in `snail_hash`, and the election's height in `elected`.
+Hybrid consensus has two chains. The proof-of-work *snail chain* elects committees, and each committee extends the
+*log*, the chain of transactions, for one *day*. The snail block that chose it is the day's *election* (hash
+`Day.snail_hash`, height `Day.elected`), which is *stable* once `stable_depth` deep. HYB-n are rules of spec/hybrid.md.
 
-The inner engine runs unchanged. Its genesis is the day's *base*, the last log block before the day. It signs in its own
-domain (`chain_id`) and has the members as validators. It leaves two header fields, the *mark*, to a set of hooks
-called its *frame* (`engine.nesting`). `nonce` is the number of the day that orders this block, and `mix_hash` *names*
-the election of the day that orders the next block.
+A committee runs an unchanged BFT engine, the *inner* engine, which knows nothing of days. Three classes adapt it:
 
-A block that names another election *ends* the day. Blocks that the inner engine needs on top of it to finalise it are
-not part of the log (HYB-33); the next committee builds on the end.
+- `DayRun` feeds it events, and tags the messages, timers and records that it returns with the day.
+- `DayView` shows it the log as a chain whose genesis is the day's *base*, the last log block before the day.
+- `DayFrame` is its *frame* (`engine.nesting`): hooks that it calls to fill in and check the *mark* of each header.
+
+The mark is two fields. `nonce` is the day that orders this block, and `mix_hash` *names* the election of the day that
+orders the next. With the elections E5 and E6, the marks of the log run:
+
+    (5, E5) -- (5, E5) -- (5, E6) -- (6, E6)       the third block *ends* day 5, and is the base of day 6
+
+Day 5's engine may need further blocks (5, E6) on top of the end to finalise it. They are not part of the log (HYB-33).
 """
 
 from collections.abc import Callable, Container, Mapping
@@ -43,10 +48,10 @@ from raclette.protocols.hybrid.evidence import encode_inner
 from raclette.protocols.hybrid.messages import wrap
 from raclette.protocols.hybrid.snail_chain import SnailChain
 
-DAY_BYTES = 8
+DAY_BYTES = 8  # size of an encoded day number, which fills a header's nonce
 # Key prefix of the records (key-value pairs) that inner engines persist.
 RECORD = b"day/"
-# Bytes of an election's hash in the key of a record, and of the key's whole prefix.
+# A record's key also has this much of the election's hash, since two snail branches can elect the same day number.
 ELECTION_BYTES = 8
 PREFIX_BYTES = len(RECORD) + DAY_BYTES + ELECTION_BYTES
 # Key, among a day's records, of the hash and certificate of the last block that the inner engine finalised.
@@ -79,6 +84,7 @@ def record_prefix_for(day: int, election: bytes) -> bytes:
 
 def day_named_by(snail: SnailChain, header: Header) -> Day | None:
     """Return the day that `header` names for the next block; None if that election is unknown (HYB-31)."""
+    # The log's genesis has no mark. It stands for the first committee, which the snail chain's genesis elects.
     return snail.elected_at(header.mix_hash if header.number else snail.genesis.hash)
 
 
@@ -90,13 +96,17 @@ def ordering_day(snail: SnailChain, header: Header) -> Day | None:
 
 
 class DayView:
-    """The log as the inner engine's `ChainView`: it begins at the day's base, and all ordered blocks count as final."""
+    """The log as the inner engine's `ChainView`, which documents the methods. Most just forward to the real chain.
+
+    The real chain finalises a block only once members have signed a separate proof of it. The inner engine must not
+    wait for that, so here the last ordered block is both head and final.
+    """
 
     def __init__(self, run: "DayRun", chain: ChainView) -> None:
         self._run = run
         self._chain = chain
         self.chain_id = _signing_domain(chain.chain_id, run.day)
-        # (hash, certificate) of the inner engine's last final block. The chain stores only the log's own proofs.
+        # (hash, certificate) of the inner engine's last final block; empty before the first. See `keep_certificate`.
         self._certified: tuple[bytes, bytes] = (b"", b"")
 
     @property
@@ -166,7 +176,7 @@ class DayFrame:
     """Frame of the inner engine: the marks of a committee's blocks, and when empty blocks are needed."""
 
     def __init__(self, day: Day, base: Header, snail: SnailChain, stable_depth: int, outer_frame: Frame) -> None:
-        """Create the frame; `outer_frame` is the frame of the hybrid engine itself."""
+        """Create the frame; `outer_frame` has the node's own rules for empty blocks."""
         self._outer_frame = outer_frame
         self._day = day
         self._base = base
@@ -208,19 +218,21 @@ class DayFrame:
             # This block ends the day. The proposer's snail chain may be slightly ahead of ours.
             check_handover(self._snail, self._day, header.mix_hash, self._stable_depth - HEAD_LAG_BLOCKS)
         elif self._is_overdue():
+            # Without votes, a leader that tries to prolong the day times out and is replaced.
             raise NotYet("header-mark", f"day {self._day.number} is overdue, and block {header.number} does not end it")
 
     def _is_overdue(self) -> bool:
         """Return whether the next election is stable even at a proposer that lags (HYB-32)."""
         next_day = self.stable_successor()
-        return (
-            next_day is not None and self._snail.head.number - next_day.elected > self._stable_depth + HEAD_LAG_BLOCKS
-        )
+        if next_day is None:
+            return False
+        election_depth = self._snail.head.number - next_day.elected
+        return election_depth > self._stable_depth + HEAD_LAG_BLOCKS
 
     def worth(self, block: Block) -> bool:
         """Return whether a block is worth ordering; the day's end and later blocks may be empty."""
-        # For all other blocks the outer frame decides, as it would for an engine that is not nested.
-        return block.header.mix_hash != self._day.snail_hash or self._outer_frame.worth(block)
+        is_end_or_above = block.header.mix_hash != self._day.snail_hash
+        return is_end_or_above or self._outer_frame.worth(block)
 
     def wanted(self, parent: Header) -> bool:
         """Return whether a block is needed to end the day, even without transactions (HYB-32)."""
@@ -228,7 +240,7 @@ class DayFrame:
 
 
 def check_handover(snail: SnailChain, day: Day, snail_hash: bytes, depth: int) -> None:
-    """Check that a snail block elects the next day and is `depth` deep (HYB-32). Raises NotYet, InvalidHeader."""
+    """Check that a snail block elects the next day at `depth` or deeper (HYB-32). Raises NotYet, InvalidHeader."""
     if snail.header(snail_hash) is None:
         raise NotYet("header-mark", f"snail block {snail_hash.hex()[:16]} is not known here")
     next_day = snail.elected_at(snail_hash)
@@ -241,7 +253,7 @@ def check_handover(snail: SnailChain, day: Day, snail_hash: bytes, depth: int) -
 
 
 class DayRun:
-    """One day's inner engine at one member. `tip()` is the log's last block; `decided` gets each final block."""
+    """One day's inner engine at one member."""
 
     def __init__(
         self,
@@ -255,14 +267,15 @@ class DayRun:
     ) -> None:
         """Create the inner engine from this day's persisted `records`, whose keys lack the day's prefix.
 
-        `core` is the hybrid engine's shared state, and `core.inner` the BFT protocol that its committees run.
+        `core` is the hybrid engine's shared state, and `core.inner` the BFT protocol that its committees run. `tip`
+        returns the log's last ordered block. `decided` is called with each block that the inner engine finalises.
         """
         self._core = core
         self.day = day
         self.base = base
         self.tip = tip
         self._decided = decided
-        self._records = dict(records)
+        self._records = dict(records)  # kept up to date with every `Persist`
         certified = self._records.get(CERTIFIED, b"")
         self.frame = DayFrame(day, base, snail, core.parameters.stable_depth, core.setup.frame)
         self._timer_prefix = f"{TIMER}{day.number}/"
@@ -272,19 +285,19 @@ class DayRun:
 
     def _make_engine(self) -> Engine:
         parameters = self._core.parameters
-        # The name of the leader timeout's parameter depends on the inner protocol.
+        # Each inner protocol has its own name for the leader timeout, which grows from `…_ms` up to `…_cap_ms`.
         timeout_name = self._core.inner_timeout
         return self._core.inner.make(
             self._core.setup._replace(
                 parameters={
                     "validators": ["0x" + node_id.hex() for node_id in self.day.members],
-                    "weights": list(self.day.weights.values()),
+                    "weights": list(self.day.weights.values()),  # each member's seats, in the order of `members`
                     # HYB-30: interleave the leaders, or an offline member would cost a timeout for each of its seats
                     # (votes) in a row. Chains without an election interval keep consecutive turns.
                     "alternate": parameters.election_interval > 0,
                     f"{timeout_name}_ms": parameters.timeout_ms,
                     f"{timeout_name}_cap_ms": max(30_000, parameters.timeout_ms),
-                    "clock_drift_s": parameters.future_limit_s,
+                    "clock_drift_s": parameters.future_limit_s,  # how far ahead of our clock a block may be dated
                 },
                 chain=self._view,
                 records={key: value for key, value in self._records.items() if key != CERTIFIED},
@@ -319,7 +332,7 @@ class DayRun:
         core = self._core
         match effect:
             case Persist(key, value):
-                if value is None:
+                if value is None:  # a deletion
                     self._records.pop(key, None)
                 else:
                     self._records[key] = value
@@ -344,6 +357,7 @@ class DayRun:
                 core.emit(effect)
 
     def _finalize(self, block_hash: bytes, certificate: bytes) -> None:
+        """Keep the inner engine's certificate, and report its block as ordered. The real chain is not finalised."""
         header = self._core.chain.header(block_hash)
         if header is None:
             return

@@ -31,9 +31,15 @@ from raclette.protocols.kit import (
     parse_parameters,
 )
 
-# A `Word` is a signed message of a round, a `Note` is unsigned, and a `Quorum` is one word with a quorum's signatures.
-# From `Replica`: `say` signs and sends a word, `said` returns our last one, and `heard` those of all replicas. `keep`
-# persists a note. `over` runs a timer and says whether it has expired. `lose_turn` may lengthen the timeout.
+# A `Word` is a signed message whose first field is its round; a `BlockWord` also carries a block. A `Note` is unsigned.
+# A `Quorum` is one word with the signatures of 2f + 1 replicas. `Replica` collects these and calls `on_quorum`. It has:
+# - `say(word)`: sign, persist and send it, unless we have signed one of its kind in this or a later round. So `advance`
+#   can repeat itself, and never votes twice. `said` returns our last word of a kind, and `heard` a round's, by sender.
+# - `final`: the last final header. `round_of(header)` is the round that proposed a block; 0 for the starting block.
+# - `over(name, round, ms)`: whether `ms` have passed since the first such call. The timer stops if the calls stop.
+# - `owes(tip)`: whether blocks up to `tip` still need finality. `has_work` also holds if transactions wait.
+# - `keep(note, round)`: persist a note until that round is final. `kept_notes` returns them after a restart.
+# - `lose_turn`: report a round without a block, which may lengthen the timeout, `patience`.
 
 
 class Parameters(kit.Parameters):
@@ -86,6 +92,7 @@ class Example(Replica):
     def __init__(self, setup: EngineSetup) -> None:
         super().__init__(setup, parse_parameters(Parameters, setup.parameters))
         self.patience = self.adapt(self.parameters.patience_ms)
+        # Round -> the quorum that ended it, for rounds above the last final block. A round can be in both.
         self.blocks: dict[int, Quorum[Vote]] = {}
         self.given_up: dict[int, Quorum[GiveUp]] = {}
         # All rounds up to this one have ended.
@@ -134,6 +141,7 @@ class Example(Replica):
 
     def helps(self, round: int) -> list[Endings]:
         """Return what a replica lagging in `round` needs: how that round and the following ones ended."""
+        # Rounds count from 1. The 64 only limits the size of one answer.
         return [self.ending(ended) for ended in range(max(round, 1), min(round + 64, self.round))]
 
     def ending(self, round: int) -> Endings:
@@ -184,6 +192,8 @@ class Example(Replica):
 
 
 # The steps of the safety proof, checked in simulations. `history` has what honest replicas signed earlier.
+# `@lemma(Kind)` must hold whenever an honest replica signs such a word or, for `FinalBlock`, finalises a block.
+# `could_form_quorum` adds all Byzantine replicas to the words' senders, since they may have signed unseen.
 
 
 def parent_of(vote: Vote, history: History) -> Header | None:

@@ -1,14 +1,15 @@
 """Requests for the Mysticeti vertices that a replica lacks.
 
-A *vertex* is one replica's proposal for a round, and is usable only with the earlier vertices that it refers to. A WANT
-message requests those. A *second* vertex is an equivocation: another one of the same author and round.
+A *vertex* is one replica's proposal for a round. It refers to earlier vertices, each by a `Ref` (round, author's
+replica number, digest), and enters our graph only after them. A `Want` message requests missing ones. Any one peer may
+be Byzantine and never answer, so the engine asks in three ways (MYS-13 in spec/mysticeti.md):
 
-`core` is the replica's engine. `core.teller` is the peer that sent the current message, and `core.tell` sends to one
-replica. `core.arrivals` buffers incomplete vertices, and `core.order.missing` lists absent ones that final blocks name.
-*Seats* are voting weights, of which f may be Byzantine. MYS-n are rules of spec/mysticeti.md.
+- `ask_sender`, when a vertex arrives before its ancestors: whoever sent it must have them.
+- `ask_first`, whenever the engine advances: for all that is `lacking` and was never requested.
+- `ask_next`, when it retransmits: for all that is still lacking, from each replica in turn.
 
-Replicas are known by number: `core.me` is ours, and `core.committee.numbers` maps node ids to numbers. A `Ref` names a
-vertex by its round, its author's number and its digest.
+A *second* vertex is an equivocation: another one of the same author and round. It cannot simply be refused, since
+honest vertices may refer to it. `accepts_equivocation` keeps its author from filling our memory that way.
 """
 
 from typing import TYPE_CHECKING
@@ -25,7 +26,13 @@ SECONDS_MAX = 32
 
 
 class VertexRequests:
-    """One replica's outstanding vertex requests."""
+    """One replica's outstanding vertex requests. Of `core`, the replica's engine, it uses:
+
+    - `arrivals`, the vertices that wait for ancestors; and `order.missing`, the absent ones that final blocks name.
+    - `teller`, the node id of the current message's sender; and `tell`, which sends to a replica number. Ours is `me`.
+    - `committee`: `numbers` maps node ids to replica numbers, `weigh` sums replicas' voting weight, and `faults` is the
+      most weight that may be Byzantine.
+    """
 
     def __init__(self, core: "MysticetiEngine") -> None:
         self._core = core
@@ -35,13 +42,14 @@ class VertexRequests:
         self._equivocations: set[Ref] = set()
 
     def accepts_equivocation(self, ref: Ref) -> bool:
-        """Return whether a second vertex of one author and round is taken (MYS-13)."""
+        """Return whether to accept a second vertex, and if need be charge it to its author's quota (MYS-13)."""
         core = self._core
         # `is_needed` holds if a final block, or a vertex of another author, depends on `ref`.
         if ref in self._equivocations or core.arrivals.is_needed(ref, core.order.missing):
             return True
         # Any other second vertex is taken only within its author's quota, and only if we have requested it.
-        if sum(other.author == ref.author for other in self._equivocations) >= SECONDS_MAX:
+        quota_used = sum(other.author == ref.author for other in self._equivocations)
+        if quota_used >= SECONDS_MAX:
             return False
         is_asked = ref in self._asked
         if is_asked:
@@ -49,15 +57,17 @@ class VertexRequests:
         return is_asked
 
     def lacking(self) -> tuple[Ref, ...]:
-        """Return up to `PARENTS_MAX` missing vertices, the limit of a WANT, except those of non-existent authors."""
+        """Return the missing vertices, as many as fit into one `Want` (`PARENTS_MAX`)."""
         core = self._core
         missing = (*core.order.missing, *core.arrivals.wanted())
+        # A Byzantine vertex can refer to an author that does not exist. Nobody could supply such a vertex.
         return tuple(ref for ref in missing if ref.author < core.committee.size)[:PARENTS_MAX]
 
     def ask_sender(self, top: Ref) -> None:
-        """Ask the peer that sent `top` for its missing ancestors, even if others were asked.
+        """Request the missing ancestors of `top`, a vertex that has just arrived, from its sender.
 
-        A Byzantine peer may never answer. Asking stops at more than f seats, which include an honest replica.
+        An ancestor is left out if, within the retransmission interval, it was requested from this sender or from so
+        many replicas that one of them is honest.
         """
         core = self._core
         # If the sender is not a validator, ask the vertex's author.
@@ -68,19 +78,21 @@ class VertexRequests:
         missing = core.arrivals.missing_below(top, sender, core.now, repeat_ns) if sender != core.me else ()
         for ref in missing:
             recently_asked = [replica for replica, at in self._asked.get(ref, {}).items() if core.now - at < repeat_ns]
-            is_enough = sender in recently_asked or core.committee.weigh(recently_asked) > core.committee.faults
-            if ref.author < core.committee.size and not is_enough:
+            is_covered = sender in recently_asked or core.committee.weigh(recently_asked) > core.committee.faults
+            if ref.author < core.committee.size and not is_covered:
                 refs.append(ref)
         self._ask(tuple(refs), sender)
 
     def ask_first(self, refs: tuple[Ref, ...]) -> None:
-        """Request those of `refs` that were never requested, from the current sender or else the first one's author."""
+        """Request those of `refs` that were never requested before."""
         new = tuple(ref for ref in refs if ref not in self._asked)
         if new:
-            self._ask(new, self._core.committee.numbers.get(self._core.teller, new[0].author))
+            # Without a sender that is a validator, ask an author: it has at least its own vertex.
+            replica = self._core.committee.numbers.get(self._core.teller, new[0].author)
+            self._ask(new, replica)
 
     def ask_next(self) -> None:
-        """Ask the next replica in turn for all that is missing: each may have all of it."""
+        """Ask the next replica in turn for all that is lacking. Any replica can supply any author's vertices."""
         refs = self.lacking()
         if refs:
             self._ask(refs, self._core.next_asked())
@@ -90,11 +102,11 @@ class VertexRequests:
         if refs:
             for ref in refs:
                 self._asked.setdefault(ref, {})[replica] = core.now
-            # Also request the ancestors from round `since` on. Normally we have nearly all vertices up to
-            # `quorum_round`, the highest round with a quorum. While the ordering state is being rebuilt
-            # (`order.ordered` is None), we may lack everything above the horizon, the last round that is too old to
-            # matter.
-            since = 1 + (core.quorum_round if core.order.ordered is not None else core.order.horizon)
+            # Also request the ancestors of `refs` from round `since` on. Normally we have nearly all vertices up to
+            # `quorum_round`, the highest round with a quorum. While the record of the vertices ordered so far is being
+            # rebuilt, any round above the horizon (see `forget`) may have gaps.
+            is_rebuilding = core.order.ordered is None
+            since = 1 + (core.order.horizon if is_rebuilding else core.quorum_round)
             core.tell(Want(refs, since), replica)
 
     def arrived(self, ref: Ref) -> None:
@@ -102,6 +114,6 @@ class VertexRequests:
         self._asked.pop(ref, None)
 
     def forget(self, horizon: int) -> None:
-        """Drop what is known of rounds up to `horizon`."""
+        """Drop the requests and free the quotas of rounds up to `horizon`, the last round too old to matter."""
         self._asked = {ref: asked for ref, asked in self._asked.items() if ref.round > horizon}
         self._equivocations = {ref for ref in self._equivocations if ref.round > horizon}

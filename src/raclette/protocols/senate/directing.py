@@ -1,18 +1,19 @@
 """Selection of the block producer (director): a stake-weighted lottery among the holders.
 
-Tickets are announced during a period called the *window*. A better ticket is announced sooner, and a holder that has
-seen a better one stays silent, so only a few are sent per block. When the window closes, the best ticket's holder
-builds the block. Rounds count from 0, and a timeout starts the next. In round r the best r+1 tickets qualify, so a
-silent winner costs a round, not the height.
+At each height, every *holder* (a node with stake) takes these steps, which the engine calls:
 
-A *holder* is a node with stake. Its *ticket* comes from a *lot*: the output and proof of its verifiable random function
-(`signer.draw`). That function's input, `alpha`, includes the height's *seed*, a random value fixed by the parent block.
-An `Entry` announces a ticket, and a `Candidate` carries a director's block to the *senate*, the committee that votes on
-it. The round's *leader*, a member of the senate, proposes one of the candidates.
+1. `draw_ticket`: evaluate its verifiable random function (VRF) on an input, `alpha`, made of the height and its *seed*,
+   a random value fixed by the parent block. Proof and output are the *lot*; output and stake give the `Ticket`.
+2. `announce_ticket`, after `entry_delay`: broadcast the lot in an `Entry`. Better tickets go sooner, and holders that
+   see themselves beaten stay silent, so only a few are sent. The time allowed for this is the *window*.
+3. `build_candidate`, after the window: if its ticket qualifies, build a block and broadcast it in a `Candidate`.
 
-`core.me` is this node's id, and `core.statements` builds the bytes to sign or draw on. `core.work` is the state of the
-current height: `entries` (tickets) and `candidates` by node id, and `record`, this node's persistent voting record.
-`work.senate` also has the `stakes` of all holders, and their `total`. SENATE-n are rules of spec/senate.md.
+The *senate* is the committee that then votes, in rounds from 0, on the `best_candidate` that the round's leader
+proposes. In round r a ticket *qualifies* if at most r known tickets beat it. So if the winner is silent, round 0 times
+out and the runner-up builds in round 1. SENATE-n are rules of spec/senate.md.
+
+A lot is plain bytes in `work.lot` and in a header. `Lot(author, alpha, bytes)` adds what is needed to verify it. The
+fields `Entry.ticket` and `Extra.ticket` hold lots, from which each receiver computes the `Ticket`.
 """
 
 from collections.abc import Callable
@@ -30,7 +31,7 @@ from raclette.protocols.senate.lottery import Ticket, make_ticket
 from raclette.protocols.senate.messages import Candidate, Entry
 from raclette.protocols.senate.statements import Extra, read_extra
 
-# An entrant who expects x better tickets waits for x sixteenths of the window, at most for half of it.
+# The window is cut into `ENTRY_PARTS` parts. A holder waits one for each better ticket that it expects, up to the MAX.
 ENTRY_PARTS = 16
 ENTRY_PARTS_MAX = 8
 # The most candidates kept for one height, by best ticket. A leader needs only one; the rest serve later rounds.
@@ -38,11 +39,20 @@ CANDIDATES_MAX = 8
 
 
 class Directing:
-    """Participant in the lottery: announces its ticket, collects the others and builds blocks."""
+    """Participant in the lottery: announces its ticket, collects the others and builds blocks.
+
+    `core.me` is this node's id, and `core.statements` builds the bytes to sign or draw on. All state is in `core.work`,
+    which is replaced at each height:
+
+    - `ticket`: ours; None before the draw, or without stake.
+    - `entries` and `candidates`: the known tickets and blocks by node id. Every candidate has an entry.
+    - `record`: what this node has signed, which `core.persist_votes` stores for a restart.
+    - `senate`: the committee, and also the `stakes` of all holders and their `total`.
+    """
 
     def __init__(self, core: Core, check_header: Callable[[Header, Header, int], None]) -> None:
         self.core = core
-        # Takes (header, parent, time in ns) and raises InvalidHeader.
+        # Takes (header, parent, time in ns) and raises InvalidHeader or NotYet, which are both kinds of PeerFault.
         self.check_header = check_header
 
     # --- our own ticket -------------------------------------------------------------------------------------------
@@ -56,17 +66,14 @@ class Directing:
             work.ticket = make_ticket(core.me, core.stake, Lot(b"", b"", work.lot).output)
 
     def entry_delay(self, window: int) -> int:
-        """Return the nanoseconds to wait before announcing the ticket (SENATE-16).
-
-        `window` is the window's length in ns. `expected_better` multiplies it by the expected number of better tickets.
-        """
+        """Return how long to wait before announcing the ticket, in a window of this length; both in ns (SENATE-16)."""
         work = self.core.work
         if work.ticket is None:
             return window
-        return min(
-            work.ticket.expected_better(work.senate.total, window) // ENTRY_PARTS,
-            window * ENTRY_PARTS_MAX // ENTRY_PARTS,
-        )
+        # `expected_better` returns `scale` times the expected number of better tickets, which avoids fractions.
+        delay = work.ticket.expected_better(work.senate.total, scale=window) // ENTRY_PARTS
+        longest_delay = window * ENTRY_PARTS_MAX // ENTRY_PARTS
+        return min(delay, longest_delay)
 
     def announce_ticket(self) -> None:
         """Announce the ticket, unless so many better ones are known that it does not qualify in this round."""
@@ -96,14 +103,14 @@ class Directing:
         work.entries[core.me] = work.ticket
         # `wrote` is the hash of a block built before a restart. Reuse it, since a second block would be equivocation.
         block = core.chain.block(work.record.wrote) if work.record.wrote else self._build()
-        if block is None:
+        if block is None:  # the earlier block is no longer stored
             return
         work.record.wrote = block.hash
         core.persist_body(block, block.number)
         core.persist_votes()
-        claim = core.sign(core.statements.candidate_digest(work.height, block.hash))
+        signature = core.sign(core.statements.candidate_digest(work.height, block.hash))
         # `lots` reads the header's two lots, for the ticket and for the next seed.
-        candidate = Candidate(block.header, core.me, claim, core.statements.lots(block.header), block)
+        candidate = Candidate(block.header, core.me, signature, core.statements.lots(block.header), block)
         work.candidates[core.me] = candidate
         core.broadcast(candidate)
 
@@ -140,16 +147,16 @@ class Directing:
         return make_ticket(director, stake, lot.output) if stake else None
 
     def on_candidate(self, candidate: Candidate) -> None:
-        """Validate and record a director's block."""
+        """Record another director's block for this height if its header is valid. The block is not executed here."""
         core, work = self.core, self.core.work
         if candidate.header.parent_hash != work.parent.hash or candidate.block is None or candidate.sender == core.me:
             return
         # A second, different block of one director is equivocation, even if the first was invalid (`refused`).
-        known = work.candidates.get(candidate.sender)
-        first = known or work.refused.get(candidate.sender)
+        accepted = work.candidates.get(candidate.sender)
+        first = accepted or work.refused.get(candidate.sender)
         if first is not None and first.header.hash != candidate.header.hash:
             core.accuse(candidate.sender, "two-candidates", two_candidates(first, candidate))
-        if known is not None:
+        if accepted is not None:
             return
         try:
             ticket = self.validate_header(candidate.header, candidate.sender)
@@ -180,7 +187,7 @@ class Directing:
             self.check_header(header, work.parent, judged_at(header, core.clock, before=decided))
             extra = read_extra(header)
         except NotYet:
-            raise
+            raise  # an early block must not be accused below
         except PeerFault as fault:
             core.accuse(blamed, fault.reason)
             return None

@@ -1,15 +1,21 @@
 """The protocol's instance for one term: translates its events and effects, and stops it at the border.
 
-A *term* is the period of one validator set, and its *instance* an unchanged engine of the BFT protocol. The term ends
-with the *border* block; *fillers* are empty blocks above it. Only the outer engine (engine.py) finalises a border and
-announces it, in a *handover*. A *reset* is an operator's order to end the term at a given block.
+A BFT engine knows only one fixed validator set. To change validators, the *outer engine* (engine.py) runs a fresh one,
+an *instance*, for each *term*, the period of one set. An engine takes events and returns *effects* for its *host*, the
+node, to carry out. `Instance` sits between the two engines, and has two jobs. TERM-n are rules of spec/terms.md.
 
-Translation keeps terms apart. After term 0, timer names and the keys of *records* (database rows) get a prefix,
-certificates and evidence get the term's *label* (its identifying bytes), and messages are wrapped in `Enveloped`.
-TERM-n are rules of spec/terms.md.
+It keeps terms apart. Timer names and the keys of *records* (database rows) get a prefix, certificates (a quorum's
+signatures) and evidence get the term's identifying `label`, and messages are wrapped in `Enveloped`. Term 0 gets none
+of this, so it looks like the bare protocol.
 
-An engine does no I/O: it returns *effects*, which the *host*, the node, carries out. `Adopt` moves the head, `Finalize`
-makes a block final, and `Certify` only stores a certificate. The header nonces in `END_NONCES` mark a border or filler.
+It stops the engine at the term's last block, the *border*:
+
+    base -- block -- block -- border -- filler -- filler       `base` is the last block of the previous term
+
+*Fillers* are empty blocks, for protocols that decide a block only after building on it. Border and fillers have a
+header nonce in `END_NONCES`. For them, the effects `Adopt` (move the head), `Finalize` and `Certify` (only store a
+certificate) are withheld. Their first certificate becomes the `decision`, with which the outer engine finalises the
+border and announces it in a *handover* message. A term also ends at the block of a *reset*, an operator's order.
 """
 
 from collections.abc import Callable, Container, Mapping
@@ -48,7 +54,7 @@ OPENING_MAX = 64
 
 
 class Decision(NamedTuple):
-    """The instance's certificate for `witness`, which is the `border` or a filler above it."""
+    """Proof that `border` is decided: a `certificate` for the block `witness`, the border or a filler above it."""
 
     border: Header
     witness: Header
@@ -61,7 +67,7 @@ def announces_end(message: Message) -> bool:
 
 
 class Instance:
-    """One term's engine. It gets no event once it `is_stopped`. `keys` holds the database keys of its records.
+    """One term's engine. It gets no event once it `is_stopped`.
 
     It stops when it has a certificate for the border, which is then in `decision`, or has finalised a reset's block.
     """
@@ -76,23 +82,25 @@ class Instance:
     ) -> None:
         """Restore the engine from its part of the records. `resets` are the hashes of blocks at which it must stop.
 
-        `approved` supplies the validator changes that a border may name; `on_border` is called with each border built.
+        `approved` returns the hashes of the next validator sets that have enough approvals for a border to name them.
+        `on_border` is called with each border that this node builds as a leader.
         """
         self.term = term
         self._chain, self._reset_blocks = setup.chain, resets
-        # The engine calls its frame to mark the blocks that it builds as borders or fillers, and to check such marks.
+        # Hooks that the engine calls to make its new blocks borders or fillers, and to check those of other leaders.
         self.frame = TermFrame(term.base, setup.frame, approved)
         self._prefix = RECORDS + term.label if term.number else b""
         self._timer_prefix = f"{TIMER_PREFIX}{term.number}/" if term.number else ""
         records = self._own(setup.records)
+        # The database keys of the engine's current records, which the outer engine deletes after the term.
         self.keys = {self._prefix + key for key in records}
         # The engine sees the previous border (`base`) as its genesis block, and the term's `domain` as its chain id, so
         # that its signatures count in no other term. `unlabelled` strips the label from the certificates that it reads.
         view = cast(ChainView, TermView(setup.chain, term.base, term.domain, self.frame, unlabelled, on_border))
         setup = setup._replace(chain=view, records=records, frame=self.frame)
         if term.number:
-            # `term.record` is the term's definition, not a database row. Without an `archive` to read rows on demand,
-            # the engine finds all of them in `records`.
+            # Term 0 has the genesis parameters; later ones have those of their definition, `term.record`. `archive`
+            # would read database rows without our prefix, so the engine must find all of them in `records`.
             setup = setup._replace(parameters=term.record.parameters, archive=None)
         self.engine = term.protocol.make(setup)
         # The engine's optional method that describes a message as a vote, so that the host can count it; or None.
@@ -105,7 +113,7 @@ class Instance:
 
     def _own(self, records: Mapping[bytes, bytes]) -> dict[bytes, bytes]:
         """Return this term's records without their key prefix, as the engine wrote them (TERM-25)."""
-        if not self._prefix:
+        if not self._prefix:  # term 0 owns every key outside `TERMS`
             return {key: value for key, value in records.items() if not key.startswith(TERMS)}
         return {key[len(self._prefix) :]: value for key, value in records.items() if key.startswith(self._prefix)}
 
@@ -127,15 +135,15 @@ class Instance:
             votes = tuple(inner for vote in event.votes if (inner := self._unwrap(vote)) is not None)
             return Gathered(event.now, votes) if votes else None
         if isinstance(event, TimerFired):
-            is_own = event.name.startswith(self._timer_prefix)
+            is_own = event.name.startswith(self._timer_prefix)  # always true in term 0
             return TimerFired(event.now, event.name[len(self._timer_prefix) :]) if is_own else None
         return event
 
     def _unwrap(self, message: Message) -> Message | None:
         """Return the message without its envelope, or None if it belongs to another term (TERM-7).
 
-        A message of another term is either *closed*, which means that the outer engine left it undecoded, or was
-        decoded before the term changed.
+        The outer engine leaves a message of another term undecoded, which `is_closed` detects. But a decoded one can be
+        out of date too, if the term has changed since it was decoded.
         """
         if isinstance(message, Enveloped):
             return message.inner if message.term.label == self.term.label else None
@@ -146,7 +154,8 @@ class Instance:
     def is_ordinary(self, effects: tuple[Effect, ...]) -> bool:
         """Return whether term 0's effects need no translation, and update `keys` for the records that they write.
 
-        The outer engine's fast path runs `engine` directly, and calls `translate` only if this returns False.
+        The outer engine's fast path runs `engine` directly, and calls `translate` only if this returns False,
+        that is, if an effect finalises or certifies a border or filler. `translate` then updates `keys` again.
         """
         for effect in effects:
             if type(effect) is Persist:
@@ -199,8 +208,8 @@ class Instance:
             return None
         if isinstance(effect, Adopt):
             return effect
-        self.opening = None
-        # TERM-42: the old term finalises nothing above a reset's block.
+        self.opening = None  # the term has decided a block, so a quorum has started it
+        # TERM-42: a reset's block is finalised as usual, but nothing above it, so stop here without a `decision`.
         self.is_stopped |= effect.block_hash in self._reset_blocks
         return effect._replace(certificate=self.term.labelled(effect.certificate))
 

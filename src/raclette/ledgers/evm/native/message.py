@@ -1,18 +1,25 @@
 """One whole transaction in the compiled EVM: checks, payment, the outermost call and the settlement.
 
-These functions are compiled to machine code (`raclette.primitives.kernel`). Records are pointers, so `not u64(account)`
-tests for null. An `Order` is a packed transaction, and the `Machine` holds all state of the interpreter. A *free*
-transaction is a call without a fee, for which the sender's nonce, code and funds are not checked.
+These functions are compiled to machine code (`raclette.primitives.kernel`), and cannot read the database or grow their
+buffers. For that they return a request to the *host*, the Python side, which answers and calls `transact` again. The
+current phase's function is then called anew, so its work before a request must be safe to repeat. A *status* is:
 
-When state is not loaded or a buffer lacks room, a function returns a request (ASK_*) to the *host*, the Python side.
-The host answers and calls `transact` again, which re-enters the current phase, until it returns DONE or a *refusal*: a
-code for why the transaction is invalid. A step that needs nothing returns CONTINUE.
+- CONTINUE: the step is complete. The host never sees this.
+- ASK_*: a request, whose argument is in `machine.wanted`.
+- DONE: the transaction has run, even if it reverted. `machine.ending` and `machine.gas_used` have the result.
+- A *refusal*, such as NONCE_TOO_LOW: the transaction is invalid, and has changed nothing.
+
+Records (layout.py) are pointers: `Frame(address)` is a cast, and `not u64(account)` tests for null. An `Order` is a
+packed transaction, a `Frame` one level of the call stack, and the `Machine` all state of the interpreter. A *free*
+transaction is a call without a fee, for which the sender's nonce, code and funds are not checked.
 Source: Yellow Paper, section 6; EIP-1559, 3529, 3651, 7623, 7702.
 
-`account_at` returns null for an account that is not loaded, and notes its address for the request. A *warm* account or
-slot is cheaper to access (EIP-2929). A `Delegation` is an authorization of EIP-7702, by which its signer, the
-*authority*, makes its account run another account's code. The authority's `code.delegates` is then set, and
-`code.target` is the other account's address.
+`account_at` returns null for an account that is not loaded, and then sets `machine.wanted`. The phase CHECKS loads all
+accounts that the transaction names, so later phases do not test those for null.
+
+A *warm* account or storage slot is cheaper to access (EIP-2929). A `Delegation` is an authorization of EIP-7702, by
+which its signer, the *authority*, makes its account run the code at `delegation.address`. The authority's
+`code.delegates` is then set, and `code.target` is that address.
 """
 
 from __future__ import annotations
@@ -68,7 +75,8 @@ from raclette.ledgers.evm.native.state import (
 )
 from raclette.primitives.kernel import copy, exported, fill, inline, load64, scratch, store8, u64, u256
 
-# Values of `machine.phase`. `transact` matches them by number.
+# Values of `machine.phase`, in order; each phase's function sets the next. `transact` repeats the numbers, since a bare
+# name after `case` would capture instead of compare.
 ARRIVAL = 0
 CHECKS = 1
 FIRST_FRAME = 2
@@ -81,8 +89,8 @@ REFUND_PER_EXISTING_AUTHORITY = 12_500  # EIP-7702: refund for an authorization 
 
 @exported
 def transact(machine: Machine, order: Order) -> u64:
-    """Run a transaction until it ends or needs the host. `order` must not move in the meantime."""
-    store_host_answer(machine)  # does nothing if no request was open
+    """Run a transaction until it ends or needs the host. `order` must keep its address until the end."""
+    store_host_answer(machine)  # takes in the answer to the last request, if any
     while True:
         status = CONTINUE
         match machine.phase:
@@ -105,7 +113,7 @@ def transact(machine: Machine, order: Order) -> u64:
 
 @exported
 def credit(machine: Machine, order: Order) -> u64:
-    """Mint `value` to the account `to`, as a transaction without a call."""
+    """Mint `order.value` wei to `order.to`, without running its code. Return DONE or a request."""
     store_host_answer(machine)
     if is_nearly_full(machine):
         return ask_room(machine, 0)  # 0: no bytes are needed beyond the usual reserve
@@ -141,7 +149,7 @@ def _load_transaction(machine: Machine, order: Order) -> None:
     machine.delegations = machine.accesses + order.access_count * Access.size
     machine.blobs = machine.delegations + order.delegation_count * Delegation.size
     machine.data = machine.blobs + order.blob_count * 32
-    # EIP-1559: the tip is limited to the fee cap minus the base fee.
+    # EIP-1559: the price per gas is min(base_fee + max_priority_fee, max_fee), computed so that nothing wraps around.
     max_tip = order.max_fee - machine.base_fee if order.max_fee > machine.base_fee else 0
     machine.price = machine.base_fee + order.max_priority_fee if order.max_priority_fee < max_tip else order.max_fee
     machine.blob_fee = u256(order.blob_gas) * machine.blob_base_fee
@@ -149,7 +157,7 @@ def _load_transaction(machine: Machine, order: Order) -> None:
 
 
 def _validate_and_charge(machine: Machine) -> u64:
-    """Load the accounts that the transaction names, validate it and charge the fee."""
+    """Load the accounts that the transaction names, validate it, and charge for its whole gas limit and its blobs."""
     # STEP_BYTES is the free space that a buffer must have before any instruction appends to it.
     needed_bytes = STEP_BYTES + BYTES_PER_LIST_ITEM * (machine.access_count + machine.delegation_count)
     if lacks_room(machine, needed_bytes):
@@ -191,9 +199,10 @@ def _validate_and_charge(machine: Machine) -> u64:
 
 
 def _check_sender(machine: Machine, sender: Account) -> u64:
-    """Return the refusal code for the sender's nonce, code or funds, or 0."""
+    """Return the refusal code for the sender's nonce, code or funds; 0 (not CONTINUE) if all are in order."""
     if machine.nonce != sender.nonce:
         return NONCE_TOO_LOW if machine.nonce < sender.nonce else NONCE_TOO_HIGH
+    # From Prague on, an account whose code is only a delegation may still send transactions.
     is_contract = has_code(sender) and (machine.fork < Fork.PRAGUE or not sender.code.delegates)
     if is_contract and not machine.unlocked:  # EIP-3607, which `unlocked` waives for development
         return SENDER_HAS_CODE
@@ -251,6 +260,7 @@ def _apply_authorizations(machine: Machine) -> None:
             continue
         authority = account_at(machine, delegation.authority)
         warm_up(machine, authority)
+        # An authorization may replace an earlier delegation, but never a contract's code.
         if has_code(authority) and not authority.code.delegates:
             continue
         if authority.nonce != delegation.nonce:
@@ -270,7 +280,7 @@ def _apply_authorizations(machine: Machine) -> None:
             store8(designator + 2, 0)
             for byte in range(20):  # big-endian: the first of the 20 bytes is at bit 152
                 store8(designator + 3 + byte, u64(delegation.address >> u256(152 - 8 * byte)))
-            code = store_code(machine, designator, 23)
+            code = store_code(machine, designator, 23)  # 3 bytes of prefix and 20 of address
             authority.code = code
             authority.code_hash = code.hash
 
@@ -289,7 +299,7 @@ def _start_outermost_frame(machine: Machine) -> u64:
     fill(u64(frame), 0, Frame.size)
     frame.gas = machine.gas - machine.intrinsic  # `intrinsic` is the gas charged before execution
     frame.stack = machine.stacks
-    frame.top = machine.stacks
+    frame.top = machine.stacks  # the operand stack starts empty
     frame.memory = machine.memory
     frame.address = machine.to
     frame.account = to
@@ -297,6 +307,7 @@ def _start_outermost_frame(machine: Machine) -> u64:
     frame.value = machine.value
     take_checkpoint(machine, frame)  # the point to which a failure reverts
     machine.frame = frame
+    # From here on, a request resumes in `_run_frames`, so the value is not transferred twice.
     machine.phase = FRAMES
     sender = account_at(machine, machine.sender)
     if machine.creates:
@@ -313,8 +324,8 @@ def _start_outermost_frame(machine: Machine) -> u64:
 
 def _run_frames(machine: Machine) -> u64:
     """Run frames until the outermost one ends or the host is needed."""
-    while u64(machine.frame):
-        status = machine.pending  # non-zero if the frame has ended, but had to wait for the host
+    while u64(machine.frame):  # the running frame; null once the outermost has finished
+        status = machine.pending  # how the frame ended, if `finish_frame` has yet to process that; else 0
         if not status:
             status = execute(machine, machine.frame)
             if status == ENTER:  # a call, creation or SELFDESTRUCT
@@ -331,11 +342,12 @@ def _run_frames(machine: Machine) -> u64:
 
 
 def _settle_fee(machine: Machine) -> None:
-    """Refund unused gas and pay the beneficiary. A free call only reports its gas."""
+    """Refund unused gas and pay the block's beneficiary. A free call only reports its gas."""
     frame = Frame(machine.frames)  # the outermost frame, whose `gas` is what is left
     gas_used = machine.gas - frame.gas
     max_refund = gas_used // (5 if machine.fork >= Fork.LONDON else 2)  # EIP-3529
-    machine.gas_most = machine.floor if gas_used < machine.floor else gas_used  # the gas before refunds
+    machine.gas_most = machine.floor if gas_used < machine.floor else gas_used  # reported: the charge without refunds
+    # `machine.refund` is the gas earned back, as by clearing storage slots.
     gas_used -= max_refund if machine.refund > max_refund else machine.refund
     if gas_used < machine.floor:  # the minimum charge for the transaction's data (EIP-7623)
         gas_used = machine.floor
@@ -350,7 +362,7 @@ def _settle_fee(machine: Machine) -> None:
 
 
 def _delete_dead_accounts(machine: Machine) -> None:
-    """Remove self-destructed accounts, and empty touched ones."""
+    """Delete the accounts that this transaction has self-destructed, or has touched (written to) and left empty."""
     cursor = machine.touched
     while cursor < machine.touched_next:
         account = Account(load64(cursor))

@@ -1,12 +1,16 @@
 """Handlers of the read-only queries of secret elections; "Queries" in spec/belenios.md documents their JSON.
 
-*Trustees* generate the election's key in a *ceremony*, and later decrypt the sum of the encrypted ballots. A *link* is
-the account that the organiser gives a voter or trustee, and the *roll* lists the voters' current links. A *receipt* is
-a ballot's hash. Ballots are logged in `CASTS`, and all other actions in `TRACE`; an event's *place* is its sequence
-number across both logs.
+These queries let anyone follow and audit an election, which runs as follows:
 
-Long lists are returned in pages, each of which costs a few milliseconds. `Records` reads one election's part of the
-state; its `get` returns the bytes stored under a label, or b"" if there are none.
+1. The organiser announces it, and gives each voter and trustee an account, called a *link*. The *roll* lists the
+   voters' current links.
+2. The *trustees* generate the election's key in a *ceremony*, in which each sends one message per round.
+3. Voters cast encrypted ballots, of which each voter's last counts. A ballot's hash is its *receipt*.
+4. The trustees decrypt only the sum of the ballots, each multiplied by its voter's *weight*.
+
+`SECRET_QUERIES` lists the handlers. Arguments of type `Any` are the client's unchecked JSON values. `Records` reads one
+election's part of the state: `get(*label)` returns the stored bytes, or b"" if there are none. records.py lists the
+labels. Long lists are returned in pages, each of which costs a few milliseconds.
 """
 
 from bisect import bisect_left
@@ -28,8 +32,8 @@ from raclette.ledgers.poll.secret.records import CASTS, TRACE, Event, Records, c
 from raclette.primitives.errors import Misuse
 from raclette.primitives.keys import checksum_address
 
-# Maximum entries of a page. A page of voters is instead limited by the total ciphertexts of their ballots.
-PAGE_ENTRIES, PAGE_CIPHERTEXTS = 200, 250
+PAGE_ENTRIES = 200  # maximum entries of a page of names or of one log
+PAGE_CIPHERTEXTS = 250  # a page of the roll has as many voters as their ballots fit into this many ciphertexts
 # Maximum entries of a page of `secret_events`. It is small because the RPC method `page_electionTransactions` may read
 # a whole block for each entry, to find its transaction.
 PAGE_EVENTS = 50
@@ -62,11 +66,14 @@ def _names(arguments: Sequence[Any], state: StateReader) -> dict[str, Any]:
 
 def _election(records: Records, state: StateReader) -> dict[str, Any]:
     """Return an election's status, from its fixed `terms`, its counters (`progress`) and its trustees (`committee`)."""
-    # `announced` is the organiser's action that created the election.
-    (organiser, uuid, announced), progress, committee = records.terms(), records.progress(), records.committee()
-    # "election" is the public definition with the key, as JSON text. It is empty until the ceremony is complete.
-    election, counts = records.get("election").decode(), records.counts()
+    organiser, uuid, announced = records.terms()  # `announced` is the action that created the election
+    progress = records.progress()
+    committee = records.committee()
+    # The election's public definition with its key, as JSON text. It is empty until the ceremony is complete.
+    definition = records.get("election").decode()
+    counts = records.counts()  # the decrypted totals of all questions in one flat list; None until published
     rounds = rounds_of(committee.threshold, len(committee.trustees))
+    scheduled_close = progress.extended_to or announced.closes  # `extended_to` is 0 unless the end was postponed
     trustees = [
         {
             "name": trustee.name,
@@ -74,6 +81,7 @@ def _election(records: Records, state: StateReader) -> dict[str, Any]:
             "account": checksum_address(trustee.account),  # the link, until the trustee names another in round 1
             # The ceremony's messages are stored by round and trustee, both from 1.
             "fingerprint": trustee_fingerprint(first.decode()) if (first := records.get("message", 1, index)) else None,
+            # The number of rounds in which this trustee has sent its message.
             "rounds": sum(bool(records.get("message", round_, index)) for round_ in range(1, rounds + 1)),
             "decrypted": bool(records.get("decryption", index)),
         }
@@ -91,23 +99,23 @@ def _election(records: Records, state: StateReader) -> dict[str, Any]:
         "height": read_height(state),
         "time": read_time(state),
         "closes_at": progress.closes,
-        # `extended_to` is 0 unless the organiser has postponed the announced end.
-        "closed_early": progress.closes < (progress.extended_to or announced.closes),
+        "closed_early": progress.closes < scheduled_close,
         "minimum": announced.minimum,  # with fewer voters, the election is not counted
         "attempt": committee.attempt,  # an unfinished ceremony can be started again
         "threshold": committee.threshold,  # trustees needed to decrypt
         "rounds": rounds,
         "trustees": trustees,
-        "election": election or None,
-        "fingerprint": fingerprint(election) if election else None,
-        **{
-            field: getattr(progress, field)
-            # "late" counts the links enrolled after the first ballot, and "replaced" those exchanged for new ones.
-            for field in ("voters", "weight", "voted", "voted_weight", "late", "replaced")
-        },
-        "ballots": progress.casts,
-        # `counts` are the decrypted totals in one flat sequence, which `by_question` splits.
+        "election": definition or None,
+        "fingerprint": fingerprint(definition) if definition else None,  # a full hash, unlike a trustee's
+        "voters": progress.voters,  # links on the roll
+        "weight": progress.weight,
+        "voted": progress.voted,  # links that have cast a ballot
+        "voted_weight": progress.voted_weight,
+        "late": progress.late,  # links enrolled after the first ballot
+        "replaced": progress.replaced,  # links exchanged for new ones
+        "ballots": progress.casts,  # includes those that a voter's later ballot has superseded
         "result": None if counts is None else by_question(announced.questions, counts),
+        # These keys appear only once the organiser has removed links, or postponed the end.
         **({"removed": progress.removed} if progress.removed else {}),
         **({"extended_from": announced.closes} if progress.extended_to else {}),
     }
@@ -125,9 +133,9 @@ def _voter_json(records: Records, account: bytes, *, with_ballot: bool) -> dict[
         return None
     result = {
         "account": checksum_address(account),
-        "number": voter.number,
+        "number": voter.number,  # its index in the roll
         "weight": voter.weight,
-        "replaced": not voter.weight,  # replacing or removing a link sets its weight to 0
+        "replaced": not voter.weight,  # also true for a removed link: both have the weight 0
         "ballots": voter.ballots,
         "credential": None,
         "receipt": None,
@@ -165,12 +173,15 @@ def _receipt(records: Records, state: StateReader, receipt: Any) -> dict[str, An
     """Return who cast the ballot with this receipt, and whether it "counts": only a voter's last ballot does."""
     account = records.get("receipt", name_argument(receipt))
     voter = _voter_json(records, account, with_ballot=False) if account else None
-    return voter and {"account": voter["account"], "weight": voter["weight"], "counts": voter["receipt"] == receipt}
+    if voter is None:
+        return None
+    return {"account": voter["account"], "weight": voter["weight"], "counts": voter["receipt"] == receipt}
 
 
 def _tally(records: Records, state: StateReader) -> dict[str, Any]:
-    """Return the encrypted sum, and the trustees' partial decryptions with their additional proofs ("bindings")."""
+    """Return the encrypted sum, and the partial decryption of it by each trustee that has sent one."""
     questions = records.terms().announced.questions
+    # "bindings" are further proofs by the trustee. `by_question` splits a flat list into one list per question.
     decryptions = [
         {"trustee": number, **part.as_json(questions), "bindings": by_question(questions, proofs_json(part.bindings))}
         for number, part in records.decryptions().items()
@@ -180,12 +191,12 @@ def _tally(records: Records, state: StateReader) -> dict[str, Any]:
 
 def _event_json(event: Event) -> dict[str, Any]:
     hex_fields = {"sender": checksum_address(event.sender), "data_hash": "0x" + event.data_hash.hex()}
-    action_class = KINDS[event.kind - FIRST_KIND]
+    action_class = KINDS[event.kind - FIRST_KIND]  # `KINDS` lists the action classes, numbered from `FIRST_KIND`
     return {**event._asdict(), **hex_fields, "kind": action_class.__name__.lower()}
 
 
 def _log_handler(log: str) -> Callable[..., dict[str, Any]]:
-    """Return the handler that lists the events of `TRACE` or of `CASTS`, in pages."""
+    """Return the handler that lists one log in pages: `CASTS` (the ballots) or `TRACE` (all other actions)."""
 
     def page(records: Records, state: StateReader, start: Any) -> dict[str, Any]:
         count = getattr(records.progress(), log)  # a log's name is also the field that holds its length
@@ -195,7 +206,10 @@ def _log_handler(log: str) -> Callable[..., dict[str, Any]]:
 
 
 def _events(records: Records, state: StateReader, start: Any) -> dict[str, Any]:
-    """Return a page of both logs together, in the order of their places."""
+    """Return a page of both logs together, ordered by `place`, an event's sequence number across both.
+
+    If `TRACE` has the places 0, 1 and 4, then place 3 is a ballot after two of these events: entry 3 - 2 of `CASTS`.
+    """
     progress = records.progress()
 
     @cache
@@ -203,17 +217,16 @@ def _events(records: Records, state: StateReader, start: Any) -> dict[str, Any]:
         return records.event(TRACE, index)
 
     def entry(place: int) -> dict[str, Any]:
-        # `before` events of `TRACE` precede this place. All other preceding events are ballots, which gives the index
-        # in `CASTS`.
-        before = bisect_left(range(progress.trace), place, key=lambda index: trace_event(index).place)
-        is_traced = before < progress.trace and trace_event(before).place == place
-        return _event_json(trace_event(before) if is_traced else records.event(CASTS, place - before))
+        traced_before = bisect_left(range(progress.trace), place, key=lambda index: trace_event(index).place)
+        if traced_before < progress.trace and trace_event(traced_before).place == place:
+            return _event_json(trace_event(traced_before))
+        return _event_json(records.event(CASTS, place - traced_before))
 
     return _page(start, progress.trace + progress.casts, PAGE_EVENTS, entry)
 
 
 def _with_records(handler: Callable[..., Any]) -> Callable[[Sequence[Any], StateReader], Any]:
-    """Wrap a handler so that it gets the records of the election named first. An unknown election gives None."""
+    """Make `handler(records, state, *rest)` a query of [election name, *rest]. An unknown election gives None."""
 
     def query(arguments: Sequence[Any], state: StateReader) -> Any:
         name = name_argument(arguments[0])
@@ -222,7 +235,7 @@ def _with_records(handler: Callable[..., Any]) -> Callable[[Sequence[Any], State
     return query
 
 
-# Query name -> (handler, number of arguments).
+# Query name -> (handler, number of the client's arguments, including the election's name).
 SECRET_QUERIES: Mapping[str, tuple[Callable[[Sequence[Any], StateReader], Any], int]] = {
     "secret_elections": (_names, 1),
     "secret_election": (_with_records(_election), 1),
