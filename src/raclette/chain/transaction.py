@@ -2,17 +2,21 @@
 
 EIP-4844 and EIP-7702 transactions are decoded only if the ledger asks for them.
 
-The sender is recovered from the signature, which is slow, so the rest is kept cheap: one pass over the RLP without
-re-encoding. The signed payload is a slice of the input; only the list prefix and EIP-155's suffix are new.
+A raw transaction is a type byte (none for legacy) and an RLP list that ends with the signature: v, r and s. The sender
+is not a field, but is recovered from the signature. That is slow, so `decode_authored` keeps the rest cheap. It has two
+paths, which must give equal results:
+
+- In general, `_split_fields` cuts the list into fields in one pass, and `_interpret` converts and checks them. The
+  signed payload is sliced from the input, not re-encoded.
+- The *kernel* (`transfer_kernel`, compiled to machine code) reads only *transfers*: short EIP-1559 transactions with a
+  receiver and no access list, with or without data. `_interpret_transfer` checks its output. The kernel returns b""
+  for anything else, which then takes the general path.
 
 Strict means one byte string per transaction: integers are canonical, `s` is in the lower half (EIP-2), nothing follows
 the list, and the chain id matches. Only the signer can therefore change a transaction's hash.
 
 Source: Ethereum Yellow Paper, section 4.2 and appendix F; EIP-2, EIP-155, EIP-2028, EIP-2681, EIP-2718, EIP-2930,
 EIP-1559, EIP-4844, EIP-7702. Error messages are geth's, since wallets display them.
-
-Plain EIP-1559 transfers have a faster path through `transfer_kernel`, a decoder compiled to machine code (the
-*kernel*), if the process has installed it.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -39,7 +43,7 @@ ACCESS_LIST = 1
 DYNAMIC_FEE = 2
 BLOB = 3
 SET_CODE = 4
-# Types that are valid without contracts.
+# The types that are decoded by default. A ledger needs no smart contracts to support them.
 ORDINARY = (LEGACY, ACCESS_LIST, DYNAMIC_FEE)
 
 # Largest transaction on the wire, as geth's pool: sixteen of them fill a block of BLOCK_BYTES_MAX.
@@ -63,8 +67,8 @@ class EthereumTransaction(NamedTuple):
 
     Amounts are in wei, fees in wei per gas. Before EIP-1559 there is one gas price, which stands in both
     `max_priority_fee` and `max_fee`. `to` is 20 bytes, or None to create a contract. `chain_id` is None for legacy
-    transactions without EIP-155. `access_list` holds (address, (slot of 32 bytes, ...)). The last three are
-    for the types `SET_CODE` and `BLOB`; `blobs` holds hashes.
+    transactions without EIP-155. `access_list` holds (address, (slot of 32 bytes, ...)). Only `SET_CODE` has
+    `authorizations`, and only `BLOB` has `blobs` (their hashes) and `max_blob_fee`.
     """
 
     type: int
@@ -104,7 +108,8 @@ class Authored(NamedTuple):
     detail: EthereumTransaction
 
 
-# By transaction type: the number of fields, and the reader of each field that is a list, by its index.
+# By transaction type: the number of fields, and the reader of each field that is a list, by its index. A reader takes
+# the raw transaction and the start and end offsets of that list's payload.
 _SHAPES: dict[int, tuple[int, dict[int, Callable[[bytes, int, int], Any]]]] = {
     LEGACY: (9, {}),
     ACCESS_LIST: (11, {7: read_access_list}),
@@ -112,6 +117,7 @@ _SHAPES: dict[int, tuple[int, dict[int, Callable[[bytes, int, int], Any]]]] = {
     BLOB: (14, {8: read_access_list, 10: read_hashes}),
     SET_CODE: (13, {8: read_access_list, 9: read_authorizations}),
 }
+# Bounds of r and s, as 32 big-endian bytes: such strings compare like the numbers that they encode.
 _LOW_S_MAX_BYTES = LOW_S_MAX.to_bytes(32)
 _CURVE_ORDER_BYTES = CURVE_ORDER.to_bytes(32)
 _S_MAX_BYTES = (CURVE_ORDER - 1).to_bytes(32)
@@ -121,7 +127,8 @@ _PARITY_BYTES = (b"\x00", b"\x01")
 
 # Shortcuts for the hot path of transfers. `_new` creates a named tuple in a third of its constructor's time.
 _new, _to_int = tuple.__new__, int.from_bytes
-# Result format of `transfer_kernel`. Bytes 0 to 31 are the signed digest, and 32 to 96 the signature.
+# The kernel's output, whose fields `_interpret_transfer` names. It begins with the arguments of `recover_compact`:
+# [:32] is the signed digest, and [32:97] the signature (r, s, parity).
 _TRANSFER = Struct(">32s32s32sB32sQQQ32s32s32s20sHH")
 
 
@@ -142,11 +149,12 @@ def read_transfers_by(function: Callable[[bytes], bytes]) -> None:
 # Results of `recover_ahead` that `decode_authored` has not taken yet: raw -> (output of the kernel, sender). Each
 # access is one dictionary operation, atomic in CPython.
 _ahead: dict[bytes, tuple[bytes, bytes]] = {}
+# Above this many leftover results, the next batch first drops them all. A dropped result is simply computed again.
 AHEAD_MAX = 1_024
 
 
 def recover_ahead(raws: Iterable[bytes]) -> None:
-    """Recover the senders of those `raws` that the compiled decoder reads, for `decode_authored`. Never raises.
+    """Recover and cache the senders of the transfers in a batch that is about to be decoded. Never raises.
 
     Each signature recovery evicts the interpreter's code and data from the processor's caches. Doing all recoveries in
     a row is therefore faster than alternating between recovering and decoding.
@@ -158,11 +166,11 @@ def recover_ahead(raws: Iterable[bytes]) -> None:
             if transfer:
                 _ahead[raw] = transfer, recover_compact(transfer[:32], transfer[32:97])
         except DecodeError:
-            continue  # `decode_authored` raises the error of its first check that fails
+            continue  # nothing is cached, so `decode_authored` will find and report the fault
 
 
 def decode_transaction(raw: bytes, chain_id: int, *, base_fee: int = 0, allow_unprotected: bool = False) -> Transaction:
-    """Decode and prove authorship; `gas` is the sender's limit, `fee` its effective price at `base_fee`.
+    """Decode into the ledger-independent `Transaction`, whose `fee` is the effective gas price at `base_fee`.
 
     Raises DecodeError (bytes that are no transaction) or Refused (one that we do not take); never anything else.
     """
@@ -185,6 +193,7 @@ def decode_authored(
     """
     s_max = _S_MAX_BYTES if allow_high_s else _LOW_S_MAX_BYTES
     # Take the result of `recover_ahead` if there is one; otherwise try the kernel, which recovers no sender.
+    # So `sender` is None unless it was recovered ahead, and `transfer` is empty if the kernel has declined.
     transfer, sender = (_ahead.pop(raw, None) if _ahead else None) or (_read_transfer(raw), None)
     if transfer and DYNAMIC_FEE in types:
         return _interpret_transfer(raw, transfer, sender, chain_id, s_max)
@@ -192,11 +201,12 @@ def decode_authored(
     if size > TRANSACTION_BYTES_MAX:
         raise Refused("oversized", f"oversized data: transaction size {size}, limit {TRANSACTION_BYTES_MAX}")
     first = raw[0] if size else 0
-    # EIP-2718: a legacy transaction begins as an RLP list, any other with its type. The type byte 0 is invalid.
+    # EIP-2718: a legacy transaction begins with an RLP list prefix (0xC0 or more), any other with its type. LEGACY is
+    # never written as a type byte, so a leading 0 is refused, and with it an empty input.
     kind = LEGACY if first >= 0xC0 else first
     if (kind == LEGACY and first == 0) or kind not in types:
         raise Refused("type-not-supported", "transaction type not supported")
-    start = 1 if kind else 0  # skips the type byte; LEGACY is 0 and has none
+    start = 0 if kind == LEGACY else 1  # skips the type byte
     # `header_at` reads an RLP prefix; `body` and `end` are the offsets of the item's payload.
     is_list, body, end = header_at(raw, start, size)
     if not is_list or end != size:
@@ -205,7 +215,7 @@ def decode_authored(
     detail, signature, suffix = _interpret(fields, kind, chain_id, allow_unprotected, s_max)
     # Rebuild what the sender signed: the list without its signature, plus EIP-155's suffix if there is one.
     unsigned = rlp.list_prefix(unsigned_end - body + len(suffix)) + raw[body:unsigned_end] + suffix
-    digest = keccak256(raw[:1] + unsigned if kind else unsigned)
+    digest = keccak256(unsigned if kind == LEGACY else raw[:1] + unsigned)
     return Authored(keccak256(raw), recover_compact(digest, signature), detail)
 
 
@@ -236,7 +246,7 @@ def _check_nonce(nonce: int) -> None:
 
 
 def _split_fields(raw: bytes, position: int, end: int, kind: int) -> tuple[list[Any], int]:
-    """Return the fields (lists decoded) and the offset of the signature."""
+    """Split raw[position:end]; return the fields (bytes, or a list reader's result) and the signature's offset."""
     count, list_readers = _SHAPES[kind]
     fields: list[Any] = []
     unsigned_end = position
@@ -257,6 +267,7 @@ def _split_fields(raw: bytes, position: int, end: int, kind: int) -> tuple[list[
                 fields.append(raw[position + 1 : stop])
                 position = stop
                 continue
+        # Lists, long strings and malformed items remain; `header_at` raises for the last.
         is_list, body, position = header_at(raw, position, end)
         if is_list != (index in list_readers):
             raise DecodeError("rlp-type", f"field {index} is a {'list' if is_list else 'string'}")
@@ -270,7 +281,7 @@ def _interpret(
     fields: list[Any], kind: int, chain_id: int, allow_unprotected: bool, s_max: bytes
 ) -> tuple[EthereumTransaction, bytes, bytes]:
     """Return the transaction, its 65-byte signature and the EIP-155 suffix of the signed fields."""
-    signed_for: int | None = chain_id
+    signed_for: int | None = chain_id  # becomes None for a legacy transaction without EIP-155
     suffix, access_list = b"", ()
     extra_fields = _take_extra_fields(fields, kind) if kind > DYNAMIC_FEE else None
     if kind == LEGACY:
@@ -314,7 +325,7 @@ def _interpret(
 
 
 def _take_extra_fields(fields: list[Any], kind: int) -> dict[str, Any]:
-    """Remove and return the fields that `DYNAMIC_FEE` does not have."""
+    """Reduce `BLOB` or `SET_CODE` fields in place to those of `DYNAMIC_FEE`; return the removed ones by name."""
     others = fields[9:-3]  # between the access list and the signature
     del fields[9:-3]
     if kind == SET_CODE:
@@ -346,7 +357,7 @@ def _chain_suffix(chain_id: int) -> bytes:
 
 
 def _decode_integer(data: bytes, size_max: int) -> int:
-    """Decode a canonical integer like `rlp.bytes_to_int`, without the type check."""
+    """Decode a big-endian integer of at most `size_max` bytes, without leading zeros. Raises DecodeError."""
     if len(data) > size_max:
         raise DecodeError("rlp-integer", f"{len(data)} bytes, at most {size_max}")
     if data and data[0] == 0:
@@ -404,6 +415,7 @@ def sign_transaction(
     if gas is None:
         gas = enough_gas(data, access_list, is_creation=to is None)
     fees = (tip, max_fee) if is_dynamic else (max_fee,)
+    # Only a legacy transaction can lack a chain id here, so `or 0` merely narrows the type.
     head = (nonce, *fees, gas) if kind == LEGACY else (chain_id or 0, nonce, *fees, gas)
     body = b"".join(map(_encode_integer, head))
     body += rlp.encode_bytes(to or b"") + _encode_integer(value) + rlp.encode_bytes(data)
@@ -438,7 +450,7 @@ def sign_transfer(
 
 def _encode_integer(value: int) -> bytes:
     if value < 0x80:
-        # The empty string for zero; else the byte is its own encoding. A negative value raises below.
+        # The empty string for zero; else the byte is its own encoding. `to_bytes` raises for a negative value.
         return b"\x80" if value == 0 else value.to_bytes(1)
     size = (value.bit_length() + 7) >> 3
     return bytes((0x80 + size,)) + value.to_bytes(size)
@@ -446,7 +458,7 @@ def _encode_integer(value: int) -> bytes:
 
 def _sign_and_wrap(key: AccountKey, kind: int, chain_id: int | None, body: bytes) -> bytes:
     """Sign the encoded fields `body` and wrap them in the type's envelope."""
-    prefix = bytes((kind,)) if kind else b""
+    prefix = b"" if kind == LEGACY else bytes((kind,))
     suffix = _chain_suffix(chain_id) if kind == LEGACY and chain_id is not None else b""
     length = rlp.encode_length(len(body) + len(suffix), 0xC0)
     signature = key.sign_compact(keccak256(prefix + length + body + suffix))
@@ -461,18 +473,18 @@ def _sign_and_wrap(key: AccountKey, kind: int, chain_id: int | None, body: bytes
 def encode_transaction(fields: EthereumTransaction) -> bytes:
     """Encode decoded fields back into the raw transaction."""
     kind = fields.type
-    chain = [int_to_bytes(fields.chain_id or 0)] if kind else []
+    chain = [int_to_bytes(fields.chain_id or 0)] if kind != LEGACY else []
     fees = [fields.max_priority_fee, fields.max_fee] if kind >= DYNAMIC_FEE else [fields.max_fee]
     items: list[rlp.Encodable] = [*chain, *map(int_to_bytes, (fields.nonce, *fees, fields.gas))]
     items += [fields.to or b"", int_to_bytes(fields.value), fields.data]
-    if kind:
+    if kind != LEGACY:
         items.append([[address, list(slots)] for address, slots in fields.access_list])
     if kind == BLOB:
         items += [int_to_bytes(fields.max_blob_fee), fields.blobs]
     elif kind == SET_CODE:
         items.append([authorization.items() for authorization in fields.authorizations])
     items += map(int_to_bytes, (fields.v, fields.r, fields.s))
-    return (bytes((kind,)) if kind else b"") + rlp.encode(items)
+    return (b"" if kind == LEGACY else bytes((kind,))) + rlp.encode(items)
 
 
 __all__: Sequence[str] = [

@@ -1,14 +1,16 @@
 """Address discovery among validators, so that a boot node or one common neighbour yields a full mesh.
 
-A validator that lacks links sends its peers a signed *record* of its address. Nodes between two unlinked validators
-relay it like a vote (`node.consensus.vote_relay`). Validators without that link try both this address and any
-configured one. Records are stored, since the boot node may be gone after a restart. They travel in the frame format of
-the tracker (the directory server of peers), which older versions ignore from a peer.
+A node signs a *record* of its address, others pass it on, and those that need a link dial it, besides any configured
+address. `on_frame` only stores records: on disk too, since the boot node may be gone after a restart. All sending and
+dialling happens in the periodic `announce_and_dial`, which has two modes:
 
-Once validators change, configured addresses go out of date. A *term* is the period of one validator set, and
-*newcomers* are the nodes that an open proposal would add. From the first proposal on, all nodes pass on the records of
-validators and newcomers, which dial each other before the new term begins. Any other node dials them if it was a
-validator, has a former validator as a configured peer, or has no link.
+- While the first validator set is in place, a validator sends its record only if it lacks links. Nodes between two
+  unlinked validators relay it along the paths of their votes (`node.consensus.vote_relay`).
+- Once the set has changed, or while a proposal would add nodes (*newcomers*), configured addresses may be out of date.
+  All nodes then spread the records of the *members*: the validators and newcomers, for which `Node.is_needed` is true.
+  So they can link up before the next *term*, the period of one validator set, begins. See `_follow_changes`.
+
+Records travel in the frame format of the tracker (the directory server), which older versions ignore from a peer.
 
 A record can only give its signer's address, and its `sequence` is the time of signing. Up to PLACES_MAX records are
 kept per validator: if only the latest were kept, a record signed while the clock was ahead would block all later
@@ -44,8 +46,8 @@ _log = Logger("transport")
 CHECK_INTERVAL_S = 1.0
 # Grace period for missing links: after a start or a peer's restart, most come up without help.
 GRACE_SECONDS = 3.0
-# Interval at which records are resent, since a busy peer may have dropped them. Within it a validator can change its
-# record CHANGES_MAX times.
+# Interval at which records are resent, since a busy peer may have dropped them. Within one interval we accept
+# CHANGES_MAX newer records per signer, which bounds the disk writes and traffic that its changes cause.
 REPEAT_SECONDS, CHANGES_MAX = 600.0, 16
 # Prefix of the database keys of learned records. The node id follows; the value is its records, the latest first.
 KEY_PREFIX = b"where/"
@@ -63,14 +65,15 @@ class ValidatorAddresses:
         self._store = store
         # node id -> its records, the latest first.
         self._known: dict[bytes, list[PeerRecord]] = {}
-        # peer -> signatures of the records that it has had from us or given to us.
+        # peer -> signatures of the records that it has had from us or given to us. Clearing it resends them all.
         self._exchanged: dict[bytes, set[bytes]] = {}
-        # Node id -> changes of its records since records were last repeated.
+        # Signer -> number of newer records accepted since `_repeated_at`, the start of the current REPEAT_SECONDS.
         self._changes: Counter[bytes] = Counter()
         self._repeated_at = time.monotonic()
         self._own: PeerRecord | None = None  # the cached result of `_own_record`
-        self._missing_since: float | None = None  # since when links to validators have been missing
-        # Peers that are dialled only because of learned records.
+        self._missing_since: float | None = None  # since when (monotonic s) any validator is unlinked; None if none is
+        # The nodes that we have added to `transport.wanted`, the addresses that the transport keeps dialling. Only
+        # these are ever removed again, so that configured peers stay.
         self._learned: set[bytes] = set()
         # (Term number, validators and newcomers) at the last check.
         self._membership: tuple[int, tuple[bytes, ...]] = 0, ()
@@ -82,7 +85,7 @@ class ValidatorAddresses:
         """Load the stored records and start the periodic check."""
         # A node id has 32 bytes, so the upper bound lies above every key with the prefix.
         for key, value in self._store.scan(Table.PEERS, KEY_PREFIX, KEY_PREFIX + b"\xff" * 33):
-            with suppress(PeerFault, ProtobufError):
+            with suppress(PeerFault, ProtobufError):  # skip a damaged row; peers can send its records again
                 self._known[key[len(KEY_PREFIX) :]] = [self._read(rlp.as_bytes(raw)) for raw in rlp.decode_list(value)]
         self._task = asyncio.get_running_loop().create_task(self._run_periodically())
 
@@ -103,7 +106,7 @@ class ValidatorAddresses:
         parsed = parse(frame)
         if parsed.WhichOneof("body") != "announce":
             return
-        message = parsed.announce.record
+        message = parsed.announce.record  # not verified yet; its signature serves as its identity
         exchanged = self._exchanged.setdefault(peer, set())
         # Before paying for the signature check: only validators and newcomers matter, and each record only once.
         if not self._node.is_needed(message.node_id) or message.signature in exchanged:
@@ -111,7 +114,8 @@ class ValidatorAddresses:
         known = self._known.get(message.node_id, [])
         if all(message.signature != record.signature for record in known):
             is_newer = all(message.sequence > record.sequence for record in known)
-            # A newer record counts against the rate limit of changes. An older one may only fill a free slot.
+            # A newer record counts against the rate limit of changes. An older one may still be the current address,
+            # if its signer's clock was set back, but it must not displace any record.
             is_acceptable = self._changes[message.node_id] < CHANGES_MAX if is_newer else len(known) < PLACES_MAX
             if not is_acceptable:
                 return
@@ -144,6 +148,7 @@ class ValidatorAddresses:
         if self._missing_since is not None and now - self._missing_since >= GRACE_SECONDS:
             self._announce(self._own_record(), node.links.all())
         # Pass each record on to its `receivers`: the validators that rely on this node for its signer's messages.
+        # The oldest goes first, so that each is newer than the last when it reaches the peer's `on_frame`.
         for node_id, records in self._known.items():
             for record in reversed(records):
                 self._announce(record, node.vote_relay.receivers(node_id))
@@ -151,20 +156,21 @@ class ValidatorAddresses:
     def _follow_changes(self, terms: Terms) -> None:
         """Spread the addresses of validators and newcomers to all nodes, and dial them if this node needs to."""
         node, term = self._node, terms.current
-        members = (*term.record.validators, *node.newcomers)
+        members = (*term.record.validators, *node.newcomers)  # `term.record` defines the term; it is no address
         if (term.number, members) != self._membership:
             # Send all records again, since peers have ignored those that came before they knew of the change.
             self._membership = term.number, members
             self._former = {former for past in terms.all for former in past.record.validators}.difference(members)
             self._exchanged.clear()
-        # Dial the members if this node is one of them or has no link. Also dial them if this node, or a peer that it
-        # keeps dialling (`wanted`), is a former validator.
+        # Members need links with each other. Another node dials them only if it risks being cut off: it has no link,
+        # or it or a peer that it keeps dialling is a former validator. Otherwise `_dial` gets () and only cleans up.
         self_and_dialled = (node.node_id, *(address.node_id for address in self._transport.wanted))
         must_dial = node.node_id in members or not len(node.links) or not self._former.isdisjoint(self_and_dialled)
         self._dial(tuple(peer for peer in members if must_dial and peer not in node.links and peer != node.node_id))
         links = node.links
         # Send only to peers that have reached the current term, which begins after the block `base`.
-        # `status.finalized` is the height of the last final block that the peer has reported.
+        # `status.finalized` is the height of the last final block that the peer has reported. A peer that is
+        # further behind may not know the members yet, and would ignore their records.
         peers = tuple(peer for peer in links if (status := links.status(peer)) and status.finalized >= term.base.number)
         if node.node_id in members:
             self._announce(self._own_record(), peers)
@@ -173,22 +179,21 @@ class ValidatorAddresses:
                 self._announce(record, peers)
 
     def _dial(self, missing: tuple[bytes, ...]) -> None:
-        """Dial the `missing` nodes at their learned addresses, and stop dialling learned nodes that are not needed."""
+        """Dial the `missing` nodes at their learned addresses, and stop dialling `_learned` non-members."""
         wanted = {address.node_id for address in self._transport.wanted}
         for node_id in missing:
-            # Suggest the latest record last, since dialling restarts at each new address.
+            # Suggest the latest record last, so that it is tried first: the transport turns to each new suggestion.
             for record in reversed(self._known.get(node_id, [])):
                 if record.address is not None:
                     self._transport.suggest(record.address)  # adds the address, and keeps dialling until `unwant`
                     if node_id not in wanted:
                         self._learned.add(node_id)
-        # A node is needed while it is a validator or a newcomer.
         for node_id in [known for known in self._learned if not self._node.is_needed(known)]:
             self._learned.discard(node_id)
             self._transport.unwant(node_id)
 
     def _announce(self, record: PeerRecord | None, peers: tuple[bytes, ...]) -> None:
-        """Send the record to those of `peers` with which it has not been exchanged yet."""
+        """Send the record to those of `peers` with which it has not been exchanged yet. None sends nothing."""
         if record is None:
             return
         due = tuple(peer for peer in peers if record.signature not in self._exchanged.setdefault(peer, set()))
@@ -214,7 +219,7 @@ class ValidatorAddresses:
 
     def _store_record(self, record: PeerRecord) -> None:
         """Add a verified record, and store its node's PLACES_MAX latest records, with at most one for each address."""
-        if record.address is None:
+        if record.address is None:  # it names no address that can be dialled
             return
         latest: dict[PeerAddress, PeerRecord] = {}
         for known in sorted([record, *self._known.get(record.node_id, [])], key=lambda entry: -entry.sequence):
@@ -231,6 +236,7 @@ class ValidatorAddresses:
         self._store.write(batch)
 
     def _read(self, data: bytes) -> PeerRecord:
+        """Decode and verify a stored record. Raises PeerFault, ProtobufError."""
         message = wire.PeerRecord()
         message.ParseFromString(data)
         return PeerRecord.from_wire(message, self._node.chain.chain_id)

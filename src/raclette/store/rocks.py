@@ -1,14 +1,15 @@
 """The on-disk store: RocksDB through rocksdict, with one column family per table.
 
-`write` appends to the write-ahead log, and `sync` fsyncs it. Workarounds for rocksdict 0.3.29:
+`RocksStore` implements `store.contract.Store`, which documents the methods. `write` appends a batch atomically to the
+write-ahead log, and `sync` makes it durable. A `_Scan` reads a key range through a `_Cursor`, which sees its table as
+it was at the cursor's creation. Each scan of the store has its own cursor; a `_Snapshot`'s scans share one per table.
+
+Workarounds for rocksdict 0.3.29, whose objects are called `native` here:
+- It raises plain `Exception` for most failures, so calls catch that, and `convert_error` classifies it.
 - Its build for macOS lacks F_FULLFSYNC, so `SyncNoteWriter.advance` empties the drive's cache.
 - `items()` stops silently at a damaged block, so scans use the raw iterator and check its status.
 - Snapshot iterators show later writes, so a snapshot creates its iterators up front.
 - Any reference to the database keeps it locked, so `close` releases every scan and snapshot.
-
-The interface is `store.contract.Store`. The *note* (`store.synced`) is a file that records how far the log is synced,
-for recovery after a power loss. A read-only store opens a *view* (`store.view`), a scratch folder of links to the
-database's files. Variables named `native` hold objects of rocksdict.
 """
 
 from collections.abc import Iterator
@@ -31,12 +32,13 @@ from raclette.store.synced import SyncNoteWriter
 from raclette.store.tables import BUILT_IN, StoreOptions
 from raclette.store.view import View
 
-# Keeps two threads from opening one database: `open_to_write` detects an earlier opening only once its note exists.
+# Keeps two threads from opening one database: `open_to_write` detects an earlier opening only by its `SyncNoteWriter`,
+# so opening and creating that must be one step.
 _OPENING = Lock()
 
 
 class RocksStore:
-    """One database directory. Used from one thread, but `sync` may run in another.
+    """One database directory. Used from one thread, but `sync`, `compact` and `save_counts` may run in another.
 
     `read_only` needs only read permission and works beside a writer, seeing its earlier writes. `options` apply to new
     files. `dropped_bytes` is the unusable log tail dropped after a power loss. `counts` has each table's reads and
@@ -54,7 +56,11 @@ class RocksStore:
         # Whether each `sync` also writes `counts` to their file. A running node syncs for every vote, so it turns this
         # off to save time, and calls `save_counts` itself.
         self.sync_saves_counts = True
+        # Only if read-only: a scratch folder of links to the database's files, which is opened in its place. rocksdict
+        # writes into every folder that it opens, and a concurrent writer deletes files.
         self._view: View | None = None
+        # Only if writable: two files. The *note* records how far the log is synced, so that recovery can tell a
+        # harmless torn tail from lost data. The other file shows `counts` to other processes.
         self._note: SyncNoteWriter | None = None
         self._counts_file: CountsFile | None = None
         self._db = self._open_to_read() if read_only else self._open_to_write()
@@ -64,7 +70,7 @@ class RocksStore:
         # The cursors and snapshots that `close` must release.
         self._readers: WeakSet[_Cursor | _Snapshot] = WeakSet()
         self._closed = False
-        # Set once a failure has been raised; `close` then suppresses its own errors.
+        # Set by `convert_error`. `close` then suppresses its own errors, which would hide the first one.
         self._failed = False
 
     def _open_to_read(self) -> Rdict:
@@ -123,12 +129,12 @@ class RocksStore:
         return cursor
 
     def write(self, batch: Batch) -> None:
-        native = WriteBatch(raw_mode=True)
+        native = WriteBatch(raw_mode=True)  # keys and values are plain bytes
         # (table, puts, deletes, bytes) of each run of operations on one table; counted once the write has succeeded.
         runs: list[tuple[Table, int, int, int]] = []
         count, size = 0, native.size_in_bytes()  # the native batch's operations and bytes before the current run
         try:
-            for table, run in groupby(batch.operations, itemgetter(0)):
+            for table, run in groupby(batch.operations, itemgetter(0)):  # an operation is (table, key, value or None)
                 native.set_default_column_family(self._handles[table])
                 deletes = 0
                 for _, key, value in run:
@@ -163,6 +169,7 @@ class RocksStore:
 
     def key_ranges(self, files: int) -> list[tuple[bytes | None, bytes | None]]:
         """Split all keys into (start, stop) ranges of about `files` data files each. None is an open end."""
+        # Cut at the first key of every `files`th file, over all tables, so that `compact` can work in small steps.
         starts = sorted({file["start_key"] for file in self._db.live_files()})
         return list(pairwise([None, *starts[files::files], None]))
 
@@ -186,7 +193,7 @@ class RocksStore:
 
     @property
     def counted_since(self) -> int | None:
-        """The start of the `counted` counters in seconds since 1970."""
+        """When the counters of `counted()` began at zero, in seconds since 1970; None if unknown."""
         counted = self.counted()
         return None if counted is None else counted.since
 
@@ -207,7 +214,7 @@ class RocksStore:
             reader.release()
         self._handles.clear()
         errors, failed_earlier = [], self._failed
-        for database in (*self._tables.values(), self._db):
+        for database in (*self._tables.values(), self._db):  # each table's object also keeps the database open
             try:
                 database.close()
             except Exception as error:
@@ -226,7 +233,7 @@ class RocksStore:
             raise first_error from errors[0]
 
     def property(self, table: Table, name: str) -> str:
-        """Return a table's RocksDB property, or an empty string."""
+        """Return a table's RocksDB property, or "". This name hides `@property` in the rest of the class."""
         return self._tables[table].property_value(name) or ""
 
     def convert_error(self, error: Exception, table: Table | None = None, key: bytes | None = None) -> RacletteError:
@@ -242,19 +249,20 @@ class RocksStore:
         if isinstance(error, (KeyError, TypeError)):
             return Misuse(f"{where}: {error}")
         self._failed = True
+        # Show the user's path in the message, not the scratch folder.
         text = str(error) if self._view is None else str(error).replace(str(self._view.folder), str(self.path))
         return store_failure(where, text)
 
-    wrong = convert_error  # the released name, for callers of `open_store`
+    wrong = convert_error  # an alias that earlier releases made public, so users' code may call it
 
 
 class _Cursor:
-    """A rocksdict iterator that several scans and threads may share. `last_scan` is the last to have moved it."""
+    """A rocksdict iterator that several scans and threads may share. `native` is None after `release`."""
 
     def __init__(self, store: RocksStore, table: Table, native: Any) -> None:
         self.store, self.table, self.native = store, table, native
         self.counts = store.counts[table]
-        self.last_scan: object = None
+        self.last_scan: object = None  # the token of the scan that moved it last; any other must seek first
         self.lock = Lock()
 
     def release(self) -> None:
@@ -263,7 +271,7 @@ class _Cursor:
 
 
 class _Scan:
-    """An ordered scan that checks the iterator's status at its end, so that damage is not mistaken for the end."""
+    """An iterator over the rows with start <= key < stop, in either direction. A `stop` of None is the table's end."""
 
     def __init__(self, cursor: _Cursor, start: bytes, stop: bytes | None, reverse: bool) -> None:
         self._cursor, self._start, self._stop, self._reverse = cursor, start, stop, reverse
@@ -293,6 +301,7 @@ class _Scan:
             self._done = True
             raise StopIteration
         key: bytes = native.key()
+        # `_seek` has applied the bound at which the scan begins, so only the opposite one needs a check.
         if (key < self._start) if self._reverse else (self._stop is not None and key >= self._stop):
             self._done = True
             raise StopIteration
@@ -314,7 +323,7 @@ class _Scan:
         elif self._stop is None:
             native.seek_to_last()
         else:
-            native.seek_for_prev(self._stop)
+            native.seek_for_prev(self._stop)  # the last key <= `_stop`, but `_stop` itself is excluded
             if native.valid() and native.key() == self._stop:
                 native.prev()
 
@@ -333,12 +342,12 @@ class _Snapshot:
         self._store, self._sources, self._cursors = store, sources, cursors
 
     def get(self, table: Table, key: bytes) -> bytes | None:
-        if not self._sources:
+        if not self._sources:  # the native snapshots by table, which `release` has dropped
             raise Misuse("snapshot used after its store was closed")
         try:
             value: bytes = self._sources[table][key]
         except Exception as error:
-            if str(error) == "key not found":
+            if str(error) == "key not found":  # a native snapshot reports an absent key only by this text
                 self._store.counts[table].count_read(None)
                 return None
             raise self._store.convert_error(error, table, key) from error
@@ -354,5 +363,5 @@ class _Snapshot:
         return _Scan(self._cursors[table], start, stop, reverse)
 
     def release(self) -> None:
-        """Drop the references to the database."""
+        """Drop the native snapshots. The store releases the cursors itself."""
         self._sources = {}

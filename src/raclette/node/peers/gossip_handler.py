@@ -2,16 +2,16 @@
 
 The state machine `Gossip` knows only the ids of *items* (transactions or blocks). It pushes whole items over *eager*
 links, and announces their ids (IHAVE) over *lazy* ones. GRAFT requests items and makes a link eager; PRUNE makes it
-lazy. A node sends less than plain Plumtree in three ways, and works beside older releases that do not:
+lazy. The node reports payloads with `fresh`, validates the new ones, and passes them on with `publish`. An item is
+*seen* once `Gossip` remembers its id, and *held* while the node has its payload. A transaction travels in three ways:
 
-- It pushes no large transaction, and none over a busy link. It *offers* these by an IHAVE with their sizes, and the
-  receiver requests them at its own pace (`pulls.py`).
-- Transactions that have left the pool are not announced, since a request for them could not be answered.
-- A validator whose peers all vote counts a block as seen once votes have certified it (`learned`). The leader's
-  announcement is then a duplicate, and the link becomes lazy. The validator grafts the link again when it misses a
-  block, or when a non-voting node needs one.
+- *Pushed*: sent whole, without a request.
+- *Announced*: named in an IHAVE with no size, or size 0. The receiver's `Gossip` requests it if no push brings it soon.
+- *Offered*: named in an IHAVE with its size. The receiver's `Pulls` requests it at its own pace. This addition to
+  Plumtree replaces the other two for a transaction above LARGE_BYTES, and on a link that is busy with a transfer.
 
-A *lane* is a link's send queue; BLOCKS has priority over TRANSACTIONS. REP-n are rules of spec/repetition.md.
+Blocks are only pushed or announced. A *lane* is one of a link's send queues. `Lane.BLOCKS` has priority over
+`Lane.TRANSACTIONS`, so it also carries urgent control frames about transactions. REP-n are rules of spec/repetition.md.
 """
 
 from collections.abc import Callable, Sequence
@@ -54,7 +54,10 @@ _LANES = {Topic.TRANSACTIONS: Lane.TRANSACTIONS, Topic.BLOCKS: Lane.BLOCKS}
 
 
 class GossipHandler:
-    """The gossip machine with its frames and timers."""
+    """Drives one node's `Gossip`. Each topic must be registered with `serve` before use.
+
+    `out` has the clock, sends frames and sets timers. `links` tells which links are busy; without it, none is.
+    """
 
     def __init__(self, gossip: Gossip, out: Outbound, links: Links | None = None) -> None:
         self._gossip = gossip
@@ -62,12 +65,14 @@ class GossipHandler:
         self._links = Links(gossip.self_id) if links is None else links
         # Tracks the peers' offers and requests them. It is falsy while no offer or request is open.
         self.pulls = Pulls(lambda peer, ids: self._send_control((peer,), Verb.GRAFT, Topic.TRANSACTIONS, ids))
-        self._is_ticking = False
-        # The transaction handler sets the next two callbacks. `sizes` returns the size in bytes of each transaction, or
-        # 0 for one that is not to be offered.
+        self._is_ticking = False  # whether PULL_TIMER is set
+        # The next two are placeholders, which the node's transaction relay replaces. `sizes` returns the bytes of each
+        # transaction, or 0 if it is not in the mempool.
         self.sizes: Callable[[Sequence[bytes]], Sequence[int]] = lambda ids: [0] * len(ids)
-        # `answer` returns the frames for a request of transactions, and the ids that cannot be sent.
+        # `answer` returns the frames for a request of transactions, and the ids that cannot be sent. Unlike the
+        # topic's `Payloads`, it also finds transactions that have left the mempool for a recent block.
         self.answer: Callable[[Sequence[bytes]], tuple[list[tuple[bytes, str]], list[bytes]]] = lambda ids: ([], [])
+        # The callbacks given to `serve`.
         self._payloads: dict[Topic, Payloads] = {}
         self._holds: dict[Topic, Callable[[bytes], bool]] = {}
         self._has_room: dict[Topic, Callable[[], bool]] = {}
@@ -104,20 +109,23 @@ class GossipHandler:
         return self._feed(GotItems(self._out.now, peer, topic, ids))
 
     def publish(self, topic: Topic, ids: tuple[bytes, ...], origin: bytes | None = None) -> None:
-        """Pass valid items on. Transactions without an `origin` are our own, and go to all peers (REP-16)."""
+        """Pass on valid items from the peer `origin`. Our own transactions have None, and go to all peers (REP-16)."""
         self._feed(Publish(self._out.now, topic, ids, origin))
 
     def learned(self, topic: Topic, ids: tuple[bytes, ...]) -> None:
-        """Mark items that arrived another way as seen."""
+        """Mark items as seen that arrived outside gossip, such as a block that this validator has helped to decide.
+
+        A later push of one is then a duplicate, which counts towards making its link lazy.
+        """
         self._feed(Learned(self._out.now, topic, ids))
 
     def offer(self, peer: bytes, topic: Topic, ids: tuple[bytes, ...]) -> None:
-        """Announce what we hold to a new neighbour. This is not an offer in the sense of `pulls.py`."""
+        """Have `Gossip` send a new neighbour an IHAVE of held items. Despite the name, it need not have sizes."""
         if ids:
             self._feed(Offer(self._out.now, peer, topic, ids))
 
     def lacks(self, topic: Topic, ids: Sequence[bytes]) -> None:
-        """Mark items that arrived but were not kept."""
+        """Mark seen items as dropped, so that a later IHAVE fetches them again if the topic then `has_room`."""
         if ids:
             self._gossip.lacks(topic, ids)
 
@@ -135,8 +143,8 @@ class GossipHandler:
         if topic is not Topic.TRANSACTIONS:
             self._send_whole(peers, topic, ids)
             return
-        # `by_load` splits the peers by whether their link is busy with a transfer. A transaction above LARGE_BYTES is
-        # large, and WINDOW_BYTES bounds what one call pushes.
+        # `by_load` splits the peers by whether their link is busy. A busy link gets only offers. An idle
+        # one gets up to WINDOW_BYTES pushed per call, and offers for the rest.
         for group, is_busy in self._links.by_load(peers):
             offered = _offers(self.sizes(ids), 0 if is_busy else WINDOW_BYTES, WINDOW_BYTES if again else LARGE_BYTES)
             # `offered` has the size of each item that must be offered, and 0 for each that is sent whole.
@@ -152,7 +160,7 @@ class GossipHandler:
             self._out.transmit(peers, _LANES[topic], frame, kind)
 
     def _answer(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes]) -> None:
-        """Send the requested items, and refuse the transactions that this node no longer has (REP-14)."""
+        """Send the requested items, and a "gone" frame that names the transactions we no longer have (REP-14)."""
         frames, gone = self.answer(ids) if topic is Topic.TRANSACTIONS else (self._payloads[topic](ids), [])
         if gone:
             self._out.transmit(peers, Lane.BLOCKS, encode_gone(topic, gone), "gone")  # overtakes queued transactions
@@ -172,7 +180,7 @@ class GossipHandler:
     def _transmit(
         self, peers: tuple[bytes, ...], verb: Verb, topic: Topic, ids: Sequence[bytes], sizes: Sequence[int] = ()
     ) -> None:
-        """Send a control frame. Except for an IHAVE without sizes, it takes the BLOCKS lane for its priority."""
+        """Send a control frame. Offers, GRAFTs and PRUNEs overtake queued transactions; plain announcements do not."""
         lane = _LANES[topic] if verb is Verb.IHAVE and not sizes else Lane.BLOCKS
         self._out.transmit(peers, lane, encode_announcement(verb, topic, ids, sizes), verb.name.lower())
 
@@ -184,7 +192,7 @@ class GossipHandler:
             if self._has_room[topic]():
                 # Items that this node has seen but dropped become unseen again, so that they are requested.
                 self._gossip.forget_lacking(topic, message.ids)
-            unseen = dict.fromkeys(self._gossip.unseen(topic, message.ids))  # usually none remain
+            unseen = dict.fromkeys(self._gossip.unseen(topic, message.ids))  # an ordered set, usually empty
             # A plain announcement has no sizes, so this dictionary is then empty.
             sizes = dict(zip(message.ids, message.sizes, strict=False)) if topic is Topic.TRANSACTIONS else {}
             missing = [item for item in unseen if not holds(item)]
@@ -199,8 +207,9 @@ class GossipHandler:
         self._feed(GotGraft(now, peer, topic, ids) if message.verb is Verb.GRAFT else GotPrune(now, peer, topic, ids))
 
     def fired(self, name: str) -> None:
-        """Handle a gossip timer."""
+        """Handle PULL_TIMER, or a timer that `Gossip` has set and named."""
         # The peers with a transfer under way (`moving`), or with frames that we have not decoded yet (`unheard`).
+        # Their answers may be on the way, so they get more time: both kinds from `pulls`, the first from `Gossip`.
         delayed_peers = self._links.moving | self._links.unheard
         if name != PULL_TIMER:
             self._feed(TimerFired(self._out.now, name, self._links.moving))
@@ -223,6 +232,7 @@ class GossipHandler:
             if isinstance(effect, Deliver):
                 delivered = effect.ids
             elif isinstance(effect, SendItems):
+                # Requested items must go whole, whereas `push` may turn them into offers.
                 send = self._answer if isinstance(event, GotGraft) else self.push
                 send(effect.peers, effect.topic, effect.ids)
             else:
@@ -233,6 +243,7 @@ class GossipHandler:
         if isinstance(effect, SendControl):
             ids = effect.ids
             if effect.verb is Verb.IHAVE and effect.topic is Topic.TRANSACTIONS:
+                # Announcements are delayed, so some of these transactions may have left the mempool meanwhile.
                 ids = tuple(filter(self._holds[effect.topic], ids))
                 if not ids:
                     return
@@ -245,6 +256,7 @@ def _offers(sizes: Sequence[int], push_bytes: int, size_max: int = LARGE_BYTES) 
     """Return for each item its size if it must be offered, and 0 if it may be pushed.
 
     An item may be pushed if it has at most `size_max` bytes, and fits into `push_bytes` with the earlier such items.
+    For example, sizes [40, 900, 50, 30] with `push_bytes` 100 and `size_max` 500 give [0, 900, 0, 30].
     """
     totals = accumulate(size if size <= size_max else 0 for size in sizes)
     return [size if size > size_max or total > push_bytes else 0 for size, total in zip(sizes, totals, strict=True)]

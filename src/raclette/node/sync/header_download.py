@@ -1,21 +1,26 @@
 """Validation of the header chain that sync downloads from one peer.
 
-A download *holds* headers until their bodies are worth requesting, and then *releases* them into the `BlockQueue`. The
-*main download* follows a peer's head; a *fetch* follows one `target` block that the consensus engine needs.
+Block bodies are costly, so sync first checks that a branch's headers make it worth having. The scheduler
+(`download_scheduler`) requests headers, and each answer goes to `HeaderCheck.accept`. That *holds* new headers in the
+`HeaderDownload` until they qualify, and then *releases* them into the `BlockQueue`, whose bodies get requested.
 
-With fork choice by weight (proof of work), headers are held until their branch outweighs ours above the fork, so a
-light branch costs header checks but never a body. Engines with *certificates* (a quorum's proof of finality) need no
-weighing. Where they have terms, headers without certificates are held until a certified descendant proves them.
+The *main download* follows a peer's head. Its headers qualify:
+
+- with proof of work, once their branch outweighs ours above the common ancestor;
+- with *certificates* (a quorum's signatures that make a block final), at once, since each must bring its own;
+- with certificates and terms, once they or a descendant are proven final (`_is_proof`).
+
+A *fetch* downloads the branch of one `target` block that the consensus engine needs. Its headers qualify at once,
+unless they fork deep below our head (`is_deep_fork`).
 
 A *term* is the period of one validator set. It ends with a *border* block, above which that set makes only empty
 *fillers*, or by a *reset*, the operator's order to end it at an ordinary block. TERM-n are rules of spec/terms.md.
 
-A branch too long to hold is downloaded twice, as in Bitcoin Core since version 24 (pull request 25717, "Implement
-anti-DoS headers sync"). The first pass sums the weight and notes the hash of every `headers_max / 2`th header. If the
-branch is heavier or proven, the second pass queues each span that ends with the noted hash, which commits to all
-headers below it. (Bitcoin notes a bit of each.) Both passes use ordinary requests, so peers of any version can answer.
+A branch too long to hold is downloaded twice, as in Bitcoin Core 24 (pull request 25717). The first pass cuts it into
+*spans* of up to `headers_max / 2` headers, and keeps only each span's last hash, which commits to all headers below it.
+If the branch qualifies, the second pass requests it again, and releases each span that ends with the expected hash.
 
-`mark` labels a rare code path that randomised tests must reach. It is unrelated to a download's `marks`.
+The function `mark` labels a rare code path that randomised tests must reach. It is unrelated to the field `marks`.
 """
 
 from collections import OrderedDict, deque
@@ -54,19 +59,20 @@ def _check_number(header: Header, parent: Header) -> None:
 
 @dataclass
 class HeaderDownload:
-    """A header download from one peer. `target` is empty for its head; `held` headers lack weight or proof."""
+    """The state of one download. `request`, `paused`, `tried`, `turn*` and `owner` serve only its scheduling."""
 
     peer: bytes
-    target: bytes = b""
-    request: int | None = None  # the number of the open request
-    tip: Header | None = None  # the next answer should continue after this header
+    target: bytes = b""  # the hash of the block to fetch; empty in the main download
+    request: int | None = None  # the id of the unanswered request, if any
+    tip: Header | None = None  # the next answer should continue after this header; None before the first
     held: list[tuple[Header, bytes]] = field(default_factory=list)  # (header, certificate or b""), oldest first
-    # The parent of the first held or noted header, and the value of `gain` at that block.
+    # Where a second pass would start: the parent of the first unreleased header, and `gain` at that block. It moves up
+    # with each release, so it need not be the common ancestor.
     fork: Header | None = None
     fork_gain: int = 0
-    # First pass: the last hash of each *span*, a run of up to `headers_max / 2` headers that was weighed and dropped.
+    # First pass: the last hash of each span that `fold` has dropped from `held`. These become the `marks`.
     noted: list[bytes] = field(default_factory=list)
-    # Second pass: the last hash of each span that is still to come.
+    # Second pass: the last hash of each span that is still to come. Empty outside that pass.
     marks: deque[bytes] = field(default_factory=deque)
     # The certificate of the last of `marks`: the peer may omit it in the second pass.
     certificate: bytes = b""
@@ -83,16 +89,17 @@ class HeaderDownload:
     lost: bool = False
     # The branch forks so far below our head that even a fetch must outweigh ours (`is_deep_fork`).
     deep: bool = False
-    tried: dict[bytes, None] = field(default_factory=dict)  # peers that failed to complete this fetch
+    tried: dict[bytes, None] = field(default_factory=dict)  # an ordered set of the peers that failed this fetch
     # Headers put into the queue by the last answer.
     queued: list[Header] = field(default_factory=list)
-    # (header, certificate) of stored blocks whose certificate the engine must still get.
+    # (header, certificate) of stored blocks whose certificate the engine must still get. Sync delivers and clears them.
     proven: list[tuple[Header, bytes]] = field(default_factory=list)
     taken: int = 0  # headers accepted in all answers
     # Answers in a row that have brought no header for the queue, no certificate, and no second pass. The scheduler
     # pauses a peer that sends too many.
     barren: int = 0
-    # The value of `taken`, and the time (ns), when this peer became the source of the main download.
+    # The value of `taken`, and the time (ns), when this peer became the source of the main download. The scheduler
+    # measures from these how long the peer has had its turn.
     turn: int = 0
     turn_since: int = 0
     # The peer that named the target. The fetch counts towards that peer's limit `fetches_per_peer`.
@@ -128,7 +135,7 @@ class HeaderCheck:
         self._invalid_until: OrderedDict[bytes, int] = OrderedDict()
         # Returns whether a header is the last of its term. None if the protocol has no terms.
         self._ends_term = optional_members(engine).ends_term
-        # The hash of the last block that an answer has proven to end a term.
+        # The hash of the last block that an answer has proven to end a term, even by a reset; b"" if none.
         self.border = b""
 
     def mark_invalid(self, now: int, block_hash: bytes) -> None:
@@ -138,7 +145,7 @@ class HeaderCheck:
             self._invalid_until.popitem(last=False)  # forget the oldest
 
     def accept(self, now: int, download: HeaderDownload, answer: Headers, locator: Container[bytes] = ()) -> int:
-        """Validate the answer to a request with `locator`; return the number of useful headers.
+        """Validate the answer to a request with `locator`; return how many headers were accepted, new or known.
 
         The locator is the list of our block hashes after which the peer could begin. Returns 0 if the headers make no
         progress. Raises PeerFault, and then queues none.
@@ -147,6 +154,8 @@ class HeaderCheck:
         certificate is taken. The headers' weights are summed, and at the end `_release` queues those that qualify.
         """
         download.queued = []
+        # `has_news`: the answer brought a new header, or a certificate for the engine. `has_restarted`: it did not
+        # continue `old_tip`, so the earlier progress was discarded.
         old_tip, has_news, has_restarted = download.tip, False, False
         held = {header.hash: header for header, _ in download.held}
 
@@ -154,7 +163,7 @@ class HeaderCheck:
             return held.get(block_hash) or self._queue.header(block_hash) or self._chain.header(block_hash)
 
         useful = 0  # headers accepted from this answer, including those that we have already
-        previous: Header | None = None
+        previous: Header | None = None  # None at the answer's first header
         proof: Header | None = None  # the answer's last header that proves its ancestors
         for header, certificate in answer.items:
             parent = previous if previous is not None else lookup(header.parent_hash)
@@ -200,7 +209,8 @@ class HeaderCheck:
             previous = header
             download.tip = header
             useful += 1
-            if ends_term and (header is proof or not download.target):  # a fetch may want the fillers above a border
+            # Stop at a term's end. Only a fetch goes past an unproven one, since its target may be a filler above it.
+            if ends_term and (header is proof or not download.target):
                 download.ended = True
                 break
         download.taken += useful
@@ -215,7 +225,7 @@ class HeaderCheck:
     def _admits(
         self, now: int, download: HeaderDownload, header: Header, certificate: bytes, parent: Header, lookup: Lookup
     ) -> bool:
-        """Return whether the download can go on with this new header. Raises PeerFault."""
+        """Return whether to hold this new header; False ends the download without blame. Raises PeerFault."""
         is_below_final = header.number <= self._chain.finalized.number
         if download.target and is_below_final:
             mark("fetched-branch-lost")
@@ -248,6 +258,7 @@ class HeaderCheck:
         return bool(certificate) or (header.nonce == ZERO_NONCE and self._ends_term(header))
 
     def _is_last_of_term(self, header: Header) -> bool:
+        """Return whether the header ends a term that is not over here yet: it lies above our final block."""
         return self._ends_term is not None and header.number > self._chain.finalized.number and self._ends_term(header)
 
     def _lacks_certificate(self, header: Header) -> bool:
@@ -278,7 +289,7 @@ class HeaderCheck:
         else:
             download.released = download.released or self._needs_no_weight(download) or self._is_heavier(download)
             count = len(download.held) if download.released else 0
-        if count and download.noted:
+        if count and download.noted:  # their ancestors were dropped, and must be queued first
             self._start_second_pass(download, count)
         elif count:
             self._enqueue(download, count)
@@ -316,7 +327,8 @@ class HeaderCheck:
     def _start_second_pass(self, download: HeaderDownload, count: int) -> None:
         """Start the second pass at the fork, since the branch is heavier or proven up to the `count`th held header."""
         span = self._limits.headers_max // 2
-        # Cut the first `count` held headers into spans too, of which the last may be shorter.
+        # Cut the first `count` held headers into spans too, of which the last may be shorter. With a span of 4 and a
+        # count of 10, they end at the 4th, 8th and 10th header.
         span_ends = (download.held[min(end, count) - 1][0].hash for end in range(span, count + span, span))
         mark("second-pass-of-headers")
         download.marks, download.certificate = deque((*download.noted, *span_ends)), download.held[count - 1][1]
@@ -347,7 +359,7 @@ class HeaderCheck:
         return ours is not None and ours.hash == header.hash
 
     def _weigh_from(self, download: HeaderDownload, fork: Header) -> None:
-        """Start weighing anew. If `fork` is on a side branch, the gain begins with that branch's weight up to it."""
+        """Start weighing at `fork`, the parent of an answer's first header. Its side branch, if any, counts as gain."""
         if self._engine.needs_certificate:
             return
         base: Header | None = fork

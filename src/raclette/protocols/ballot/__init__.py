@@ -1,19 +1,23 @@
 """Ballot consensus: miners propose proof-of-work candidates, and stakeholders elect one by weighted vote.
 
-Source: our own description of the course project "hybrid consensus"; there is no paper. At each height miners seal
-candidates at low difficulty; after a window every enrolled voter signs one vote; the candidate with the most weight is
-elected, and its votes are its certificate. The rules are numbered in `spec/ballot.md`; code cites them as BAL-1,
-BAL-2...
+At each height, miners make competing blocks (*candidates*) at low difficulty. After a waiting time, each voter signs a
+vote for one of them. The candidate with the most weight is elected, and the votes are stored as its *certificate*. The
+voters are the *enrolled* nodes: those that the chain's state registers with an account's stake.
 
-Files: `weights` (voters and their weights), `rules` (candidate validity), `mining`, `admission` (bounds on
-candidates), `vote_store`, `election` (vote counting), `certificate`, `tree` (fork choice by accumulated weight),
-`evidence` (double votes), `messages`, `codec`, `records` (persistent state), `engine` (the state machine),
-`polls` (received candidates and votes), `voter` (this node's votes), `explanation` (a chain's rules in words).
+The state machine is in `engine`. It uses:
 
-Deviations from the original design: the claimed time has milliseconds and counts only as far as the receiver's clock
-confirms it; with a quorum of one half or more, the elected candidate itself needs more than the quorum of the weight,
-because no rule about turnout alone makes certificates unique; and a split vote is then repeated in rounds, each opened
-by a proof.
+- for candidates: `mining`, `rules` (validity), `admission` (bounds) and `tree` (fork choice by accumulated weight);
+- for votes: `weights`, `voter` (our own), `vote_store`, `election` (counting), `certificate`, `evidence` (of fraud);
+- for input and output: `polls` (what was received), `messages`, `codec` and `records` (persistent state).
+
+Source: our own description of the course project "hybrid consensus"; there is no paper. BAL-n are rules of
+`spec/ballot.md`. Deviations from the original design:
+
+- A miner writes into its candidate when it made it, in milliseconds. Since it could backdate that time, a receiver
+  counts it as at most `claim_bound_ms` before the candidate's arrival (BAL-14).
+- If the parameter `quorum` is one half or more, the winner itself needs more than that fraction of the total weight.
+  Requiring only that enough voters take part would let two candidates of one height get certificates.
+- The vote can then split so that nobody wins. It is repeated in rounds, each justified by earlier votes.
 """
 
 from collections.abc import Sequence
@@ -30,15 +34,15 @@ from raclette.protocols.declaration import Declaration, at_most_one_in
 
 
 def _miner(header: Header, node_ids: Sequence[bytes]) -> bytes:
-    """Return the id in `node_ids` whose prefix opens the header's extra data (BAL-6); empty if there is none."""
+    """Return the block's miner among `node_ids`, or b"". A header holds only the first TAG_BYTES of its id (BAL-6)."""
     return next((node for node in node_ids if header.extra_data.startswith(node[:TAG_BYTES])), b"")
 
 
 def _votes(chain_id: int, header: Header, encoded: bytes) -> dict[bytes, list[bytes]]:
-    """Return the node ids of the voters in a block's `encoded` certificate, by the candidate that they voted for."""
+    """Return the node ids of the voters in a block's `encoded` certificate, by the hash of their candidate."""
     try:
         certificate = decode_certificate(chain_id, header.number, encoded)
-    except InvalidCertificate:  # The block has no certificate yet.
+    except InvalidCertificate:  # malformed, or empty because the block has no certificate yet
         return {}
     votes: dict[bytes, list[bytes]] = {}
     for vote in certificate.votes:
@@ -46,26 +50,27 @@ def _votes(chain_id: int, header: Header, encoded: bytes) -> dict[bytes, list[by
     return votes
 
 
-# What the node, the simulator and the explorer need to know about this protocol. `Declaration` documents the fields.
+# What the node, the simulator and the explorer (a chain's web interface) need to know about this protocol.
+# `Declaration` documents the fields, and `Parameters` the keys of `exam` and `explore`.
 DECLARATION = Declaration(
     description="proof-of-work candidates, elected by stake-weighted votes; final only if the quorum is 2/3 or more",
-    # No published proof covers the design; blocks carry proof of work; votes weigh by the stake of enrolled nodes.
-    research=True,
-    seals=True,
-    enrolls=True,
-    # `given` has the protocol's parameters and `members` the enrolled nodes, whose weights `register_of` computes.
-    # Voting version 1 weighs voters by their rank in stake. None means that weights are proportional to stake.
+    research=True,  # no published proof covers the design
+    seals=True,  # blocks carry proof of work
+    enrolls=True,  # the voters are the enrolled nodes
+    # The weights of the enrolled `members` by node id, under the parameters `given`. Version 1 ranks them by stake into
+    # three bands of fixed weights. Version 2 weighs in proportion to stake, which is what None tells the caller.
     vote_weights=lambda given, members: register_of(members).weights if given["voting_version"] == 1 else None,
-    # The tolerated Byzantine share is one ninth; the strings are phrases for messages.
+    # With the quorum q, (2q - 1) / 3 of the weight may be Byzantine (the parameter `faults`): a ninth for q = 2/3.
+    # Simulations check their scenarios against this bound, and word their message with the three strings.
     claim=at_most_one_in(9, "voters", "a ninth of the weight", "with a quorum of two thirds (raclette docs ballot)"),
     proposer=_miner,
     election=_votes,
-    # The weights in one block's election. `state` is the consensus state that the node reports.
+    # The same weights for display, and never None. `state` is the engine's status, where "by_stake" means version 2.
     election_weights=lambda state, members: register_of(members, by_stake=state["by_stake"]).weights,
-    election_rules=election_rules,
-    # `raclette lab compare` takes 3 CPU seconds for ten nodes, and grows with the cube of their number.
+    election_rules=election_rules,  # describes the steps of an election in words
+    # (CPU seconds, exponent): simulating n nodes in `raclette lab compare` takes about 3.0 * (n / 10) ** 3 seconds.
     effort=(3.0, 3),
-    # Parameters for the conformance tests (`exam`) and for `raclette lab explore`.
+    # Parameters for the conformance test (one set per run) and for the model checker. Short waits bring blocks soon.
     exam=[{"quorum": "2/3", "window_ms": 300, "claim_bound_ms": 100, "round_ms": 200}],
     explore={
         "quorum": "2/3",
@@ -83,6 +88,7 @@ DECLARATION = Declaration(
         "Any node may mine a candidate for the next block. The nodes with stake then vote, and the candidate with "
         "the most weight is added to the chain, even if another one has more voters."
     ),
+    # The caption of the explorer's table of signatures, in which each vote appears as a mark.
     signing="A mark is a vote for that block. A node without one voted for another candidate, too late, or not at all.",
 )
 

@@ -3,15 +3,21 @@
 Source: R. Pass and E. Shi, "Hybrid Consensus: Efficient Consensus in the Permissionless Model", DISC 2017 (ePrint
 2016/917), and TrueChain's reading of it (2018). spec/hybrid.md has the rules HYB-n and the safety argument.
 
-- The *snail chain* is the slow, mined chain. Its *schedule* lists the committees that it has elected.
-- The *log* is the chain with the transactions. Its *tip* is the last ordered block. A block is *final* once it has a
-  *proof*: signatures of a third of the committee's *seats* (votes, of which a miner may have several).
-- A *day* is the term of one committee. Its *election* is the snail block that gave the seats to recent miners. The day
-  *in charge* orders the next log block. A day that does not hand over in time is *closed by force*.
-- A *fruit* is an easier proof of work that competes for a seat. *Records* are the engine's persisted key-value pairs.
+Mining is open to all but slow; BFT is fast but needs known voters. So there are two chains:
 
-Each event goes to `Snail` (the `nakamoto` engine on its own chain), `DayRun` (the *inner* BFT engine, if this node has
-a seat) or `Log`. The engine then rechecks buffered blocks and switches committees as needed.
+- The *snail chain* is mined (`Snail`, which runs the `nakamoto` engine). Some of its blocks are *elections*: they give
+  a committee's *seats* (votes) to recent miners of blocks or of *fruits*, which are easier proofs of work. Its
+  *schedule* lists the committees. A snail block is *stable* once it is `stable_depth` deep.
+- The *log* has the transactions (`Log`), and is the node's own chain, `core.chain`. A committee extends it for one
+  *day*, by running an *inner* BFT engine (`DayRun`). A day that does not hand over in time is *closed by force*.
+
+A log block is first *ordered* by the inner engine, and becomes the log's *tip*. The members then sign it, and it is
+*final* once it has a *proof*: signatures of a third of the seats, of which at least one is then honest.
+
+A log header holds its day's number (`day_of`), and *names* by `mix_hash` the election of the next block's day. That day
+is *in charge*, unless it was closed by force. For example, the blocks of day 4 name day 4, but its last names day 5.
+
+`handle` gives an event to one of the three parts, and then starts or stops the inner engine if the day has changed.
 """
 
 from bisect import bisect_left
@@ -65,7 +71,11 @@ TICK = "hybrid/tick"
 
 
 class HybridEngine(DecidingEngine):
-    """One node: a miner, a follower of the log, and a committee member whenever it has a seat."""
+    """One node: a miner, a follower of the log, and a committee member whenever it has a seat.
+
+    The base class encodes and decodes messages and certificates with our codec. The parts share `core`, which has the
+    parameters, our node id (`me`) and the event's time (`now`), and collects the effects that they `emit`.
+    """
 
     name = "hybrid"
 
@@ -84,13 +94,13 @@ class HybridEngine(DecidingEngine):
         super().__init__(self.codec)
         # The running inner engine with its day; None while this node does not serve on a committee.
         self.run: DayRun | None = None
-        # The last day known to be in charge.
+        # The last day known to be in charge. Unlike `_next_day`, it keeps its value while that is unknown.
         self.day: Day = self.snail.chain.schedule().day
         # Cached result of `_day_in_charge`, and the state of both chains for which it is valid.
         self._next_day: Day | None = None
         self._next_day_key: tuple[object, ...] = ()
-        # The persisted records, without the archive of old snail blocks, which is read on demand. After `_start` this
-        # holds only the records of days whose inner engine is not running.
+        # The engine's persisted key-value pairs (*records*), without the archive of old snail blocks, which is read on
+        # demand. After `_start`, only those of stopped inner engines remain; a `DayRun` takes its own while it runs.
         self._records = {key: value for key, value in setup.records.items() if not key.startswith(ARCHIVE)}
         # Inner engines get their own day's records, so the setup need not keep all records in memory.
         self.core.setup = setup._replace(records={}, archive=None)
@@ -100,8 +110,8 @@ class HybridEngine(DecidingEngine):
             Unproven: self._on_unproven,  # a request for a proof
             SnailBlock: self._on_snail_block,
             SnailBlocks: self.snail.on_blocks,
-            SnailQuestion: self.snail.on_question,
-            Complaint: IgnorePeer(self.snail.on_complaint),
+            SnailQuestion: self.snail.on_question,  # a request for snail blocks, which `SnailBlocks` answers
+            Complaint: IgnorePeer(self.snail.on_complaint),  # a member's call for an early election
             FreshFruit: self._on_fruit,
         }
         # Height of the log's tip at the last tick.
@@ -114,7 +124,7 @@ class HybridEngine(DecidingEngine):
     def handle(self, event: Event) -> tuple[Effect, ...]:
         """Process one event and return the resulting effects."""
         self.core.now = event.now
-        # Both chains use the same offset of the wall clock (`engine.contract.time_of_day`).
+        # `ahead` is the ns by which event time leads the wall clock, if the chain tracks that. Both chains must agree.
         self.snail.chain.ahead = getattr(self.core.chain, "ahead", 0)
         # The previous event's archive writes have been carried out, so they need no longer be buffered.
         self.snail.archive.begin_event()
@@ -205,10 +215,12 @@ class HybridEngine(DecidingEngine):
     def _recheck_until_stable(self, tip: bytes) -> None:
         """Recheck the log and switch days until neither chain moves. `tip` is the tip's hash before the event."""
         while True:
-            snail_moved, self.snail.head_moved = self.snail.head_moved, False
-            log_moved, tip = self.log.tip.hash != tip, self.log.tip.hash
+            snail_moved = self.snail.head_moved  # `Snail` sets this flag, and we clear it
+            self.snail.head_moved = False
+            log_moved = self.log.tip.hash != tip
+            tip = self.log.tip.hash
             if snail_moved or log_moved:
-                self.log.recheck()
+                self.log.recheck()  # buffered blocks and signatures may now be acceptable
             started = self._change_day()
             if (snail_moved or log_moved) and not started:
                 # Wake the inner engine. It may now be able to propose or accept the day's end (HYB-32), or the log may
@@ -246,13 +258,14 @@ class HybridEngine(DecidingEngine):
         return True
 
     def _day_in_charge(self) -> Day | None:
-        """Return the day that orders the next block, cached until the snail chain or the log changes."""
-        snail, log = self.snail.chain, self.log
-        cache_key = (snail.added, snail.head.hash, log.tip.hash, log.final.hash)  # `added` counts new snail blocks
+        """Return the day that orders the next block; None until its election is deep enough on our snail branch."""
+        snail_chain = self.snail.chain
+        # `added` counts new snail blocks, so the key also changes when a side branch grows.
+        cache_key = (snail_chain.added, snail_chain.head.hash, self.log.tip.hash, self.log.final.hash)
         if cache_key != self._next_day_key:
             self._next_day_key = cache_key
             # HYB-34: the next day begins only when this day's last block is proved.
-            self._next_day = self._day_of_tip() if log.ends_unproved else log.next_day(log.tip)
+            self._next_day = self._day_of_tip() if self.log.ends_unproved else self.log.next_day(self.log.tip)
         return self._next_day
 
     def _base_of_day(self, current: Day) -> Header:
@@ -292,7 +305,8 @@ class HybridEngine(DecidingEngine):
             self.log.resend_signatures()
         self.log.ask_again()  # repeats our requests for missing blocks and proofs
         self._prune_snail_chain()
-        stalled, self._tip_at_tick = self._tip_at_tick == tip, tip
+        stalled = self._tip_at_tick == tip
+        self._tip_at_tick = tip
         # Complaints bring the next election forward, which is impossible if elections have a fixed interval.
         may_complain = not self.core.parameters.election_interval  # HYB-19
         if may_complain and run is not None and stalled and self.core.chain.has_pending(self.log.tip):
@@ -302,18 +316,20 @@ class HybridEngine(DecidingEngine):
 
     def _prune_snail_chain(self) -> None:
         """Delete old snail blocks, but keep the elections of all days that still have headers in the log (HYB-5)."""
-        chain, snail, parameters = self.core.chain, self.snail.chain, self.core.parameters
-        # `kept.header` is the number of the oldest log header that is not pruned.
+        chain, snail_chain, parameters = self.core.chain, self.snail.chain, self.core.parameters
+        # `kept.header` is the number of the oldest log header that is not pruned. Only a `ChainReads` has it.
         oldest = chain.canonical(chain.kept.header) if isinstance(chain, ChainReads) else None
         # A header's `mix_hash` names the election of its own day or of the next, so keep the day before that too.
-        named_day = snail.elected_at(oldest.mix_hash) if oldest is not None and oldest.number else None
-        previous_day = snail.elected_before(named_day) if named_day is not None else None
+        named_day = snail_chain.elected_at(oldest.mix_hash) if oldest is not None and oldest.number else None
+        previous_day = snail_chain.elected_before(named_day) if named_day is not None else None
         if previous_day is not None:
             # `elected` is the election's height. Also keep the newest blocks: those not yet stable, and as many more as
             # a committee gets for ending its day (`patience`).
-            snail.prune(min(previous_day.elected, snail.head.number - parameters.stable_depth - parameters.patience))
+            recent_from = snail_chain.head.number - parameters.stable_depth - parameters.patience
+            snail_chain.prune(min(previous_day.elected, recent_from))
 
     def _day_of_tip(self) -> Day:
+        """Return the day that ordered the tip, or the last day in charge if the schedule lacks it."""
         return self.snail.chain.schedule().find(day_of(self.log.tip)) or self.day
 
     def _complain(self, current: Day) -> None:
@@ -339,7 +355,7 @@ class HybridEngine(DecidingEngine):
         """Check what can be checked without the snail chain (HYB-29). Raises InvalidHeader or NotYet."""
         check_follows(header, parent)
         # Days count from 1, and never go back.
-        if not max(1, day_of(parent)) <= day_of(header):
+        if day_of(header) < max(1, day_of(parent)):
             raise InvalidHeader("header-day", f"day {day_of(header)} after day {day_of(parent)}")
         check_clock(header, parent, now, self.core.parameters.future_limit_s)
 
@@ -376,7 +392,7 @@ class HybridEngine(DecidingEngine):
 
         def day_at(number: int) -> int:
             header = chain.canonical(number)
-            return 0 if header is None else day_of(header)
+            return 0 if header is None else day_of(header)  # pruned headers sort before every day
 
         # Day numbers never fall along the log, so a binary search above genesis finds the day's first block.
         return bisect_left(range(final.number), day_of(final), lo=min(1, final.number), key=day_at) - 1

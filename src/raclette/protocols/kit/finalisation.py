@@ -1,12 +1,17 @@
 """Finalisation for kit protocols: from local quorums, from peers' announcements and from sync.
 
-The *kit* offers the base class `Replica` for writing a consensus protocol. It inherits from `Learner`, and that from
-`Speaker`, which handles messages. Inherited here are `final` (the last final header), `wanted` (the open block
-requests), `round` (the current round) and `me` (this replica's number, or None on an *observer*, which has no vote).
+The *kit* is a framework for writing a consensus protocol as a subclass of `Replica`, which inherits from `Learner`.
+The protocol decides a block by a *proof* of its own design (hence `Any`), such as a quorum of *words* (signed
+messages). This layer then *settles* the block: it makes it and its ancestors final on this node. A proof comes from:
 
-Each protocol defines its *proof* of finality, such as a quorum of *words* (signed messages). A block with a proof is
-*decided*, and to *settle* it is to make it final here. A block's stored *certificate* is a proof for it, or for a
-descendant (`top`) plus the headers up to that descendant. A *claim* is a signature with its author.
+- `finalize`, which the protocol calls when it has collected one;
+- `on_settled`, for a peer's announcement, by which *observers* (nodes without a vote) follow the chain;
+- `on_block`, for a block that sync has downloaded.
+
+Each final block is stored with a *certificate*: the proof, and the headers that lead to `top`, the block that the proof
+is for. If block 4 is final and a proof decides 7, then 5 gets (proof, headers 6 and 7), and 7 gets (proof, no headers).
+
+`words_in` and `claims_in` list the words in any proof or message, and their *claims*: signatures with their authors.
 """
 
 from collections.abc import Mapping
@@ -41,12 +46,20 @@ def extra_data(node_id: bytes, round: int) -> bytes:
 
 
 class Learner(Speaker):
-    """Replica layer that finalises blocks oldest first, each with a self-contained certificate."""
+    """Replica layer that finalises blocks oldest first, each with a self-contained certificate.
 
-    # Block hash -> finality proof, until the block has been fetched. All instances share this default, so the mapping
-    # is replaced instead of changed.
+    Protocols may override `on_final` and `announces`. From `Speaker`, the layer for messages, come:
+
+    - `chain`, the node's blocks, and `emit`, which queues effects that the node carries out after the event;
+    - `final`, the last final header, and `round`, the current round;
+    - `node_id`, this node's public key, and `me`, its number in the committee (None on an observer);
+    - `wanted`, the open block requests by hash, to which `want_until` adds.
+    """
+
+    # Hash -> proof of the decided blocks that we lack, whether or not a request for them is open. This class has no
+    # `__init__`, so all instances share this default, and the mapping is replaced instead of changed.
     _missing: Mapping[bytes, Any] = MappingProxyType({})
-    # The number of proofs seen that conflict with the final chain. It stays 0 unless too many replicas are Byzantine.
+    # Counts the proofs for blocks above `final` that do not descend from it. 0 unless too many replicas are Byzantine.
     conflicts = 0
     # Whether transactions are known to wait. `Replica` sets it, and reads it to tell whether a block is needed.
     _pending = False
@@ -63,14 +76,16 @@ class Learner(Speaker):
         """Return a block's header. If it is missing, request it from a signer of `shown` and return None."""
         header = self.chain.header(block_hash)
         if header is None:
-            # `shown` is a message or quorum that names the block. If only this node signed it, nothing is requested.
-            holder = next((claim.author for claim in claims_in(shown) if claim.author != self.node_id), self.node_id)
-            # The request expires once the latest round that `shown` mentions is final.
-            self.want_until(block_hash, holder, max((word.round for word in words_in(shown)), default=self.round))
+            # `shown` is a message or quorum that names the block, so its signers should have it.
+            other_signers = (claim.author for claim in claims_in(shown) if claim.author != self.node_id)
+            holder = next(other_signers, self.node_id)  # `want_until` sends no request to our own id
+            # Once a block of this round is final, the wanted one is final or abandoned, and the request expires.
+            last_round = max((word.round for word in words_in(shown)), default=self.round)
+            self.want_until(block_hash, holder, last_round)
         return header
 
     def finalize(self, block_hash: bytes, proof: Any) -> None:
-        """Finalise a block and its ancestors, fetching them first if necessary."""
+        """Finalise a block and its ancestors, fetching them first if necessary. `proof` is not verified here."""
         header = self.header_of(block_hash, proof)
         if header is None:
             # `header_of` has requested the block. `finalize_found` tries again after each event.
@@ -107,22 +122,24 @@ class Learner(Speaker):
             return
         # `path` runs from the child of `final` up to `header`. Each block's certificate has the headers above it.
         for index, ancestor in enumerate(path):
-            self._settle_one(ancestor, DecodedCertificate(decoded.proof, (*path[index + 1 :], *decoded.descendants)))
+            headers_to_top = (*path[index + 1 :], *decoded.descendants)
+            self._settle_one(ancestor, DecodedCertificate(decoded.proof, headers_to_top))
             self.wanted.pop(ancestor.hash, None)
         self._moved(header)
         self.on_final(decoded.proof)
 
     def on_final(self, proof: Any) -> None:
-        """React to a newly final block and its proof. Override to drop old state."""
+        """React to a new `self.final`, once per proof however many blocks it settled. Override to drop old state."""
 
     def announces(self, top: Header, proof: Any) -> bool:
-        """Return whether this replica announces `top` to observers. By default its proposer does."""
+        """Return whether this replica gossips the blocks that the proof for `top` settles. By default, its proposer."""
         return top.extra_data.startswith(self.node_id)
 
     def _settle_one(self, header: Header, decoded: DecodedCertificate) -> None:
         """Tell the node to make one block the head and final, and gossip it if this replica is its announcer.
 
         The certificate is empty, and nothing is announced, if it would need more than `descendants_max` headers.
+        The block becomes final all the same.
         """
         certificate = self.codec.finality.encode(decoded, self.descendants_max)
         self.emit(Adopt(header.hash), Finalize(header.hash, certificate))
@@ -136,21 +153,22 @@ class Learner(Speaker):
         self.final = final
         # If transactions remain after this block, the node sends another `Pending` event, which sets the flag again.
         self._pending = False
-        self.forget_bodies(self.round_of(final))  # deletes the copies that were stored before voting
+        self.forget_bodies(self.round_of(final))  # the blocks that were persisted with our votes, for a restart
         self.end_requests(self.round_of(final), self._missing)  # requests for the `_missing` blocks stay open
         self.forget_words()
 
     def overtaken(self) -> None:
-        """Adopt the block that an enclosing engine has finalised, if any.
+        """Move `final` to the block that an enclosing engine has finalised, if any. `Replica` calls this.
 
-        An enclosing engine runs this one for one committee's period (`engine.nesting`), and can finalise blocks itself.
+        Where committees change, an enclosing engine runs this one for one committee's period (`engine.nesting`), and
+        can finalise blocks itself. There is no proof of ours then, so `on_final` is not called.
         """
         final = self.overtaken_by()
         if final is not None:
             self._moved(final)
 
     def on_settled(self, peer: bytes, told: Settled) -> None:
-        """Process a peer's announcement of a final block."""
+        """Process a peer's announcement of a final block. The node has verified its signatures already."""
         header = told.header
         # `import_announced` executes the block. If its body or parent is missing, it requests the block instead.
         if header.number > self.final.number and import_announced(self, peer, told):

@@ -1,13 +1,19 @@
 """Nakamoto consensus engine: follows the branch with the most work and mines on it.
 
-An event causes at most one `Adopt`, after its blocks and the orphans that they connect are checked. The next candidate
-is built in a later event, once the chain has adopted the head, so that its transactions fit the state. The engine
-persists nothing: after a restart it repeats the fork choice on the stored blocks.
+The node feeds events to `Nakamoto.handle`, and afterwards carries out the returned effects. Its *chain* stores and
+executes blocks. The engine's *tree* is a window of recent blocks, from `root` up, in which the fork choice picks a
+head. The chain's head follows only by an `Adopt` effect, so during an event the two can differ. A block takes this way:
 
-The node feeds events to `Nakamoto.handle` and carries out the returned effects. The *chain* stores and executes blocks;
-the engine's *tree* holds only what the fork choice needs. A *candidate* is a block that is being mined, and it is
-*sealed* once its nonce is found. An *orphan* lacks its parent, and an *early* block is dated too far in the future.
-`peer` is None for a block that this node mined or stored itself. Times are in ns. NAK-n are rules of spec/nakamoto.md.
+1. `_validate` checks and executes it. An *orphan* waits for its parent, and an *early* (future-dated) one for its time.
+2. `_receive` adds it to the tree, along with the orphans that waited for it.
+3. If the tree's head has moved, `_adopt` tells the node. With a `finality_depth`, it also makes deep blocks final.
+4. A timer then builds the next *candidate*, the block to mine: only after the `Adopt` do its transactions fit the
+   state. The node searches for the nonce, and the event `Sealed` brings our own block to step 1.
+
+The engine persists nothing: after a restart the node feeds it stored blocks. For those and our own, `peer` is None.
+
+Times are in ns, but headers' timestamps in seconds. An event's time never goes back, and measures durations; timestamps
+are compared with the wall clock (`time_of_day`). NAK-n are rules of spec/nakamoto.md.
 """
 
 from collections.abc import Hashable
@@ -51,9 +57,9 @@ INVALID_MAX = 1_024
 # block of a burst that sync delivers.
 SETTLE_NS = 2 * MILLISECOND
 _MINE_AFTER_DELAY = SetTimer(MINE, SETTLE_NS)
-# Deepest fork whose blocks are accepted without first summing the work in the branch's headers. It is limited because
-# the difficulty rule `asert` makes mining on old blocks cheaper: with the defaults, a block at this depth costs a
-# quarter as much as one on the head.
+# A branch that forks at most this far below the head is accepted even if it is lighter than ours. A deeper one must
+# first show more work in its headers, since such blocks are cheap spam: under the difficulty rule `asert` with its
+# defaults, a block at this depth costs a quarter as much as one on the head.
 LIGHT_FORK_MAX = 64
 # Blocks over which the network's hash rate is estimated.
 HASH_RATE_BLOCKS = 60
@@ -73,7 +79,7 @@ def hash_rate(head: Header, lookup: Lookup) -> int:
 
 
 class Nakamoto:
-    """Proof-of-work engine of one node; spec/nakamoto.md numbers the rules."""
+    """Proof-of-work engine of one node. Methods with a parameter `effects` append to it; the others return theirs."""
 
     name = "nakamoto"
     needs_certificate = False
@@ -85,8 +91,9 @@ class Nakamoto:
         self._chain: ChainView = setup.chain
         # `_rule` computes difficulties; `_rules` validates headers.
         self._rule = make_rule(parameters, setup.chain.genesis)
+        # `rules_of` is cached, so its arguments must be hashable, which the type `SealCheck` does not declare.
         self._rules = rules_of(parameters, setup.chain.genesis, seal_check)  # type: ignore[arg-type]  # objects are hashable
-        self.finalises = bool(parameters.finality_depth)
+        self.finalises = bool(parameters.finality_depth)  # with depth 0, no block ever becomes final
         # Heights of the last final block, and of the head when finality was last evaluated.
         self._final_height = setup.chain.finalized.number
         self._last_head_height = setup.chain.head.number
@@ -105,7 +112,8 @@ class Nakamoto:
         self._pace = Pace(parameters, setup.chain) if parameters.finality_depth else None
         self._invalid: dict[bytes, None] = {}  # an ordered set of block hashes, oldest first
         self._reorganisations = self._deepest_reorganisation = 0
-        # True if the chain has evicted the best block; an ancestor is the head until it arrives again.
+        # The chain keeps only so many side blocks, so it may have evicted the one that becomes the tree's head. While
+        # this is so, an ancestor is adopted instead, and each `_receive` tries again.
         self._head_is_evicted = False
         self._mining = Mining(setup, parameters, self._rule) if setup.active else None  # None: this node does not mine
 
@@ -195,7 +203,7 @@ class Nakamoto:
         if header.number <= self._final_height:
             return False  # It cannot change this node's chain. The peer may be honest, so it is not accused.
         if peer is not None and self._tree.is_far_below(header.number) and self._chain.header(header.hash) is not None:
-            return False  # The fork choice saw it when it first arrived; adding it again would walk the chain.
+            return False  # A known block below the tree's window. Adding it again would reload all blocks between.
         if self._invalid and (header.hash in self._invalid or header.parent_hash in self._invalid):
             self._reject(peer, block, "known-invalid", effects)
             return False
@@ -247,7 +255,7 @@ class Nakamoto:
         """Request the first ancestor that is neither in the tree nor waiting (NAK-20)."""
         while (waiting := self._orphans.get(block_hash)) is not None:
             block_hash = waiting.block.parent_hash
-        return [] if block_hash in self._early else [Fetch(peer, block_hash)]
+        return [] if block_hash in self._early else [Fetch(peer, block_hash)]  # an early block only awaits its time
 
     def _buffer_early(self, now: int, peer: bytes | None, block: Block, effects: list[Effect]) -> None:
         """Buffer a future-dated block within limits, without penalising the peer (NAK-18, NAK-19)."""
@@ -277,7 +285,8 @@ class Nakamoto:
 
         If the chain has evicted that block, its nearest ancestor that the chain still has is adopted.
         """
-        head, evicted = self._tree.head, 0
+        head = self._tree.head
+        evicted = 0  # the number of blocks at the top of the best branch that the chain lacks
         # `ancestor(n)` is the hash of the block n below the tree's head, or None if the tree does not reach that far.
         while self._chain.header(head) is None and (ancestor := self._tree.ancestor(evicted + 1)) is not None:
             head, evicted = ancestor, evicted + 1
@@ -302,7 +311,7 @@ class Nakamoto:
         fork_height = self._last_head_height - reorg_depth
         self._last_head_height = head.number
         self._settling.adopted(now, head.number, fork_height)
-        number = min(head.number - depth, self._settling.highest_old_enough(now))
+        number = min(head.number - depth, self._settling.highest_old_enough(now))  # the height to finalise
         if number > self._final_height:
             clock = time_of_day(self._chain, now) // SECOND
             # This lowers the number if the branch gains work unusually slowly, as it does in a partition.
@@ -318,7 +327,8 @@ class Nakamoto:
     def _ancestor_below_root(self, number: int) -> bytes | None:
         """Return the hash of the head's ancestor at a height `number` below the tree's root; None if unknown.
 
-        The chain has not adopted the new head yet, so its index applies only if the root is on its branch too.
+        The chain has not adopted the new head yet, so `canonical` still follows the old branch. That gives the same
+        ancestors only if the root is on it too.
         """
         root = self._chain.header(self._tree.root)
         if root is None or self._chain.canonical(root.number) != root:
@@ -356,10 +366,13 @@ class Nakamoto:
         # `mining.waits` means that the miner is waiting for a timer before it starts.
         if self._parameters.finality_depth or self._early or self._invalid or (mining and mining.waits):
             return None
-        # A rival tip matters only to miners that pause when idle. They mine to break the tie, each after a delay that
-        # depends on its `tag`, a prefix of its node id (NAK-53).
-        rival = None if self._parameters.mine_empty else (self._tree.rival, mining and self._tree.rival and mining.tag)
-        return self._parameters, mining is not None, tuple(self._orphans), rival, self._tree.likeness()
+        tie: Hashable = None
+        if not self._parameters.mine_empty:
+            # In a tie, each miner waits for a time that depends on its `tag`, a prefix of its node id (NAK-53). Include
+            # the tag only then, since it makes every miner's fingerprint differ.
+            tag = mining.tag if mining and self._tree.rival else None
+            tie = (self._tree.rival, tag)
+        return self._parameters, mining is not None, tuple(self._orphans), tie, self._tree.likeness()
 
     def encode(self, message: Message) -> bytes:
         return messages.encode(message)
@@ -421,7 +434,7 @@ class Nakamoto:
 
 @lru_cache(maxsize=64)
 def _shared_adopt_effect(block_hash: bytes) -> Adopt:
-    """Return an `Adopt` effect that all nodes of this process share."""
+    """Return an `Adopt` effect that all simulated nodes of this process share, instead of allocating one each."""
     return Adopt(block_hash)
 
 

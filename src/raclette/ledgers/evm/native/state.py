@@ -1,16 +1,24 @@
 """The compiled EVM's cache of the accounts and storage slots that a block uses, and its journal for reverts.
 
-Entries lie one after another in the *arena*, a memory region, and are found through the *index*, a hash table with
-linear probing. They are keyed by (key, *group*): accounts have group 0, and slots the number in their account's
-`storage`. Fields such as `warm`, `touched` and `since` hold a transaction's number (`machine.transaction`), so they
-expire without a reset. `layout` describes all fields.
+These functions are compiled to machine code (`raclette.primitives.kernel`). The *host*, the Python side, calls the
+`exported` ones. `Machine` (all state of one block's execution), `Account` and `Slot` are pointers to structs, whose
+fields `layout` describes. `Account(x)` and `u64(account)` are casts, 0 is null, and `Account.size` is C's sizeof.
 
-These functions are compiled to machine code (`raclette.primitives.kernel`), and Python calls the `exported` ones.
-Values such as `Account` are pointers to structs, and may be 0: `Account(x)` and `u64(account)` are casts.
+Compiled code can neither read the database nor allocate memory, so it returns a request (ASK_*) to the host. For SLOAD:
 
-Missing state and larger memory regions come from the *host*, the Python side. The compiled code returns a request
-(ASK_*) with its argument in `machine.wanted` and the owning account in `machine.about`. The host then calls it again,
-and `store_host_answer` stores the reply.
+1. `slot_at` lacks the value. It puts the key in `machine.wanted` and the address in `machine.about`, and returns null.
+2. Its caller returns ASK_SLOT. The host fills in `machine.answer` and `machine.answered`, and resumes the execution.
+3. `store_host_answer` caches the value, and the instruction is tried again.
+
+The host allocates these *regions* of memory. Nothing here checks bounds, so callers first test `is_nearly_full`.
+
+- The *arena* holds the cached accounts and slots (*entries*), one after another.
+- The *index* is a hash table with linear probing, from (key, group) to an entry. An account has (address, 0). A slot
+  has (slot number, `storage` of its account), where `storage` is a serial number from 1 that tells the owners apart.
+- The *journal* lists overwritten values, which `undo` restores when a call reverts.
+
+A slot has three values: `initial` (before the block), `original` (before the transaction numbered `since`) and `value`
+(now). `warm` and `touched` also hold a transaction's number: they expire when `machine.transaction` counts up.
 """
 
 from __future__ import annotations
@@ -47,23 +55,22 @@ from raclette.primitives.kernel import (
     u256,
 )
 
-# This bit is set in the group of a transient slot (EIP-1153).
+# This bit is set in the group of a transient slot (EIP-1153), to keep it apart from the stored slot of that number.
 TRANSIENT_BIT = 2**63
-ALWAYS_WARM = 2**64 - 1  # `Account.warm` of a precompile: warm in every transaction
+ALWAYS_WARM = 2**64 - 1  # `Account.warm` of a precompile: above every transaction's number, so never cold
 # Address of the one account whose `touch` a revert does not undo. Ethereum keeps this exception because mainnet once
 # deleted that precompile's empty account after a call to it ran out of gas (EIP-161, addendum).
 RIPEMD160 = 3
 P256VERIFY = 0x100  # EIP-7951: the only precompile outside the consecutive addresses 1 to `machine.precompiles`
 # Gas for overwriting a non-zero slot since EIP-2929, which charges the cold access separately.
 GAS_WRITE_WARM = GAS_WRITE - GAS_COLD_SLOT
-# A journal entry has the memory address (8 bytes), a flag for a 256-bit rather than 64-bit write (8), and the old
-# value.
+# One journalled write: the memory address at offset 0, the width at 8 (0: 64 bits, 1: 256), and the old value at 16.
 _JOURNAL_ENTRY_BYTES = 48
 
 
 @inline
 def _home_bucket(machine: Machine, key: u256, group: u64) -> u64:
-    """Hash a key to its index position. The secret is in every factor, so attackers cannot choose collisions."""
+    """Return the bucket at which probing starts. The hash is keyed by a secret, against chosen collisions."""
     secret = machine.secret
     low = _folded_product(u64(key) ^ secret, u64(key >> 64) ^ group ^ rotate_left(secret, 16))
     high = _folded_product(u64(key >> 128) ^ rotate_left(secret, 32), u64(key >> 192) ^ rotate_left(secret, 48))
@@ -78,7 +85,7 @@ def _folded_product(a: u64, b: u64) -> u64:
 
 
 def find_entry(machine: Machine, key: u256, group: u64) -> u64:
-    """Return the address of the entry, or 0."""
+    """Return a pointer to the entry, or 0. The probing ends, since `lacks_room` keeps half of the buckets empty."""
     bucket = _home_bucket(machine, key, group)
     while True:
         entry = Entry(load64(machine.index + 8 * bucket))  # a bucket is an 8-byte pointer, or 0 if empty
@@ -138,7 +145,7 @@ def lacks_room(machine: Machine, byte_count: u64) -> bool:
 
 
 def ask_room(machine: Machine, byte_count: u64) -> u64:
-    """Request that the host enlarge the regions that are nearly full, with `byte_count` additional bytes."""
+    """Prepare a request for `byte_count` free bytes beyond the usual reserve. The caller must return the result."""
     machine.wanted = u256(byte_count)
     return ASK_ROOM
 
@@ -166,7 +173,7 @@ def journalled_store256(machine: Machine, pointer: u64, value: u256) -> None:
 
 
 def undo(machine: Machine, journal_offset: u64) -> None:
-    """Revert all changes after the journal offset `journal_offset`."""
+    """Revert the journalled writes, newest first, until the journal is `journal_offset` bytes long again."""
     checkpoint = machine.journal + journal_offset
     while machine.journal_next > checkpoint:
         entry = machine.journal_next - _JOURNAL_ENTRY_BYTES
@@ -198,7 +205,7 @@ def gather_accounts(cursor: u64, end: u64, to: u64) -> u64:
             output.nonce = account.nonce
             output.code = u64(account.code)
             output.exists = account.exists
-            output.storage = account.storage
+            output.storage = account.storage  # lets the host match it with the output of `gather_slots`
             output.wiped = account.wiped  # it was deleted in this block, with its storage
             to += WrittenAccount.size
     return to
@@ -213,7 +220,7 @@ def gather_slots(cursor: u64, end: u64, to: u64) -> u64:
             cursor += Account.size
             continue
         cursor += Slot.size
-        if slot.value != slot.initial and slot.group < TRANSIENT_BIT:  # `initial` is the value before the block
+        if slot.value != slot.initial and slot.group < TRANSIENT_BIT:  # transient slots are never stored
             output = WrittenSlot(to)
             output.storage = slot.group
             output.key = slot.key
@@ -226,7 +233,7 @@ def gather_slots(cursor: u64, end: u64, to: u64) -> u64:
 
 
 def store_host_answer(machine: Machine) -> None:
-    """Store the host's answer to the last request."""
+    """Store the host's answer, if any. `machine.answered` is the request's ASK_* code from `layout`, or 0."""
     request, machine.answered = machine.answered, 0
     match request:
         case 1:  # ASK_ACCOUNT
@@ -242,7 +249,7 @@ def store_host_answer(machine: Machine) -> None:
                 account.warm = ALWAYS_WARM
         case 2:  # ASK_CODE
             account_at(machine, machine.about).code = Code(u64(machine.answer))
-        case 3:  # ASK_SLOT
+        case 3:  # ASK_SLOT; `slot_at` has added the entry already
             slot = Slot(find_entry(machine, machine.wanted, account_at(machine, machine.about).storage))
             slot.value = machine.answer
             slot.initial = machine.answer
@@ -261,7 +268,7 @@ def store_host_answer(machine: Machine) -> None:
 
 
 def ask_code(machine: Machine, account: Account) -> u64:
-    """Request an account's code from the host."""
+    """Prepare a request for an account's code. The caller must return the result to the host."""
     machine.wanted = account.code_hash
     machine.about = account.key
     return ASK_CODE
@@ -276,7 +283,7 @@ def is_precompile(machine: Machine, address: u256) -> bool:
 
 
 def account_at(machine: Machine, address: u256) -> Account:
-    """Return the account's entry, or 0 after preparing a request to the host."""
+    """Return the cached account. If there is none, set `machine.wanted` for an ASK_ACCOUNT and return null."""
     entry = find_entry(machine, address, 0)
     if entry == 0:
         machine.wanted = address
@@ -326,7 +333,7 @@ def has_code(account: Account) -> bool:
     return account.code_hash != EMPTY_HASH and account.code_hash != 0
 
 
-EMPTY_HASH = int.from_bytes(EMPTY_CODE_HASH)
+EMPTY_HASH = int.from_bytes(EMPTY_CODE_HASH)  # as a number, like `Account.code_hash`
 
 
 def set_balance(machine: Machine, account: Account, balance: u256) -> None:
@@ -346,12 +353,12 @@ def transfer(machine: Machine, sender: Account, receiver: Account, value: u256) 
 
 
 def slot_at(machine: Machine, account: Account, key: u256) -> Slot:
-    """Return the slot, or 0 after preparing a request to the host. A transaction's first access sets `original`."""
+    """Return the slot, or null after preparing an ASK_SLOT. A transaction's first access sets `original`."""
     slot = Slot(find_entry(machine, key, account.storage))
     if u64(slot) == 0:
         slot = Slot(add_entry(machine, key, account.storage, Slot.size))
     if slot.known == 0:  # its value is not loaded yet
-        if account.blank == 0:  # the unloaded slots of a blank account are known to be zero
+        if account.blank == 0:  # the database may have a value; otherwise the new entry's zeros are right
             machine.wanted = key
             machine.about = account.key
             return Slot(0)
@@ -372,13 +379,14 @@ def access_slot(machine: Machine, slot: Slot) -> u64:
 
 
 def write_slot(machine: Machine, account: Account, slot: Slot, value: u256, gas: u64) -> u64:
-    """Execute SSTORE; return the remaining gas, or NO_GAS.
+    """Execute SSTORE; return the remaining gas, or NO_GAS if `gas` does not cover the cost.
 
     `machine.refund` needs no journal, since a frame that reverts restores the value with which it began.
     """
     cold_gas = access_slot(machine, slot)
     if cold_gas:
-        cold_gas += GAS_WARM  # `access_slot` assumes that the fixed gas covered a warm access, but SSTORE has none
+        # `access_slot` returns the cold price less the warm one, as SLOAD needs. SSTORE pays the whole cold price.
+        cold_gas += GAS_WARM
     fork = machine.fork
     current, original = slot.value, slot.original
     # These forks charge for a transaction's net change of the slot. Petersburg, which lies between them, does not.
@@ -404,7 +412,7 @@ def _meter_net_write(machine: Machine, current: u256, original: u256, value: u25
     clear_refund = 4_800 if fork >= Fork.LONDON else 15_000
     if current == value:
         return read_gas
-    if current == original:
+    if current == original:  # so far unchanged in this transaction, so this write pays in full
         if original == 0:
             return GAS_WRITE_NEW
         if value == 0:
@@ -413,10 +421,10 @@ def _meter_net_write(machine: Machine, current: u256, original: u256, value: u25
     # An earlier write of this transaction has paid for changing the slot, so only the refunds need correcting.
     if original != 0:
         if current == 0:
-            machine.refund -= clear_refund
+            machine.refund -= clear_refund  # take back what the earlier clearing earned
         if value == 0:
             machine.refund += clear_refund
-    if value == original:
+    if value == original:  # no net change remains, so the earlier write should cost only a read
         machine.refund += (GAS_WRITE_NEW if original == 0 else reset_gas) - read_gas
     return read_gas
 

@@ -1,17 +1,23 @@
 """Validation of the actions of secret elections against the state. SEC-n are rules of spec/belenios.md.
 
-Validation has two steps. `examine` applies the quick rules, and returns the slow verification of proofs as a deferred
-call, a *claim*: `ProofCheck(function, arguments)`. `VERDICTS.settle` runs a claim and caches its result, so a node can
-verify proofs ahead in another thread. `VERDICTS.require` also raises Refused if the proofs are false.
+Voters cast encrypted ballots, and only their sum is ever decrypted. An *action* is the content of a transaction, and
+its `name` is that of its election. After the organiser's `Announce`, an election has these phases:
 
-*Trustees*, numbered from 1, generate the election's key in a *ceremony*; the record "election" exists once it is
-complete. After voting, they send *factors*, their partial decryptions of the ballots' sum. A *link* is the account that
-the organiser gives a voter or trustee. A *credential* is the key that signs a voter's ballots, and a *receipt* is a
-ballot's hash.
+1. CEREMONY: the *trustees*, numbered from 1, jointly generate the key, with one `Contribute` each per round. `Restart`
+   begins a new *attempt*. Success creates the record "election": the public parameters with the key, as JSON.
+2. VOTING: voters `Cast` ballots. Each voter's last one counts, multiplied by the voter's *weight*.
+3. CLOSED: trustees `Decrypt` the sum partially, by sending *factors*. `threshold` trustees suffice for the result.
+4. COUNTED: `Publish` has stored the result. An election may instead end as VOID (too few voters) or CANCELLED.
+
+A *link* is the account that the organiser gives a voter or trustee as an invitation. A *credential* is a second key,
+which signs a voter's ballots. A *receipt* is a ballot's hash.
+
+Nothing here changes the state. `examine` applies the quick rules, and returns the slow verification of cryptographic
+proofs as a deferred call, a *claim* (`ProofCheck`). `VERDICTS` is the process's cache of their results: `pending_check`
+lets another thread fill it in advance, so that `secret_obstacle`, the full validation, need not verify them again.
 
 `Records` reads one election's state: its fixed `terms`, its end time and counters (`progress`), and its trustees
-(`committee`). `Records.get(label, ...)` returns a raw record, empty if it is absent; records.py lists the labels. An
-action's `name` is that of its election.
+(`committee`). `Records.get(label, ...)` returns a raw record, empty if it is absent; records.py lists the labels.
 """
 
 from collections.abc import Callable
@@ -47,7 +53,7 @@ from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import quoted
 
-# Reason code and message for an action that does not fit the phase.
+# The election's current phase -> reason code and message for an action that needs another phase.
 _WRONG_PHASE = {
     CEREMONY: ("election-pending", "has not begun: its trustees are making the key"),
     VOTING: ("election-open", "is open for voting"),
@@ -66,7 +72,7 @@ def secret_obstacle(action: SecretAction, sender: bytes, state: StateReader) -> 
     """
     try:
         if (claim := examine(action, sender, state)) is not None:
-            VERDICTS.require(claim)
+            VERDICTS.require(claim)  # raises Refused if a proof is false
     except Refused as refused:
         if isinstance(action, (Contribute, Cast, Decrypt)):
             raise
@@ -167,6 +173,7 @@ def _examine_cancellation(records: Records) -> None:
 
 
 def _require_unused(account: bytes, records: Records) -> None:
+    """Raise Refused unless the account is a current voter's link that has cast no ballot."""
     if _ballots_of(account, records):
         raise Refused(
             "link-used", f"{checksum_address(account)} has voted in {records.name.decode()}, so its link must stay"
@@ -177,13 +184,13 @@ def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend
     """Check an organiser's change of the voters, the trustees or the end. All are possible only until voting ends."""
     _require_phase(records, CEREMONY, VOTING)
     name, progress = action.name.decode(), records.progress()
-    new_links: list[bytes] = []
+    new_links: list[bytes] = []  # voters' links to be added; even a removed or replaced link cannot be added again
     match action:
         case Invite(_, voters):  # SEC-10
             new_links = [account for account, _ in voters]
             if (weight := progress.weight + sum(weight for _, weight in voters)) > WEIGHT_MAX:
                 raise Refused("too-much-weight", f"{name} would have weight {weight}; the limit is {WEIGHT_MAX}")
-        case Replace(_, links):  # SEC-11
+        case Replace(_, links):  # SEC-11: gives voters new links
             new_links = [new for _, new in links]
             for old, _ in links:
                 _require_unused(old, records)
@@ -220,6 +227,7 @@ def _ballots_of(account: bytes, records: Records) -> int:
 
 
 def _require_trustee(trustee: int, sender: bytes, records: Records) -> None:
+    """Raise Refused unless the sender has the `account` of this trustee, which is its link until its first message."""
     trustees = records.committee().trustees
     if not 1 <= trustee <= len(trustees) or trustees[trustee - 1].account != sender:
         raise Refused("no-trustee", f"{checksum_address(sender)} is not trustee {trustee} of {records.name.decode()}")
@@ -235,27 +243,29 @@ def _examine_contribution(action: Contribute, sender: bytes, records: Records) -
         detail = f"this message is for round {action.round} of attempt {action.attempt}; expected {expected}"
         raise Refused("wrong-round", detail)
     # `messages` has a row for each round, with an entry for each trustee. Rounds count from 1, too.
-    if ceremony.messages[action.round - 1][action.trustee - 1]:
+    round_messages = ceremony.messages[action.round - 1]
+    if round_messages[action.trustee - 1]:
         raise Refused("wrong-round", f"trustee {action.trustee} has already sent its message of round {action.round}")
     if action.round > 1 and action.account != sender:
         raise Refused("bad-action", f"only round 1 changes a trustee's account, and this is round {action.round}")
-    if action.message in ceremony.messages[action.round - 1]:
+    if action.message in round_messages:
         raise Refused("duplicate-key", "another trustee has sent this message")
     # A missing message is "". Only the check of a round's last message can need the others of that round. Blank them
     # otherwise, so that the claim's cache key stays the same when another trustee's message arrives first.
-    current = ceremony.messages[action.round - 1]
-    if current.count("") > 1:  # this is not the round's last message
-        blank = ("",) * len(current)
-        ceremony = ceremony._replace(messages=tuple(blank if row is current else row for row in ceremony.messages))
+    if round_messages.count("") > 1:  # this trustee is not the only one still to send
+        blank = ("",) * len(round_messages)
+        rows = tuple(blank if row is round_messages else row for row in ceremony.messages)
+        ceremony = ceremony._replace(messages=rows)
     return ProofCheck(claims.contribution_holds, (ceremony, action))
 
 
 def _examine_ballot(action: Cast, sender: bytes, records: Records) -> ProofCheck:
     """Check a ballot. A link may vote again, but only with its first ballot's credential (SEC-12, SEC-14, SEC-15)."""
-    ballots, ballot = _ballots_of(sender, records), action.ballot
+    ballots = _ballots_of(sender, records)  # the number cast before this one
+    ballot = action.ballot
     _require_phase(records, VOTING)
     voter, election = records.voter(sender), records.get("election").decode()
-    assert voter is not None
+    assert voter is not None  # `_ballots_of` has refused unknown senders
     # `voter.last` is the link's last `Cast`, encoded. Whoever else has the link lacks its credential, and so cannot
     # overwrite the vote.
     if ballots and decode_stored(voter.last).ballot.credential != ballot.credential:
@@ -294,8 +304,9 @@ def _examine_result(action: Publish, sender: bytes, records: Records) -> ProofCh
         raise Refused("too-few-trustees", f"{len(factors)} trustees have decrypted; the result needs {threshold}")
     # Gas is charged per submitted count, but verification works on every ciphertext of the sum. Compare their numbers
     # first, so that a short list cannot cause work for which it has not paid.
-    size, weight = len(records.get("sum")) // CIPHERTEXT_BYTES, records.progress().voted_weight
+    size = len(records.get("sum")) // CIPHERTEXT_BYTES  # each ciphertext decrypts to one count
+    weight = records.progress().voted_weight  # of all who voted, so no count can be higher
     if len(action.counts) != size or max(action.counts) > weight:
         raise invalid(f"the counts are {list(action.counts)!s:.200}; accepted: {size} numbers from 0 to {weight}")
-    # The Boolean is `is_shared`: fewer than all trustees suffice, so their factors are combined by interpolation.
-    return ProofCheck(claims.result_holds, (records.get("sum"), factors, threshold < len(trustees), action))
+    is_shared = threshold < len(trustees)  # the key is then secret-shared, and factors are combined by interpolation
+    return ProofCheck(claims.result_holds, (records.get("sum"), factors, is_shared, action))
