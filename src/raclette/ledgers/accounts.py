@@ -1,8 +1,15 @@
 """Base class for ledgers without fees or transfers: accounts with nonces, names and the validator registry.
 
-Transactions use Ethereum's format, so any wallet can sign them; their data holds the *action*, the request that the
-subclass executes. Balances serve only as stake. The validator registry, or *roll*, maps each validator's node to the
-account whose stake it votes with. `alloc` is the table of initial accounts in the genesis file.
+A ledger is the application that a chain runs. One that moves no money, such as a poll, still needs signed requests,
+replay protection and stake for its validators. Transactions use Ethereum's format, so any wallet can sign them. Gas
+costs nothing, and only limits what fits into a block. The recipient decides what a transaction's data means:
+
+- `ROLL_ADDRESS`: a change of the validator registry (the *roll*), which maps each validator's node id to the account
+  whose balance is its stake.
+- `PERMISSIONS_ADDRESS`, if the chain restricts accounts: a grant or revocation of permissions.
+- Any other: an *action*, a request in the subclass's own format.
+
+The state holds each account's (nonce, balance) under its address, and a `directory` of names and public keys.
 """
 
 from abc import ABC, abstractmethod
@@ -23,11 +30,12 @@ from raclette.primitives.spelling import quoted
 
 # Maximum total of genesis balances. Even after 2**64 blocks with a reward of 2**128 each, a balance fits 256 bits.
 SUPPLY_MAX = 2**192
+# The keys allowed for an account in `alloc`, the genesis file's table of initial accounts.
 ACCOUNT_KEYS = ("balance", "name", "publicKey", "node")
 
 
 def check_keys(data: Mapping[str, Any], accepted: Sequence[str], path: str) -> None:
-    """Raise ConfigError for a key that is not accepted."""
+    """Raise ConfigError for a key that is not accepted. `path` locates `data` in the genesis, for the message."""
     for key in data:
         if key not in accepted:
             raise ConfigError(f"{path}.{key} is unknown; accepted: {', '.join(accepted) or 'nothing'}")
@@ -42,10 +50,15 @@ def read_flag(parameters: Mapping[str, Any], name: str) -> bool:
 
 
 class Accounts(ABC):
-    """Base of a fee-free account ledger. Subclasses parse and execute the actions."""
+    """Base of a fee-free account ledger. It implements only a part of `chain.ledger.Ledger`.
 
+    A subclass parses actions in `read`, and admits and executes all transactions, which includes advancing nonces. For
+    a transaction to `ROLL_ADDRESS` it calls `obstacle_to_enter` and, if there is no obstacle, `enter`.
+    """
+
+    # The ledger's name in messages. A subclass must define it before `__init__` runs.
     name: str
-    # Which accounts may do what. A subclass sets this if genesis restricts them.
+    # Which accounts may do what. A subclass sets this if genesis restricts them; None means no restrictions.
     permission_rules: Permissions | None = None
 
     def __init__(self, chain_id: int, base_fee: int, gas_limit: int) -> None:
@@ -54,12 +67,12 @@ class Accounts(ABC):
             raise ConfigError(f"baseFeePerGas is {base_fee}; set it to 0, since the {self.name} ledger has no fees")
         self.chain_id = chain_id
         self.base_fee = base_fee
-        self.gas_limit = gas_limit
+        self.gas_limit = gas_limit  # of a whole block
 
     # --- genesis --------------------------------------------------------------------------------------------------
 
     def open_accounts(self, alloc: Mapping[str, Any], state: DictState) -> list[bytes]:
-        """Write the accounts of `alloc` to `state` and return their addresses. Raises ConfigError."""
+        """Write the genesis accounts, `alloc`, to `state` and return their addresses. Raises ConfigError."""
         balances: dict[bytes, int] = {}
         for address_text, entry in sorted(alloc.items()):
             path = f"alloc.{address_text}"
@@ -87,7 +100,7 @@ class Accounts(ABC):
         if detail.value:
             message = f"the {self.name} ledger moves no money, and this transaction holds {detail.value} wei"
             raise Refused("no-money", message)
-        # Parse the data only to refuse it if it is malformed. A transaction to `ROLL_ADDRESS` changes the registry.
+        # Parse the data only to refuse it if it is malformed. Execution parses it again.
         if detail.to == ROLL_ADDRESS:
             parse_entry(detail.data, self.chain_id, sender)
         elif not self.changes_permissions(detail):
@@ -97,6 +110,7 @@ class Accounts(ABC):
             raise Refused("intrinsic-gas", f"intrinsic gas too low: gas {detail.gas}, minimum needed {gas}")
         if detail.gas > self.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {detail.gas}, limit {self.gas_limit}")
+        # `conflicts` is for ledgers without nonces. `gas` is what is used, whereas `detail.gas` is the sender's cap.
         return Transaction(raw, hash_, sender, detail.nonce, fee=0, gas=gas, conflicts=(), detail=detail)
 
     def changes_permissions(self, detail: EthereumTransaction) -> bool:
@@ -105,7 +119,7 @@ class Accounts(ABC):
 
     @abstractmethod
     def read(self, detail: EthereumTransaction, sender: bytes) -> Any:
-        """Parse the transaction's action. Raises Refused if it is malformed."""
+        """Return the action in `detail.data`, in any form that suits the subclass. Raises Refused if malformed."""
 
     @staticmethod
     def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
@@ -113,14 +127,17 @@ class Accounts(ABC):
         return intrinsic_gas(data, access_list) + (GAS_PER_ENTRY if to == ROLL_ADDRESS else 0)
 
     def next_nonce(self, transaction: Transaction, state: StateReader) -> int:
-        """Return the sender's next nonce. Raises Refused if the transaction's nonce is used."""
+        """Return the sender's next nonce. Raises Refused if the transaction's is lower; a higher one passes."""
         nonce, _ = decode_account(state.get(transaction.sender))
         if transaction.detail.nonce < nonce:
             raise Refused("nonce-too-low", f"nonce too low: next nonce {nonce}, tx nonce {transaction.detail.nonce}")
         return nonce
 
     def enter(self, transaction: Transaction, state: StateWriter) -> bool:
-        """Add the sender's node to the validator registry, or remove it. Return False if that is impossible."""
+        """Execute a transaction to `ROLL_ADDRESS`: register, replace or remove the sender's node. Checks no stake.
+
+        Return False if nothing changes: the node is registered already, the registry is full, or none is to be removed.
+        """
         node_id = parse_entry(transaction.detail.data, self.chain_id, transaction.sender)  # None asks for removal
         registry = ValidatorRegistry(read_roll(state))
         is_changed = registry.change(transaction.sender, node_id)
@@ -128,13 +145,13 @@ class Accounts(ABC):
         return is_changed
 
     def obstacle_to_enter(self, sender: bytes, state: StateReader) -> tuple[str, str] | None:
-        """Return (reason code, message) if the sender lacks the stake to change the validator registry, else None."""
+        """Return (reason code, message) if the sender has no stake and so may not `enter`, else None."""
         if self.stake(sender, state):
             return None
         return "no-stake", f"{checksum_address(sender)} has no stake, so it cannot register a validator's node"
 
     def reward(self, context: BlockContext, state: StateWriter) -> None:
-        """Pay the block reward to the beneficiary."""
+        """Mint the block reward, if any, into the account that the block names as its beneficiary."""
         if context.reward:
             nonce, balance = decode_account(state.get(context.beneficiary))
             state.set(context.beneficiary, encode_account(nonce, balance + context.reward))
@@ -142,8 +159,9 @@ class Accounts(ABC):
     # --- money ----------------------------------------------------------------------------------------------------
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
-        """Return the sum of all balances."""
-        return sum(decode_account(value)[1] for key, value in entries if directory.is_account_key(key))
+        """Return the sum of all balances, given all (key, value) pairs of the state."""
+        accounts = (decode_account(value) for key, value in entries if directory.is_account_key(key))
+        return sum(amount for _, amount in accounts)
 
     def stake(self, account: bytes, state: StateReader) -> int:
         """Return the balance, which comes only from genesis and rewards."""
@@ -152,6 +170,7 @@ class Accounts(ABC):
 
 
 def _read_balance(entry: Any, path: str) -> int:
+    """Check the keys of one account of `alloc`, and return its balance; 0 if it gives none. Raises ConfigError."""
     if not isinstance(entry, Mapping):
         raise ConfigError(f'{path} is {entry!r}; accepted: an object like {{"balance": "1000"}}')
     check_keys(entry, ACCOUNT_KEYS, path)
@@ -159,6 +178,8 @@ def _read_balance(entry: Any, path: str) -> int:
 
 
 # --- queries ----------------------------------------------------------------------------------------------------------
+# A ledger offers `balance`, `nonce`, `public_key` and `whois` to clients by listing them in its table of queries, as
+# `ledgers.kit` does. Each expects one unparsed item in `arguments`: an address, or for `whois` a name.
 
 
 def address_argument(argument: Any) -> bytes:

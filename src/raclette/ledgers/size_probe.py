@@ -3,16 +3,19 @@
 A node limits user code, such as a custom ledger's methods, by counting *steps*: executed lines (`ledgers.steps`). But
 `2 ** n` is one step and cannot be interrupted, while refusing all large integers would refuse amounts and times. So
 the code first runs with *watched* integers, which charge steps for the size of a result before it is computed. The
-result of the trial is discarded.
+result of the trial is discarded. With the argument n = 10**9, for example, `balance + n` costs nothing extra, whereas
+`2 ** n` calls `_WatchedInt.__rpow__`, which charges 2 * 10**9 steps and so raises OutOfSteps instead of computing.
 
 The trial does not see an integer that an earlier transaction stored, or sizes passed to other compiled functions
 (`math.factorial(n)`). It replaces the builtins `range`, `int` and `type` only in the tried function, and in helpers
 of the same module that are reached by their name or through `self`.
 
 Arithmetic on watched integers is slow, so an endless loop takes long to reach the step limit. Where nodes need not
-agree on the result (`Steps.is_local`), the trial is therefore aborted after `OPERATIONS_MAX` operations. A second run
-with plain integers then exposes such a loop quickly. It checks only the sizes of `range`, so if it stays within the
-limit, a third run repeats the watched trial in full.
+agree on the result (`Steps.is_local`: admission to the mempool, proposals, queries), a trial has up to three runs:
+
+1. With watched integers, aborted after `OPERATIONS_MAX` operations. If it ends before that, the trial is over.
+2. With plain integers, which exposes an endless loop quickly. Of the sizes, only those of `range` are charged.
+3. With watched integers again, to the end. Where nodes must agree, this is the only run.
 """
 
 import builtins
@@ -24,18 +27,20 @@ from typing import Any
 
 from raclette.ledgers.steps import ITEMS_PER_STEP, RUNNING, OutOfSteps, limited_steps, spend
 
-# Arguments up to this value need no trial.
+# No trial is made unless an integer argument exceeds this in absolute value.
 SMALL_MAX = 1_000
 # Operations on watched integers after which a local trial is aborted for the plain run: a few hundredths of a second.
 OPERATIONS_MAX = 30_000
-# Steps for each item of a list or dictionary that is checked and encoded.
+# What `charge_size` charges per item of a list or dictionary. It is not the inverse of `ITEMS_PER_STEP`, which prices
+# much cheaper units: characters, bits, and items of a repeated sequence.
 STEPS_PER_ITEM = 4
+# The operators that `_WatchedInt` overrides; "add" stands for `__add__` and `__radd__`.
 _ARITHMETIC = ("add", "sub", "mul", "floordiv", "mod", "divmod", "pow", "lshift", "rshift", "and", "or", "xor")
 _UNARY = ("abs", "neg", "pos", "invert", "round")
 
 
 class _TrialAborted(BaseException):
-    """End of a trial that has reached `OPERATIONS_MAX`."""
+    """End of a trial's first run, which has reached `OPERATIONS_MAX`."""
 
 
 def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[Any], Sequence[Any]]) -> None:
@@ -50,10 +55,10 @@ def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[A
     used_before = steps.used
     watched_builtins = {"range": _ChargingRange, "int": _WatchedInt, "type": _trial_type}
     # The runs still to do, as (replaced builtins, copy of `value`).
-    trials = [(watched_builtins, _watched_copy(value))]
+    runs = [(watched_builtins, _watched_copy(value))]
     steps.operations_left = OPERATIONS_MAX if steps.is_local else 0  # 0 means that the trial is never aborted
-    while trials:
-        replaced, trial_value = trials.pop(0)
+    while runs:
+        replaced, trial_value = runs.pop(0)
         try:
             # The function's own errors are left to the real run. `OutOfSteps` and `_TrialAborted` pass through, since
             # neither is an `Exception`.
@@ -61,7 +66,7 @@ def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[A
                 _with_builtins(function, replaced)(*arguments(trial_value))
         except _TrialAborted:
             # Queue the second and third run. `uncounted` makes the copy without charging steps.
-            trials = [
+            runs = [
                 ({"range": _ChargingRange}, steps.uncounted(deepcopy, value)),
                 (watched_builtins, _watched_copy(value)),
             ]
@@ -69,7 +74,8 @@ def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[A
         # when it raises. Spending nothing then raises again if the limit was exceeded.
         steps.resume()
         steps.spend(0)
-        steps.used, steps.operations_left = used_before, 0
+        steps.used = used_before  # each run, and the real call, gets the same budget
+        steps.operations_left = 0  # only the first run can be aborted
 
 
 def charge_size(value: Any) -> None:
@@ -78,7 +84,9 @@ def charge_size(value: Any) -> None:
     A value such as `[[0] * n] * n` is cheap to build but large as text, so a shared part is charged at each occurrence.
     A string costs one step per `ITEMS_PER_STEP` characters.
     """
-    parts = [value] if limited_steps() else []
+    if not limited_steps():
+        return
+    parts = [value]
     while parts:
         part = parts.pop()
         if isinstance(part, str):
@@ -134,9 +142,14 @@ def _operation_steps(operation: str, left: Any, right: Any) -> int:
     if isinstance(left, int) and isinstance(right, int):
         if operation == "pow" and left.bit_length() > 1:
             return left.bit_length() * int(right)
-        return int(right) // ITEMS_PER_STEP if operation == "lshift" and left else 0
+        if operation == "lshift" and left:
+            return int(right) // ITEMS_PER_STEP
+        return 0
+    # One operand is no integer, as in `n * [0]` or `[0] * n`.
     items, times = (right, left) if isinstance(left, int) else (left, right)
-    return len(items) * int(times) // ITEMS_PER_STEP if operation == "mul" and isinstance(items, Sized) else 0
+    if operation == "mul" and isinstance(items, Sized):
+        return len(items) * int(times) // ITEMS_PER_STEP
+    return 0
 
 
 def _install_operator(operation: str, *, is_reflected: bool) -> None:
@@ -146,22 +159,19 @@ def _install_operator(operation: str, *, is_reflected: bool) -> None:
     compute = getattr(int, name)
 
     def apply(self: int, *others: Any) -> Any:
-        # Every call of a Python function runs the trace function, which is slow, so the common case avoids calls.
+        # Every call of a Python function runs the step counter's slow `sys.settrace` hook, so avoid helpers here.
         if (steps := RUNNING.get()) is not None and steps.operations_left:  # the running call's counter
             steps.operations_left -= 1
             if not steps.operations_left:
                 raise _TrialAborted
-        if len(others) == 1:  # otherwise it is a unary operation or `pow` with a modulus, and both are cheap
+        if len(others) == 1:  # otherwise it is a unary operation or `pow` with a modulus, whose results stay small
             other = others[0]
             # Only powers, left shifts and the repetition of a sequence are charged.
             if operation in ("pow", "lshift") or not isinstance(other, int):
-                spend(
-                    _operation_steps(operation, other, self)
-                    if is_reflected
-                    else _operation_steps(operation, self, other)
-                )
+                left, right = (other, self) if is_reflected else (self, other)
+                spend(_operation_steps(operation, left, right))
         result = compute(self, *others)
-        # Other results include the pair from `divmod`, and NotImplemented.
+        # Other results include the pair from `divmod`, and NotImplemented, upon which Python repeats a sequence itself.
         return _WatchedInt(result) if type(result) is int else _watched_copy(result)
 
     setattr(_WatchedInt, name, apply)
@@ -195,7 +205,7 @@ class _ChargingRange(Sequence[Any]):
         steps = limited_steps()
         for item in self._range:
             if steps is not None:
-                steps.used += 1
+                steps.used += 1  # `steps.spend(1)`, without the cost of a call
                 if steps.used > steps.limit:
                     raise OutOfSteps(steps)
             yield item
@@ -206,7 +216,11 @@ class _ChargingRange(Sequence[Any]):
 
 
 def _with_builtins(function: Callable[..., Any], replaced: Mapping[str, Any]) -> Any:
-    """Return a copy of a function or method in which it and its module's helpers have the `replaced` builtins."""
+    """Return a copy of a function or method in which it and its module's helpers have the `replaced` builtins.
+
+    A function finds its builtins through its globals. So the module's functions are recreated over a copy of those,
+    `trial_globals`, where they also find each other. The real module is not patched.
+    """
     module_globals = getattr(function, "__globals__", {})
     trial_globals = {"__builtins__": {**vars(builtins), **replaced}}
 
@@ -220,6 +234,7 @@ def _with_builtins(function: Callable[..., Any], replaced: Mapping[str, Any]) ->
         copied.__kwdefaults__, copied.__dict__ = member.__kwdefaults__, member.__dict__
         return copied
 
+    # Update in place: the copied functions refer to this very dictionary.
     trial_globals |= {name: rebind(member) for name, member in dict(module_globals).items() if name != "__builtins__"}
     return rebind(function)
 

@@ -1,12 +1,15 @@
 """Bulk computation of a state's trie nodes (geth's stack trie), for a genesis with millions of accounts.
 
-Hashed keys have equal length. In sorted order a branch is complete as soon as a key leaves it, so only one path is held
-at a time and no node objects are created.
+Inserting so many keys into a Merkle-Patricia trie one by one is slow. In sorted order, however, a branch node is
+complete as soon as a key lies outside it, so one pass can encode and hash each node once. Take the keys a1.., a2.. and
+b0..: the first opens a branch at the path "a", and the second completes it. It becomes a child of the root, which the
+third key completes. Keys are hashes of equal length, so none is a prefix of another, and only leaves hold values.
 
-The input is the flat state of `chain.storage_keys`: account records by address, contracts' storage slots, code (which
-is in no trie) and a ledger's other keys. A *row* is a hashed key followed by the RLP of its value. A *path* has one
-byte per nibble. A *ref* stands for a node in its parent: its encoding if short, else 33 bytes (0xa0 and its hash). Only
-roots and hashed nodes are *stored*; the others are embedded in their parents.
+- A *row* is a hashed key followed by the RLP of its value.
+- A *path* is the nibbles that lead from the root to a node, one per byte. Its length is the node's *depth*.
+- A *ref* stands for a node in its parent: its encoding if under 32 bytes, else the RLP of its hash (0xa0 and the hash,
+  33 bytes in all).
+- The *stored* nodes, which form the result, are the root and the hashed ones. The rest are embedded in their parents.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -25,7 +28,7 @@ KEY_BITS = 8 * KEY_BYTES
 # Hex-prefix flags of a leaf's path. With an even number of nibbles the flag fills a byte; with an odd number it shares
 # its byte with the first nibble.
 _EVEN, _ODD = b"\x20", 0x30
-# The items of a branch without children.
+# The items of a new branch: 16 absent children, and a value that stays empty.
 _NO_REFS = [EMPTY_REF] * WIDTH
 # Stands for the differing bits between the last key and its missing successor. It gives -1 shared nibbles, which closes
 # every open branch.
@@ -33,9 +36,11 @@ _FINAL_BITS = (KEY_BITS + 4,)
 
 
 def nodes_of_state(state: Mapping[bytes, bytes]) -> list[tuple[bytes, bytes]]:
-    """Return (path, encoding) of all stored nodes, sorted, root first, then those of the storage tries.
+    """Return (path, encoding) of the stored nodes: the state trie's, sorted by path, then each storage trie's.
 
-    Empty values are left out; an empty state has no nodes.
+    `state` is the flat table of `chain.storage_keys`. Code and empty values go into no trie, a contract's slots into
+    its own storage trie, and all else into the state trie. The record of an account with storage has a placeholder
+    ("stub") for its storage root; slots without such a record are ignored. An empty state has no nodes.
     """
     # Rows by their first byte. A million rows do not fit a processor's cache: sorted as one list, they take twice as
     # long.
@@ -44,6 +49,7 @@ def nodes_of_state(state: Mapping[bytes, bytes]) -> list[tuple[bytes, bytes]]:
     slot_rows: dict[bytes, list[bytes]] = {}
     awaiting_root: dict[bytes, bytes] = {}
     for key, value in state.items():
+        # The length tests only save calls for the commonest keys, addresses, which are never code or slots.
         if not value or (len(key) != ADDRESS_BYTES and is_code(key)):
             continue
         if len(key) == ADDRESS_BYTES and has_stub_root(value):
@@ -55,8 +61,8 @@ def nodes_of_state(state: Mapping[bytes, bytes]) -> list[tuple[bytes, bytes]]:
         else:
             hashed = keccak256(key)
             buckets[hashed[0]].append(hashed + encode_bytes(value))
-    # Build the storage tries first, since the account records need their roots. Each is stored under its account's
-    # path.
+    # Build the storage tries first, since the account records need their roots. The paths of a storage trie get the
+    # path of the account's hashed address as a prefix, which keeps the tries apart.
     storage_nodes: list[tuple[bytes, bytes]] = []
     for address, record in sorted(awaiting_root.items()):
         hashed = keccak256(address)
@@ -85,17 +91,18 @@ def nodes_of_rows(rows: Iterable[bytes]) -> list[tuple[bytes, bytes]]:
     # Stack of open branches, outermost first: (depth in nibbles, path, children's refs, stored nodes below it). So
     # `branches[-1][0]` is the depth of the innermost one.
     branches: list[tuple[int, bytes, list[bytes], list[tuple[bytes, bytes]]]] = []
+    # In the loop, `refs` and `nodes` alias the two lists of the branch that is being filled or closed.
     nodes: list[tuple[bytes, bytes]] = []
     rows, lookahead = tee(rows)
     keys = (int.from_bytes(row[:KEY_BYTES]) for row in lookahead)
     # For each pair of neighbouring keys: the number of bits from their first difference to the end.
     differing_bits = map(int.bit_length, starmap(xor, pairwise(keys)))
-    shared_prev = -1
-    for row, bits in zip(rows, chain(differing_bits, _FINAL_BITS), strict=False):
-        shared = (KEY_BITS - bits) >> 2  # nibbles that this key shares with the next; -1 after the last
+    shared_prev = -1  # nibbles shared with the previous key, and so the innermost open branch's depth; -1 if none
+    for row, bits in zip(rows, chain(differing_bits, _FINAL_BITS), strict=False):  # lengths differ only without rows
+        shared_next = (KEY_BITS - bits) >> 2  # nibbles that this key shares with the next; -1 after the last
         # If the next key parts from this one below all open branches, open a new branch at that depth.
-        if shared > shared_prev:
-            branches.append((shared, path_of(row[: (shared + 1) >> 1])[:shared], _NO_REFS.copy(), []))
+        if shared_next > shared_prev:
+            branches.append((shared_next, path_of(row[: (shared_next + 1) >> 1])[:shared_next], _NO_REFS.copy(), []))
         if not branches:  # the first row is also the last
             return [(b"", _only_leaf(row))]
         # Attach this row's leaf to the innermost open branch.
@@ -109,28 +116,28 @@ def nodes_of_rows(rows: Iterable[bytes]) -> list[tuple[bytes, bytes]]:
         else:
             refs[child] = encoded
         # Close the branches that the next key does not pass through, and attach each to its parent.
-        while branches and branches[-1][0] > shared:
+        while branches and branches[-1][0] > shared_next:
             depth, path, refs, nodes = branches.pop()
             # The parent may not exist yet, if the next key is the first to branch off at its depth.
-            if shared >= 0 and (not branches or branches[-1][0] < shared):
-                branches.append((shared, path[:shared], _NO_REFS.copy(), []))
-            # The depth just below the parent branch; 0 at the root. An extension covers any gap from there to `depth`.
-            start = branches[-1][0] + 1 if branches else 0
+            if shared_next >= 0 and (not branches or branches[-1][0] < shared_next):
+                branches.append((shared_next, path[:shared_next], _NO_REFS.copy(), []))
+            # A depth; 0 if there is no parent. An extension node covers any gap from there to this branch.
+            below_parent = branches[-1][0] + 1 if branches else 0
             payload = b"".join(refs)
             encoded = list_prefix(len(payload)) + payload
             ref = ref_of(encoded)
             if len(ref) == 33 or not depth:  # hashed, or the root
-                nodes.insert(0, (path, encoded))
-            if depth > start:
-                extension = Extension(path[start:], child=None, child_ref=ref)
+                nodes.insert(0, (path, encoded))  # a node sorts before its descendants
+            if depth > below_parent:
+                extension = Extension(path[below_parent:], child=None, child_ref=ref)
                 ref = extension.ref
-                if len(ref) == 33 or not start:  # hashed, or the root
-                    nodes.insert(0, (path[:start], extension.encode()))
-            if start:  # the branch has a parent
+                if len(ref) == 33 or not below_parent:  # hashed, or the root
+                    nodes.insert(0, (path[:below_parent], extension.encode()))
+            if below_parent:  # the branch has a parent
                 _, _, parent_refs, parent_nodes = branches[-1]
-                parent_refs[path[start - 1]] = ref
+                parent_refs[path[below_parent - 1]] = ref
                 parent_nodes.extend(nodes)
-        shared_prev = shared
+        shared_prev = shared_next
     # The outermost branch was closed last, and its list has collected all stored nodes.
     return nodes
 
@@ -146,8 +153,11 @@ def _leaf_prefix(depth: int, byte: int, size: int) -> tuple[int, bytes, bytes]:
     """Return a leaf's index in its branch, that index as a path, and its RLP up to the rest of its row.
 
     `depth` is the branch's depth in nibbles, `byte` the key byte with the next nibble, `size` the row's length.
+    A leaf is the RLP list [hex-prefixed rest of the key, value], so it ends with all of the row after `byte`. What
+    comes before that is the same for many leaves, hence the cache.
     """
     high, low = byte >> 4, byte & 0x0F
+    # At an odd depth the branch consumes the low nibble, and whole bytes remain. Otherwise that nibble joins the flag.
     child, flag = (low, _EVEN) if depth & 1 else (high, bytes((_ODD | low,)))
     path_bytes = KEY_BYTES - (depth >> 1)  # the size of the hex-prefixed rest of the key
     prefix = STRING_PREFIXES[path_bytes] if path_bytes > 1 else b""  # a lone flag byte is its own RLP

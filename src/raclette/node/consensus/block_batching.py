@@ -1,9 +1,16 @@
 """Block batching: delays a proposal under load, so that blocks are fewer and larger.
 
-A block costs votes, writes and trie hashing however small it is. So after a block with many transactions, `holds` makes
-the chain report no pending transactions to the consensus engine, while more keep arriving and fewer than `ENOUGH` wait.
-The delay is at most as long as the previous block took from its proposal on, so voting takes at most half of the time.
-It lasts longer only while frames are queued at the *gate*, the stage that decodes and verifies peers' frames.
+A block costs votes, writes and trie hashing however small it is. So before the chain reports pending transactions to
+the consensus engine, it asks `holds`, and reports none while that is True. A delay starts if the parent block has at
+least `limits.many` transactions. A timer then polls (`fired`), and wakes the engine when the delay is over. It ends:
+
+- when `holds` finds `limits.enough` transactions waiting;
+- when the mempool has not changed between two polls;
+- after as long as the previous block took, so that a delay at most doubles a block's time, or after the maximum given
+  to `enable`.
+
+The last two are suspended, up to a hard deadline, while peers' messages are queued at the *gate*, the stage that
+decodes and verifies them: those messages may bring more transactions.
 
 After a small block nothing waits, so single payments stay fast. Measured with four nodes: 17 blocks instead of 47 and a
 sixth less CPU per transfer; a light, bursty load may see 5 to 10 ms more latency.
@@ -22,7 +29,7 @@ from raclette.node.outbound import Outbound
 from raclette.node.peers.links import Links
 from raclette.primitives.units import MILLISECOND
 
-# The node routes timers of this owner to `BlockBatching.fired`.
+# A timer is identified by an owner and a name. The node routes the timers of this owner to `BlockBatching.fired`.
 OWNER = "gathering"
 TIMER = "look"
 # A block with at least this many transactions indicates load, so its child may be delayed.
@@ -31,7 +38,7 @@ MANY = 32
 ENOUGH = 800
 # Interval between checks for new transactions.
 POLL_INTERVAL = 5 * MILLISECOND
-# While frames are queued at the gate, a delay may last this many times the configured maximum.
+# The hard deadline of a delay, as a multiple of the maximum given to `enable`.
 BACKLOG_DELAY_FACTOR = 2
 # The most parents whose delays are remembered. Fewer blocks than this are ever undecided at once.
 PARENTS_MAX = 16
@@ -47,11 +54,11 @@ class BatchingLimits:
 
 @dataclass(slots=True)
 class _Delay:
-    """The times (ns) at which one block's delay may end."""
+    """The deadlines of one block's delay, on the node's clock (ns). The defaults describe a delay that is over."""
 
-    usual: int = 0  # applies while transactions keep arriving
-    latest: int = 0  # applies while frames are queued at the gate
-    until: int = 0  # whichever of the two the last check chose; 0 once the delay is over
+    usual: int = 0  # fixed at the start; applies while the mempool keeps changing
+    latest: int = 0  # the hard deadline, also fixed; applies while messages are queued at the gate
+    until: int = 0  # the deadline in force: `usual` at first, then chosen by each poll; 0 once the delay is over
 
 
 class BlockBatching:
@@ -60,13 +67,14 @@ class BlockBatching:
     def __init__(
         self, mempool: Mempool, out: Outbound, links: Links, notify_engine: Callable[[], None], limits: BatchingLimits
     ) -> None:
-        """`notify_engine()` reports the pending transactions to the engine."""
+        """`out` provides the clock and timers. `notify_engine()` reports the pending transactions to the engine."""
         self._limits = limits
         self._mempool, self._out, self._links, self._notify_engine = mempool, out, links, notify_engine
         self._max_delay_ns = 0
-        # By the hash of the delayed block's parent, oldest first.
+        # By the hash of the delayed block's parent, oldest first. Ended delays stay, so that they do not restart.
         self._delays: dict[bytes, _Delay] = {}
-        # When `holds` last allowed a proposal (ns), and the mempool's change counter at the last check.
+        # `_released_at`: when `holds` last allowed a proposal, on any parent (ns); 0 before the first. It is taken as
+        # the start of the previous block. `_mempool_version`: the mempool's change counter when the timer last started.
         self._released_at = self._mempool_version = 0
 
     def enable(self, max_delay_ns: int) -> None:
@@ -102,22 +110,23 @@ class BlockBatching:
         return _Delay(usual=usual, latest=now + BACKLOG_DELAY_FACTOR * self._max_delay_ns, until=usual)
 
     def _transaction_count(self, chain: ChainReads, header: Header) -> int:
+        """Return the number of transactions in the block; 0 if the chain lacks its body."""
         block = chain.block(header.hash)
         return 0 if block is None else len(block.transactions)
 
     def _pending_count(self, chain: ChainReads, parent: Header) -> int:
-        """Count transactions for the next block; those of a parent that is not adopted yet are still pooled."""
+        """Count transactions for the next block; the parent's stay in the mempool until it is canonical."""
         count = len(self._mempool)
         return count if chain.is_canonical(parent) else count - self._transaction_count(chain, parent)
 
     def fired(self, _: str) -> None:
-        """Extend or end each delay; after an end, report the pending transactions to the engine."""
+        """Poll: extend or end each running delay, and wake the engine after an end. The argument is always `TIMER`."""
         pool_changed, self._mempool_version = self._mempool.version != self._mempool_version, self._mempool.version
         for delay in self._delays.values():
             if not delay.until:
                 continue
-            # `unheard` holds the peers whose frames are queued at the gate. Without any, the delay goes on only if
-            # the mempool has changed since the last check.
+            # With a backlog at the gate (`unheard` holds the peers that have one), wait up to the hard deadline.
+            # Otherwise wait up to the usual one if the mempool has changed, and stop now (0) if it has not.
             delay.until = delay.latest if self._links.unheard else delay.usual if pool_changed else 0
             if self._out.now >= delay.until:
                 delay.until = 0
@@ -125,5 +134,6 @@ class BlockBatching:
         if any(delay.until for delay in self._delays.values()):
             self._out.set_timer(OWNER, TIMER, POLL_INTERVAL)
         else:
-            # `holds` may have ended a delay for another caller than the engine, so the engine must still be notified.
+            # Polling stops. A delay may have ended in `holds`, during a query that was not the engine's. The loop skips
+            # such a delay, so wake the engine here, even if that repeats the call above.
             self._notify_engine()

@@ -4,12 +4,17 @@ Votes for the same statement differ only at their end, in author number and sign
 recognised by their prefix and put aside. The vote that completes a quorum is verified with them, and the engine gets
 them all at once. Later votes are never read, unless their author equivocates: then the engine gets both.
 
-The *engine* is the consensus state machine; its `ballot(message)` describes a vote as a `VoteInfo`. The vote's *place*
-is what is being decided, such as (phase, view, height), and its *statement* is the choice, such as a block hash.
-`acts_at` lists the counts of equal votes at which the engine acts. The *gate* decodes and verifies frames, and
-`Gathered` is the event that delivers several votes. `OWN_BYTES` is the length of a frame's author number and signature.
+For example, with a quorum of 3 among 4: A's vote is verified, and `join` counts it and learns its prefix. `put_aside`
+keeps B's frame. It declines C's, which would be the third, so that one is verified and `join` returns B's and C's votes
+as one `Gathered` event. D's frame is put aside, and normally never read.
 
-Nothing is deferred while validators lack links, since relayed votes must be verified.
+- The *engine* is the consensus state machine. A `ballot` is its description of one vote, a `VoteInfo`.
+- A vote's *place* is what is being decided, such as (phase, view, height); its *statement* is the choice, such as a
+  block hash. The *thresholds*, `ballot.acts_at`, are the ascending counts of equal votes at which the engine acts.
+- A *frame* is an encoded message, which the *gate* decodes and verifies. Its *prefix* is all but the last `OWN_BYTES`.
+- Peers and authors are both node ids. Until a frame is verified, the peer that sent it is presumed to be its author.
+
+Nothing is deferred while some validators are not connected to each other, since relayed votes must be verified.
 
 `mark` labels a rare branch that randomised tests must reach.
 """
@@ -37,7 +42,8 @@ from raclette.protocols.committee import OWN_BYTES
 # Before an engine timeout, deferred votes are delivered if their statement's first vote is at least this old. Younger
 # ones stay deferred, which to the engine is no different from a network delay.
 RELEASE_AFTER = 100 * MILLISECOND
-# Most tracked places that one author may *open* by casting their first vote: more than an honest author does.
+# The first vote at a place *opens* it. This is the most tracked places that one author may have opened, which bounds
+# the memory that a Byzantine one can fill. Votes at untracked places still reach the engine, one by one.
 PLACES_MAX = 512
 # For each author, the most remembered places that it could not open. Fewer places than this are voted on at once.
 UNCOUNTED_MAX = 64
@@ -51,9 +57,9 @@ class _Box:
     def __init__(self, ballot: VoteInfo, since: int, place: "dict[bytes, _Box]") -> None:
         self.ballot = ballot  # describes the first vote
         self.since = since  # when that vote was counted (ns)
-        # All boxes of this place by their statement, including this one.
+        # The entry of `Votes._places` for `ballot.place`: all its boxes by statement, including this one.
         self.place = place
-        self.kind = ""  # the votes' message kind; empty until a message that is only a vote has been counted
+        self.kind = ""  # such as "commit"; set by the first vote that is not part of a larger message (`ballot.alone`)
         self.delivered: set[bytes] = set()  # authors whose votes the engine has
         self.deferred: dict[bytes, bytes] = {}  # peer -> its deferred, unverified frame
 
@@ -69,7 +75,7 @@ class _Box:
         return any(delivered < count <= delivered + len(self.deferred) for count in self.ballot.acts_at)
 
     def is_useless(self, final: int) -> bool:
-        """Return whether the deferred votes are obsolete once block `final` is final."""
+        """Return whether the deferred votes are obsolete, given the number of the last final block."""
         ballot = self.ballot
         # The votes are obsolete once the block with the number `useless_from` is final. If the engine has reached its
         # last threshold, the block `spent_from` suffices.
@@ -77,7 +83,10 @@ class _Box:
 
 
 class Votes:
-    """The votes that one node has delivered or deferred."""
+    """The votes that one node has delivered to its engine or deferred.
+
+    `enqueue` queues an event for the engine. `out` serves only as the clock, and `blocks` only to encode frames.
+    """
 
     def __init__(
         self,
@@ -95,11 +104,11 @@ class Votes:
         self._engine, self._enqueue, self._chain, self._out, self._links = engine, enqueue, chain, out, links
         self._penalties, self._blocks, self._vote_relay = penalties, blocks, vote_relay
         self._gate, self._verifier = gate, verifier
-        # By the frame prefix that their votes share.
+        # An index into `_places` for undecoded frames: prefix -> box. It lacks the boxes whose prefix is unknown.
         self._boxes: dict[bytes, _Box] = {}
         # Boxes that may hold deferred votes, for `release` to look at.
         self._recent: list[_Box] = []
-        # place -> statement -> box.
+        # All boxes: place -> statement -> box. Only `_may_open` drops any, when an author reaches `PLACES_MAX`.
         self._places: dict[Hashable, dict[bytes, _Box]] = {}
         # How many places each author has opened.
         self._opened: Counter[bytes] = Counter()
@@ -132,18 +141,18 @@ class Votes:
         return box.kind
 
     def join(self, event: Received) -> Received | Gathered:
-        """Return the event for the engine: `Gathered` if deferred votes must accompany this one, else `event`."""
+        """Count a verified message if it is a vote. Return `event`, or `Gathered` if deferred votes must join it."""
         ballot = self._engine.ballot(event.message)
         votes = () if ballot is None else self._count(ballot, event.message)
         if ballot is not None and ballot.alone:
-            # The message is more than a vote, so it stays an event of its own.
+            # The message is more than a vote, so it stays an event of its own, and the deferred votes are queued.
             self._deliver(votes)
         elif votes:
             return Gathered(event.now, (*votes, event.message))
         return event
 
     def count_own_vote(self, message: Message, frame: bytes) -> None:
-        """Count our own vote; `frame` is empty if it had no receiver."""
+        """Count a message that we send, if it is a vote. `frame` is its encoding, or empty if it had no receiver."""
         ballot = self._engine.ballot(message)
         if ballot is not None:
             # Cache our signature as verified, since it will come back in certificates.
@@ -151,7 +160,7 @@ class Votes:
             self._deliver(self._count(ballot, message, frame))
 
     def release(self) -> None:
-        """Deliver useful votes that have waited for long. Call before an engine timer fires."""
+        """Deliver useful votes as `RELEASE_AFTER` says. Call before an engine timer fires, lest it overlook them."""
         now, final = self._out.now, self._chain.finalized.number
         boxes, self._recent = self._recent, []
         for box in boxes:
@@ -176,7 +185,7 @@ class Votes:
         for statement, other in place.items():
             if statement != ballot.statement and (author in other.delivered or author in other.deferred):
                 mark("deferred-vote-contradicted")
-                # The author equivocates. Release its other vote, so that the engine sees both.
+                # The author equivocates. Release its other vote, so that the engine sees both; count only that one.
                 return self._verify_deferred(other, (author,))
         box = place.get(ballot.statement)
         if box is None:
@@ -185,7 +194,7 @@ class Votes:
             # Learn the prefix by which `put_aside` recognises further votes for this statement.
             box.kind = message.kind
             frame = frame or self._blocks.frame(message, public=False)
-            # The prefix is shared only if the encoding puts the author's signature last.
+            # The prefix is shared only if the encoding puts the author's signature, the first of the claims, last.
             if frame.endswith(message.claims()[0].signature):
                 self._boxes[frame[:-OWN_BYTES]] = box
         box.delivered.add(author)
@@ -215,7 +224,11 @@ class Votes:
         return True
 
     def _verify_deferred(self, box: _Box, peers: tuple[bytes, ...]) -> tuple[Message, ...]:
-        """Verify and return these peers' deferred votes; penalise the senders of invalid ones."""
+        """Verify and return these peers' deferred votes; penalise the senders of invalid ones.
+
+        Their frames leave `box.deferred`, and their real authors count as delivered, so the caller must pass the result
+        to the engine. A peer without a deferred frame is skipped.
+        """
         votes = []
         for peer in peers:
             frame = box.deferred.pop(peer, b"")

@@ -1,14 +1,17 @@
 """Requests for transactions that peers offer instead of pushing them: large ones, and all while a link is busy.
 
-`gossip_handler.py` drives this. An *item* is a transaction's hash, and an *offer* announces an item with its size. A
-peer *owes* the items that were requested from it and have not arrived. Once it owes WINDOW_BYTES, which the last item
-may overshoot, its other offers wait. So the receiver bounds what is queued for it, and never requests what it has got
-from elsewhere.
+If every peer pushed these, duplicates would fill slow links. So a peer only *offers* a transaction, by its size and its
+hash (the *item*), and the receiver requests what it still lacks, at its own pace. `gossip_handler.py` drives this.
+
+For each peer, an item goes from `offers` (in `announced`) to `requests` (in `_fill_window`). The peer then *owes* it
+until it has `arrived` from anywhere, is `refused`, times out in `tick`, or the peer is `down`. Once a peer owes
+WINDOW_BYTES, which the last item may overshoot, its other offers wait.
 
 An item is requested from one peer, with two exceptions against Byzantine peers that offer and withhold:
 
 - A request to a non-validator delays neither a request to a validator nor a block that needs the item.
-- A validator that owes nothing else is asked as well, until f + 1 validators owe the item. One of them is honest.
+- A validator that owes nothing else is asked as well, until f + 1 validators owe the item. At most
+  f = (n - 1) // 3 of the n validators are faulty, so one of those asked is honest.
 
 Where no validators are known, all peers count as such. After a timeout, other peers' offers of the item go to the
 gossip protocol (Plumtree), which fetches it like any announced item. REP-n are rules of spec/repetition.md.
@@ -36,7 +39,10 @@ TICK, SILENT_TICKS = 500 * MILLISECOND, 6
 
 
 class _Request(NamedTuple):
-    """An open request: the item's size, and the tick by which even the slowest supported link would have brought it."""
+    """An open request: the item's size, and the tick by which even the slowest supported link would have brought it.
+
+    After `due` it times out even on a busy link, so that a peer cannot hold it open by sending other data.
+    """
 
     size: int
     due: int
@@ -52,9 +58,9 @@ class _Source:
         self.offers: dict[bytes, int] = {}
         # The items that the peer owes.
         self.requests: dict[bytes, _Request] = {}
-        # Ticks with an idle link since its last delivery.
+        # Ticks with an idle link since it last delivered a requested item or owed nothing.
         self.idle_ticks = 0
-        # Whether it counts as a validator. Compared as a rank: a validator (True) is above other peers (False).
+        # Whether it counted as a validator at its latest offer.
         self.is_voter = False
 
 
@@ -64,13 +70,13 @@ class Pulls:
     def __init__(self, request: Callable[[bytes, tuple[bytes, ...]], None]) -> None:
         """`request(peer, items)` asks the peer for these transactions."""
         self._request = request
-        # The node replaces these two defaults. `validators` returns the current validators' ids.
+        # The node replaces these two defaults. `validators` returns the current validators' ids; by default none.
         self.validators: Callable[[], Collection[bytes]] = tuple
         self.offers_max = OFFERS_MAX
-        self._sources: dict[bytes, _Source] = {}
+        self._sources: dict[bytes, _Source] = {}  # by peer id; only `_fill_window` and `down` remove entries
         # Each requested item with the sources that owe it. It mirrors the `requests` of all sources.
         self._owed_by: dict[bytes, list[_Source]] = {}
-        self._ticks = 0
+        self._ticks = 0  # calls of `tick` so far: the clock of `_Request.due`
 
     def __bool__(self) -> bool:
         """Return whether any peer is tracked, in which case `tick` must be called."""
@@ -82,11 +88,12 @@ class Pulls:
         source.is_voter = peer in validators or not validators
         for item, size in sizes.items():
             if len(source.offers) < self.offers_max and item not in source.requests:
+                # The size is only the peer's claim. The upper limit keeps it from buying a distant deadline.
                 source.offers[item] = min(max(size, ITEM_BYTES_MIN), WINDOW_BYTES)
         self._fill_window(peer)
 
     def arrived(self, items: Collection[bytes], sender: bytes | None = None) -> None:
-        """Forget items that a peer or a block has brought, and request the next ones."""
+        """Forget items that the peer `sender` or a block (None) has brought, and request the next ones."""
         for item in self._owed_by.keys() & items:
             del self._owed_by[item]
         for peer, source in list(self._sources.items()):
@@ -104,7 +111,7 @@ class Pulls:
     def hurry(self, short_ids: Container[bytes]) -> list[bytes]:
         """Move the transactions that a block needs, given by hash prefixes, to the front of the validators' offers.
 
-        Return the hashes of those that a validator offers or owes.
+        Return the hashes of those that a validator offers or owes, once per such validator. Sends no request.
         """
         awaited: list[bytes] = []
         for source in (source for source in self._sources.values() if source.is_voter):
@@ -122,11 +129,11 @@ class Pulls:
     def refused(self, peer: bytes, items: Collection[bytes]) -> None:
         """Close the requests that a peer has refused, and ask the items' other holders."""
         source = self._sources.get(peer)
-        if source is not None and (owed := source.requests.keys() & items):
-            self._cancel_requests(source, owed)
+        if source is not None and (refused_items := source.requests.keys() & items):
+            self._cancel_requests(source, refused_items)
             for other, holder in list(self._sources.items()):
                 # The refusing peer has room in its window again.
-                if holder is source or not holder.offers.keys().isdisjoint(owed):
+                if holder is source or not holder.offers.keys().isdisjoint(refused_items):
                     self._fill_window(other)
 
     def down(self, peer: bytes) -> None:
@@ -142,10 +149,11 @@ class Pulls:
         `moving` are the peers whose data is in transit or not yet decoded; for them this tick is not silence.
         """
         self._ticks += 1
-        # First cancel the late requests. For each item that no peer owes any more, note the withholder's `is_voter`.
+        # First cancel the late requests. `withheld` maps each item that is left without a request to whether the last
+        # peer that owed it is a validator.
         withheld: dict[bytes, bool] = {}
         for peer, source in self._sources.items():
-            source.idle_ticks += peer not in moving
+            source.idle_ticks += 0 if peer in moving else 1
             is_silent = source.idle_ticks > SILENT_TICKS
             late = [item for item, request in source.requests.items() if is_silent or request.due < self._ticks]
             self._cancel_requests(source, late)
@@ -153,8 +161,9 @@ class Pulls:
         # Then hand over the remaining offers of those items, and refill the windows.
         for_plumtree = []
         for peer, source in list(self._sources.items()):
-            # A validator's offer stays here if only a non-validator has withheld the item.
-            ids = tuple(item for item, rank in withheld.items() if item in source.offers and rank >= source.is_voter)
+            # A validator's offer stays here if only a non-validator has withheld the item. (`>=` on these
+            # Booleans is false in just that case.)
+            ids = tuple(item for item, voter in withheld.items() if item in source.offers and voter >= source.is_voter)
             for item in ids:
                 del source.offers[item]
             for_plumtree += [(peer, ids)] if ids else []
@@ -172,10 +181,10 @@ class Pulls:
     def _fill_window(self, peer: bytes) -> None:
         """Request the peer's next offers if at least half of its window is free; forget a peer with nothing left."""
         source = self._sources[peer]
-        owed = sum(request.size for request in source.requests.values())
+        owed = sum(request.size for request in source.requests.values())  # bytes
         if 2 * owed > WINDOW_BYTES:  # wait, since one request for many items costs less than many small ones
             return
-        # Prefer the items that no peer of the same or a higher rank owes.
+        # Prefer the items that no other peer owes. For a validator, requests to non-validators are ignored.
         wanted = self._open_requests(source, owed, others_max=0)
         if not owed:
             source.idle_ticks = 0
@@ -198,7 +207,7 @@ class Pulls:
         for item, size in source.offers.items():
             if owed >= WINDOW_BYTES:
                 break
-            if sum(other.is_voter >= source.is_voter for other in self._owed_by.get(item, ())) <= others_max:
+            if sum(other.is_voter or not source.is_voter for other in self._owed_by.get(item, ())) <= others_max:
                 owed += size
                 # The deadline allows for the transfer of this item and of all that the peer owes before it.
                 wanted[item] = _Request(size, self._ticks + SILENT_TICKS + time_to_carry(owed) // TICK)

@@ -1,10 +1,14 @@
 """Sending and receiving for kit protocols: signing, write-ahead persistence, vote counting, equivocation checks.
 
-This is the lowest layer of `Replica`, the base class that the *kit* offers for writing a consensus protocol. A *word*
-is a signed message for a round, and its `claim` is (author, digest, signature). If its class sets `once`, an honest
-replica signs only one per round. A *note* is an unsigned message, and a `Quorum` one word with a quorum's signatures.
-Replicas are identified by number and weighted by *seats*; `me` is None on an *observer*, which has no vote. `final`
-is the header of the last final block.
+This is the lowest layer of `Replica`, the base class that the *kit* offers for writing a consensus protocol. It keeps a
+replica from voting twice, even across a crash: `say` stores what it signs before sending it. `Replica` passes received
+votes, already verified, and its own to `hear`, which returns a `Quorum` once enough of them agree.
+
+- A *word* is a signed message for a round, such as a vote. Its `claim` is (author, digest, signature); equal words of
+  different authors have the same digest. If its class sets `once`, an honest replica signs only one per round.
+- A *note* is an unsigned message. With `keep`, notes also hold a protocol's durable state, such as a lock.
+- A `Quorum` is one word with the signatures of replicas that have a quorum of *seats* (units of voting weight).
+- A *kind* is a message class. Only the attribute `message.kind` is a string: that class's name, such as "vote".
 """
 
 from abc import abstractmethod
@@ -39,8 +43,14 @@ WORDS_PER_ROUND_LIMIT = 128
 
 
 class Speaker(CommitteeCore):
-    """Replica layer that sends and counts `messages`. `proof` is the type of the finality proof."""
+    """Replica layer that sends and counts messages.
 
+    From `CommitteeCore` come `committee`, whose `ids` and `numbers` convert between replica numbers and node ids; `me`,
+    our number, or None on an *observer*, which has no vote; and `final`, the last final header. Its `emit`, `persist`
+    and `accuse` only queue effects, which the node carries out in order.
+    """
+
+    # Each protocol declares its name, its message classes, and the type of its finality proof, such as `Quorum[Vote]`.
     name: str
     messages: ClassVar[Sequence[type]]
     proof: ClassVar[Any]
@@ -57,17 +67,17 @@ class Speaker(CommitteeCore):
         self.codec = Codec(self.name, committee, (*own, *self.messages), self.proof, proves)
         # round -> kind -> replica -> its first word.
         self._heard: dict[int, dict[type, dict[int, Word]]] = {}
-        # (kind, replica) -> its word of the latest round.
+        # (kind, replica) -> its word of the highest round. Outlives `_heard`, to find contradictions across rounds.
         self._latest: dict[tuple[type, int], Word] = {}
         # The votes counted towards quorums: (kind, round) -> digest of the word -> replica -> signature.
         self._tallies: dict[tuple[type, int], dict[bytes, dict[int, bytes]]] = {}
-        # Kind -> the last word that this replica signed.
+        # `word.kind` -> the last such word that this replica signed. Mirrors the `SAID` records.
         self._last: dict[str, Word] = {}
-        # (class, round or None) -> the note that `keep` stored.
+        # (kind, round or None) -> the note that `keep` stored. Mirrors the `KEPT` records.
         self._kept: dict[tuple[type, int | None], Message] = {}
-        # Peer that delivered the current message; not always its author.
+        # Peer that delivered the current message; not always its author. `Replica` sets it; empty before the first.
         self.teller = b""
-        # Words signed during this event; they are processed locally afterwards.
+        # Our words that are not counted yet. `Replica` takes them out and handles them like received ones.
         self._own: list[Word] = []
         # Unfinalised blocks that were read from the records. `Replica` puts them back into the chain when it starts.
         self.restored: list[Block] = []
@@ -81,10 +91,11 @@ class Speaker(CommitteeCore):
     # --- sending --------------------------------------------------------------------------------------------------
 
     def say(self, word: Word, *to: int) -> bool:
-        """Sign, persist and send `word` to the replicas `to` (default: all). Repeating a word has no effect.
+        """Sign, persist and send `word` to the replicas `to` (default: all). An observer only returns False.
 
-        Returns False and sends nothing on an observer, or if this replica has signed a different word of this kind for
-        this round or a later one. During a stall, the last word of each kind is sent again to all, whatever `to` was.
+        A `once` word is sent only if its round exceeds that of the last one of its kind. Otherwise nothing happens, and
+        the result says whether it equals that last word. Other words are sent at every call.
+        While consensus stalls, `Replica` sends the last word of each kind again to all, whatever `to` was.
         """
         if self.me is None:
             return False
@@ -114,6 +125,7 @@ class Speaker(CommitteeCore):
                 self.emit(Send(self.committee.ids[number], message))
 
     def broadcast(self, message: Message) -> None:
+        """Send a message to all replicas. Raises ConfigError if it holds too small a quorum."""
         self._check_quorums(message)
         super().broadcast(message)
 
@@ -155,17 +167,19 @@ class Speaker(CommitteeCore):
         return [cast(NoteT, self._kept[key]) for key in keys]
 
     def restore(self, key: bytes, value: bytes) -> bool:
-        """Restore a protocol-specific record during construction. Returns False for an unknown key."""
+        """Override to load records that the protocol itself persists. Runs in `__init__`; False for an unknown key."""
         return False
 
     def _restore(self, key: bytes, value: bytes) -> None:
+        """Load one stored record, according to its key's prefix. Raises DecodeError."""
         if key.startswith(SAID):
             word = cast(Word, self.codec.decode(value))
             self._last[word.kind] = word
         elif key.startswith(KEPT):
             note = self.codec.decode_record(value)
-            _, _, round = key[len(KEPT) :].partition(b"/")
-            self._kept[type(note), int.from_bytes(round, "big") if round else None] = note
+            _, _, round_bytes = key[len(KEPT) :].partition(b"/")  # see `_key_of`
+            round = int.from_bytes(round_bytes, "big") if round_bytes else None
+            self._kept[type(note), round] = note
         elif key.startswith(BODY):
             self.restored.append(Block.decode(value))
         elif not self.restore(key, value):
@@ -190,7 +204,8 @@ class Speaker(CommitteeCore):
         number = self.committee.numbers.get(word.claim.author)
         if number is None or not self.is_current(word.round):
             return None
-        first = self._heard.setdefault(word.round, {}).setdefault(type(word), {}).setdefault(number, word)
+        by_replica = self._heard.setdefault(word.round, {}).setdefault(type(word), {})
+        first = by_replica.setdefault(number, word)
         self._judge(number, word)
         # Proposals form no quorum, and of a `once` kind only the author's first word in the round counts.
         if isinstance(word, BlockWord) or (word.once and first is not word):
@@ -212,7 +227,7 @@ class Speaker(CommitteeCore):
     def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
         """Return whether a word or certificate has a signature by `node_id` that is newer than this replica's records.
 
-        That reveals outdated records, or a second node with the same key (TERM-58 in spec/terms.md).
+        For our own id, that reveals outdated records, or a second node with our key (TERM-58 in spec/terms.md).
         """
         if isinstance(message, Word):
             return message.sender == node_id and self._is_unsaid(message)
@@ -224,7 +239,7 @@ class Speaker(CommitteeCore):
         return any(vote.author == node_id for quorum in unrecorded for vote in quorum.votes)
 
     def _is_unsaid(self, word: Word) -> bool:
-        """Return whether the word is of a `once` kind, and of a later round than any that this replica has signed."""
+        """Return whether the word is of a `once` kind, and of a later round than our last word of that kind."""
         last = self._last.get(word.kind)
         return word.once and (last is None or last.round < word.round)
 
@@ -232,7 +247,8 @@ class Speaker(CommitteeCore):
         """Accuse the word's author, replica `number`, if the word contradicts another one that it has signed.
 
         The word is compared with the author's first word of each kind in the same round, and with the author's word of
-        the same kind that has the highest round.
+        the same kind that has the highest round, which this method also updates. Only an override of `contradicts` can
+        object to words of different kinds or rounds. A word may be paired with itself.
         """
         pairs = [(by_replica[number], word) for by_replica in self._heard[word.round].values() if number in by_replica]
         last = self._latest.get((type(word), number), word)
@@ -252,7 +268,8 @@ class Speaker(CommitteeCore):
         votes = tallies.setdefault(word.claim.digest, {})
         seats_before = self.committee.weigh(votes)
         votes[number] = word.claim.signature
-        if not seats_before < self.committee.quorum <= self.committee.weigh(votes):
+        completes_quorum = seats_before < self.committee.quorum <= self.committee.weigh(votes)
+        if not completes_quorum:
             return None
         ids, digest = self.committee.ids, word.claim.digest
         # `fewest` picks a minimal set of the voters that still has a quorum of seats.
@@ -260,7 +277,7 @@ class Speaker(CommitteeCore):
         return Quorum(replace(word, claim=UNSIGNED), tuple(claims))
 
     def forget_words(self) -> None:
-        """Drop the words and notes of finished rounds."""
+        """Drop the notes of final rounds, and the heard words of rounds that are not current."""
         final_round = self.round_of(self.final)
         finished = [(kind, round) for kind, round in self._kept if round is not None and round <= final_round]
         for kind, round in finished:

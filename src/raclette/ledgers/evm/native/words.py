@@ -1,7 +1,14 @@
 """Division and powers of the EVM's 256-bit words, for which LLVM has no good code.
 
-These functions are compiled to machine code (`raclette.primitives.kernel`): integers are unsigned and wrap around, a
-shift by the full width gives 0, and `scratch` returns the address of a buffer on the stack.
+The entry points are `quotient` (DIV), `remainder` (MOD), their signed forms (SDIV, SMOD), `sum_modulo` (ADDMOD),
+`product_modulo` (MULMOD) and `power` (EXP). All long divisions go through `divide`.
+
+`raclette.primitives.kernel` compiles these functions to machine code, so they do not follow Python's rules:
+
+- Integers are unsigned and wrap around, so `0 - x` negates in two's complement. A shift by the full width gives 0.
+- `u64(x)`, `u128(x)` and the like truncate `x` or extend it with zeros.
+- `scratch(n)` returns the address of n bytes on the stack, valid until the function returns.
+- A name that ends in `_at` is a byte address. Digit i of a number, counted from the lowest, is at `number_at + 8 * i`.
 
 Division is Knuth's algorithm D (The Art of Computer Programming 2, 4.3.1) on digits of 64 bits. Dividing two digits by
 one takes two multiplications once the divisor's reciprocal is known: Möller and Granlund 2011, "Improved division by
@@ -28,6 +35,7 @@ from raclette.primitives.kernel import (
 
 LARGEST_DIGIT = 2**64 - 1
 # Initial approximations of a reciprocal, indexed by the divisor's highest nine bits minus 256 (the top bit is set).
+# This formula, and the shifts in `reciprocal`, are those of algorithm 3; its error bounds depend on them.
 _RECIPROCAL_TABLE = tuple((2**19 - 3 * 2**8) // (256 + low) for low in range(256))
 
 
@@ -58,10 +66,10 @@ def divide_two_by_one(high: u64, low: u64, divisor: u64, inverse: u64) -> tuple[
     estimate = u128(inverse) * u128(high) + ((u128(high) << 64) | u128(low))
     quotient = u64(estimate >> 64) + 1
     rest = low - quotient * divisor
-    if rest > u64(estimate):
+    if rest > u64(estimate):  # the paper's test for a remainder that has wrapped below zero
         quotient -= 1
         rest += divisor
-    if rest >= divisor:
+    if rest >= divisor:  # rare: the quotient is one too small
         quotient += 1
         rest -= divisor
     return quotient, rest
@@ -71,9 +79,10 @@ def divide(number_at: u64, digit_count: u64, divisor: u256) -> u256:
     """Replace the number at the address `number_at` by its quotient, and return the remainder.
 
     The number has `digit_count` digits, lowest first, and needs room for one more. The divisor must not be zero.
+    `digit_count` must be at least 4, the digits of a word; leading zero digits are allowed.
     """
-    divisor_digits = 4 - u64(leading_zeros(divisor) >> 6)
-    shift = u64(leading_zeros(divisor)) & 63
+    divisor_digits = 4 - u64(leading_zeros(divisor) >> 6)  # without its leading zero digits
+    shift = u64(leading_zeros(divisor)) & 63  # the leading zero bits of its top digit
     if divisor_digits == 1:
         return u256(_divide_by_digit(number_at, digit_count, u64(divisor)))
     # Normalise: shift both numbers until the divisor's top digit has its highest bit set (step D1).
@@ -83,16 +92,17 @@ def divide(number_at: u64, digit_count: u64, divisor: u256) -> u256:
     divisor_top = load64(divisor_at + 8 * divisor_digits - 8)
     divisor_second = load64(divisor_at + 8 * divisor_digits - 16)
     inverse = reciprocal(divisor_top)
-    # Each round reduces the digits from `window` to `at`. That frees the one at `at`, which takes the quotient digit.
-    at = number_at + 8 * digit_count
-    while at >= number_at + 8 * divisor_digits:
-        quotient_digit = _estimate_quotient_digit(at, divisor_top, divisor_second, inverse)
-        window = at - 8 * divisor_digits
-        if _subtract_multiple(window, divisor_at, divisor_digits, quotient_digit) != 0:
-            _add_back(window, divisor_at, divisor_digits)
+    # Long division, from the top. Each round subtracts a multiple of the divisor from the `divisor_digits + 1` digits
+    # from `window_at` to `top_at`. What remains is below the divisor, so `top_at` is free for the quotient digit.
+    top_at = number_at + 8 * digit_count
+    while top_at >= number_at + 8 * divisor_digits:
+        quotient_digit = _estimate_quotient_digit(top_at, divisor_top, divisor_second, inverse)
+        window_at = top_at - 8 * divisor_digits
+        if _subtract_multiple(window_at, divisor_at, divisor_digits, quotient_digit) != 0:  # the estimate was too large
+            _add_back(window_at, divisor_at, divisor_digits)
             quotient_digit -= 1
-        store64(at, quotient_digit)
-        at -= 8
+        store64(top_at, quotient_digit)
+        top_at -= 8
     # The lowest digits now hold the normalised remainder, and the quotient lies above them.
     rest = _lowest_digits(number_at, divisor_digits) >> shift
     _move_quotient_down(number_at, digit_count, divisor_digits)
@@ -106,11 +116,11 @@ def _divide_by_digit(number_at: u64, digit_count: u64, divisor: u64) -> u64:
     inverse = reciprocal(normalised)
     _shift_left(number_at, digit_count, shift)
     rest = load64(number_at + 8 * digit_count)
-    at = number_at + 8 * digit_count
-    while at > number_at:
-        at -= 8
-        quotient, rest = divide_two_by_one(rest, load64(at), normalised, inverse)
-        store64(at, quotient)
+    top_at = number_at + 8 * digit_count
+    while top_at > number_at:
+        top_at -= 8
+        quotient, rest = divide_two_by_one(rest, load64(top_at), normalised, inverse)
+        store64(top_at, quotient)
     store64(number_at + 8 * digit_count, 0)
     return rest >> shift
 
@@ -126,16 +136,16 @@ def _shift_left(number_at: u64, digit_count: u64, shift: u64) -> None:
 
 
 @inline
-def _estimate_quotient_digit(at: u64, divisor_top: u64, divisor_second: u64, inverse: u64) -> u64:
+def _estimate_quotient_digit(top_at: u64, divisor_top: u64, divisor_second: u64, inverse: u64) -> u64:
     """Estimate the next quotient digit, at most one too large (Knuth's step D3).
 
-    `at` points to the dividend's highest remaining digit; `divisor_top` and `divisor_second` are the divisor's two
-    highest. After an addition, `rest < divisor_top` means that the remainder has overflowed a digit, which ends the
-    correction.
+    Divide the dividend's two highest remaining digits, from `top_at` down, by the divisor's highest, whose `reciprocal`
+    is `inverse`. Then lower the estimate while one more digit of each shows it to be too large. After an addition,
+    `rest < divisor_top` means that `rest` has wrapped: its true value is 2**64 or more, so the loop's test would fail.
     """
-    high, middle, low = load64(at), load64(at - 8), load64(at - 16)
+    high, middle, low = load64(top_at), load64(top_at - 8), load64(top_at - 16)
     if high >= divisor_top:  # the quotient of the top digits would not fit a digit, so start from the largest one
-        estimate, rest = LARGEST_DIGIT, middle + divisor_top
+        estimate, rest = LARGEST_DIGIT, middle + divisor_top  # its remainder, since `high` equals `divisor_top` here
         if rest < divisor_top:
             return estimate
     else:
@@ -149,40 +159,40 @@ def _estimate_quotient_digit(at: u64, divisor_top: u64, divisor_second: u64, inv
 
 
 @inline
-def _subtract_multiple(window: u64, divisor_at: u64, divisor_digits: u64, factor: u64) -> u64:
-    """Subtract `factor` times the divisor; return non-zero on underflow (step D4)."""
+def _subtract_multiple(window_at: u64, divisor_at: u64, divisor_digits: u64, factor: u64) -> u64:
+    """Subtract `factor` times the divisor from the digits at `window_at`; return 1 on underflow, else 0 (step D4)."""
     borrow = 0
     for index in range(divisor_digits):
         product = u128(factor) * u128(load64(divisor_at + 8 * index)) + u128(borrow)
-        digit = load64(window + 8 * index)
-        store64(window + 8 * index, digit - u64(product))
+        digit = load64(window_at + 8 * index)
+        store64(window_at + 8 * index, digit - u64(product))
         borrow = u64(product >> 64) + (1 if digit < u64(product) else 0)
-    last = load64(window + 8 * divisor_digits)
-    store64(window + 8 * divisor_digits, last - borrow)
+    last = load64(window_at + 8 * divisor_digits)
+    store64(window_at + 8 * divisor_digits, last - borrow)
     return 1 if last < borrow else 0
 
 
 @inline
-def _add_back(window: u64, divisor_at: u64, divisor_digits: u64) -> None:
-    """Add the divisor back after an underflow (step D6)."""
+def _add_back(window_at: u64, divisor_at: u64, divisor_digits: u64) -> None:
+    """Add the divisor back after an underflow (step D6). Skips the window's top digit, which `divide` overwrites."""
     carry: u64 = 0
     for index in range(divisor_digits):
-        total = u128(load64(window + 8 * index)) + u128(load64(divisor_at + 8 * index)) + u128(carry)
-        store64(window + 8 * index, u64(total))
+        total = u128(load64(window_at + 8 * index)) + u128(load64(divisor_at + 8 * index)) + u128(carry)
+        store64(window_at + 8 * index, u64(total))
         carry = u64(total >> 64)
 
 
 @inline
 def _lowest_digits(number_at: u64, size: u64) -> u256:
-    """Return the lowest `size` digits."""
+    """Return the lowest `size` digits, at most 4. With 4 the shift gives 0, so the mask wraps to all ones."""
     return load256(number_at) & ((u256(1) << (64 * size)) - 1)
 
 
 def _move_quotient_down(number_at: u64, digit_count: u64, divisor_digits: u64) -> None:
-    """Move the quotient's digits down over the remainder's."""
-    count = digit_count - divisor_digits + 1
+    """Move the quotient's digits down over the remainder's, and zero the digits above them."""
+    moved = digit_count - divisor_digits + 1
     for index in range(digit_count + 1):
-        store64(number_at + 8 * index, load64(number_at + 8 * (index + divisor_digits)) if index < count else 0)
+        store64(number_at + 8 * index, load64(number_at + 8 * (index + divisor_digits)) if index < moved else 0)
 
 
 def quotient(left: u256, right: u256) -> u256:
@@ -207,19 +217,19 @@ def remainder(left: u256, right: u256) -> u256:
         return u256(u64(left) % u64(right))
     if left < right:
         return left
-    buffer = scratch(80)
+    buffer = scratch(80)  # sized as in `quotient`
     store256(buffer, left)
     return divide(buffer, 4, right)
 
 
 @inline
 def magnitude(value: u256) -> u256:
-    """Return the absolute value."""
+    """Return the absolute value of a word in two's complement."""
     return 0 - value if less_signed(value, 0) else value
 
 
 def quotient_signed(left: u256, right: u256) -> u256:
-    """Return the signed quotient, rounded towards zero."""
+    """Return the signed quotient, rounded towards zero. -2**255 / -1 wraps to -2**255, as the EVM requires."""
     unsigned = quotient(magnitude(left), magnitude(right))
     return 0 - unsigned if less_signed(left ^ right, 0) else unsigned  # negative if the signs differ
 
