@@ -1,5 +1,8 @@
 """Count of the steps and nested calls of user code, so that a loop or recursion over an argument cannot stop a node.
 
+*User code* is a custom ledger's methods or a program's validation rule. Nodes must agree on whether it ran too long, so
+a timeout cannot serve. Instead `user_code.call_user_code` runs it under a `Steps` counter, which works like gas.
+
 A step is an executed line of Python outside Raclette. The count uses no clock and omits what depends on the process:
 imports, logging, the caches of the standard library, and finalisers. Versions of Python count a few constructs
 differently. One operation such as `2 ** n` is a single line however long it takes: `size_probe` charges for those.
@@ -7,9 +10,12 @@ differently. One operation such as `2 ** n` is a single line however long it tak
 Depth is the number of nested Python functions from the call itself, so it does not depend on the caller's stack, the
 thread or the program's recursion limit. Recursion inside compiled code, such as `json.loads`, has only Python's limit.
 
-*User code* is a custom ledger's methods or a program's validation rule; `user_code.call_user_code` runs it under
-`Steps`, which counts through `sys.settrace`. The limits depend on the purpose: *admission* of a transaction to the
-mempool, *proposal* of a block, or *validation* of an existing block ("checked" in the constants' names).
+Code that admits a transaction to the mempool or builds a block has tight limits. *Validation* of an existing block has
+looser ones; see `steps_for`.
+
+Counting uses `sys.settrace`. Python calls `Steps._on_call` for each new frame, and sends that frame's later events to
+the trace function that it returns (typed `Any`): `_on_line`, `_on_uncounted` or None. These interrupt user code by
+raising. Python then turns tracing off, so `_ResumeOnDelete` turns it on again if user code swallows the exception.
 """
 
 import gc
@@ -24,12 +30,12 @@ from raclette.primitives.errors import ConfigError
 
 # Default of `steps_max`, the step limit that user code declares: a few tenths of a second.
 STEPS_MAX = 1_000_000
-# Maximum depth of calls: in admission and proposals, in validation, and in validation on a chain without `STEP_LIMIT`.
-# Validation allows more, so that an honest proposal stays valid where another version of Python nests library calls
-# more deeply. Never change the values: they decide whether transactions in existing blocks have failed.
-CALLS_PROPOSED = 798
-CALLS_CHECKED = 1_998
-CALLS_WITHOUT_STEP_LIMIT = 2_002
+# Maximum depth (not number) of calls. Validation allows more, so that an honest proposal stays valid where another
+# version of Python nests library calls more deeply. Never change or round the values: they decide whether transactions
+# in existing blocks have failed.
+CALLS_PROPOSED = 798  # in admission and block building
+CALLS_CHECKED = 1_998  # in validation
+CALLS_WITHOUT_STEP_LIMIT = 2_002  # in validation on a chain without `STEP_LIMIT`
 # Up to this depth, user code fits into Python's default recursion limit, so that limit need not be raised.
 CALLS_SHALLOW = 200
 # How much of Python's recursion limit must be free when user code starts, and once it nests beyond `CALLS_SHALLOW`.
@@ -42,7 +48,7 @@ _HEADROOM_DEEP = 3_900
 RECURSION_LIMIT_RAISED = 4_200
 # Only Python 3.11 runs these as calls, so they add no depth.
 _COMPREHENSIONS = frozenset(("<listcomp>", "<setcomp>", "<dictcomp>"))
-# Steps for a read or write of the state.
+# Two prices that other modules charge through `spend`. First, the steps for a read or write of the ledger's state.
 STEPS_PER_ACCESS = 20
 # Bytes of a record, bits of a shifted integer, or items of a repeated sequence, that cost one step.
 ITEMS_PER_STEP = 16
@@ -55,7 +61,7 @@ STEP_LIMIT = "stepLimit"
 _UNCOUNTED_PACKAGES = frozenset(
     ("importlib", "abc", "re", "enum", "typing", "encodings", "_strptime", "logging", "structlog", "warnings")
 )
-# An instruction that jumps to itself, as in `while True: pass`. Python 3.11 reports no line for it.
+# An instruction that jumps to itself, as in `while True: pass`. Only Python 3.11 reports no line for it; else None.
 _SELF_JUMP = bytes((opmap["JUMP_BACKWARD"], 1)) if sys.version_info < (3, 12) else None
 
 # The step counter of the user code that is now running in this thread; None outside user code.
@@ -67,7 +73,8 @@ Result = TypeVar("Result")
 class _ResumeOnDelete:
     """Finaliser that restarts counting when user code catches and drops the exception that holds this object.
 
-    Python removes a trace function that raises, so the code would otherwise continue without limits.
+    Only that exception refers to it, so reference counting runs `__del__` as soon as the exception is freed, normally
+    at the end of the `except` block. Without this, the code would continue untraced and without limits.
     """
 
     def __init__(self, steps: "Steps") -> None:
@@ -87,7 +94,7 @@ class OutOfSteps(BaseException):
 def _recursion_error(steps: "Steps") -> RecursionError:
     """Return the interruption of user code that nests too many calls: Python's own error, which code may catch."""
     error = RecursionError("maximum recursion depth exceeded")
-    vars(error)["resumption"] = _ResumeOnDelete(steps)
+    vars(error)["resumption"] = _ResumeOnDelete(steps)  # the same attribute as in `OutOfSteps`
     return error
 
 
@@ -95,23 +102,23 @@ class Steps:
     """Step counter for one call of user code. `calls` is the maximum call depth; `used > limit` means out of steps.
 
     With the limit None, only depth is counted. `is_local` means that the result only decides an admission, a proposal
-    or a query of this node, so other nodes need not agree on it.
+    or a query of this node, so other nodes need not agree on it. It is for other modules, and has no effect here.
     """
 
     def __init__(self, limit: int | None, calls: int = CALLS_PROPOSED, *, is_local: bool = False) -> None:
         self.has_limit = limit is not None
-        self.limit = limit or 0
+        self.limit = limit or 0  # without a limit, `used` stays 0 too, so it never exceeds this
         self.calls = calls
         self.is_local = is_local
         self.used = 0
         # Used only by the module `size_probe`, which makes a trial run of user code to charge for large operations: the
         # integer operations left until that run is aborted. 0 means no limit.
         self.operations_left = 0
-        # The frame of `call` while it runs; None otherwise.
+        # The frame of `call`, at which `resume` stops its walk up the stack; None unless `call` is running.
         self._call_frame: FrameType | None = None
         self._is_paused = False  # true inside `uncounted` and `_UNCOUNTED_PACKAGES`
         self._is_collecting = False  # true while the garbage collector runs in this thread
-        # The depth of each frame by its id. A frame that reuses an id overwrites the entry.
+        # id(frame) -> depth. Entries outlive their frames, harmlessly: a traced frame that reuses an id overwrites it.
         self._depths: dict[int, int] = {}
         # The depth for which Python's recursion limit is known to suffice.
         self._safe_depth = min(calls, CALLS_SHALLOW)
@@ -132,7 +139,7 @@ class Steps:
             self._is_paused = was_paused
 
     def untraced(self, function: Callable[..., Result], *arguments: object) -> Result:
-        """Call a function like `uncounted`, with the trace function suspended: for long work without user code."""
+        """Call a function with tracing off: faster than `uncounted`, but only for work that runs no user code."""
         previous_trace = sys.gettrace()
         try:
             sys.settrace(None)
@@ -143,7 +150,7 @@ class Steps:
     def call(self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call `function` and count. Raises OutOfSteps, RecursionError. A debugger's trace function is suspended.
 
-        The caller must first call `make_room`.
+        The caller must first call `make_room()`, so that Python's own recursion limit does not strike before ours.
         """
         gc.callbacks.append(Steps._on_collection)
         previous_trace, token = sys.gettrace(), RUNNING.set(self)
@@ -168,13 +175,14 @@ class Steps:
         if self._is_paused or self._is_collecting:
             return None
         code = frame.f_code
-        # A frame is one deeper than its caller, unless it is a comprehension.
+        # A frame is one deeper than its caller, unless it is a comprehension. The frame of `call` has no entry: 0.
         depth = self._depths.get(id(frame.f_back), 0) + (code.co_name not in _COMPREHENSIONS)
         self._depths[id(frame)] = depth
         # The collector's callback can start at any depth, before it has set `_is_collecting`, so it is exempt.
         if depth > self._safe_depth and code is not Steps._on_collection.__code__:
             if depth > self.calls:
                 raise _recursion_error(self)
+            # The first frame beyond `CALLS_SHALLOW`: make room once for the greatest depth allowed.
             make_room(_HEADROOM_DEEP)
             self._safe_depth = self.calls
         if _is_raclette(frame):
@@ -190,6 +198,7 @@ class Steps:
         return self._on_line
 
     def _on_line(self, frame: FrameType, event: str, argument: object) -> Any:
+        """Trace a frame of user code: charge one step for each line, and for each `_SELF_JUMP`."""
         if event == "line" or (event == "opcode" and _jumps_to_itself(frame)):
             self.used += 1
             if self.used > self.limit:
@@ -203,6 +212,7 @@ class Steps:
 
     def resume(self) -> None:
         """Restore the trace functions of the running call, which Python removes when one of them raises."""
+        # The exception may be freed after its call has ended, or while another counter is in charge.
         if self._call_frame is None or RUNNING.get() is not self:
             return
         frame: FrameType | None = sys._getframe()
@@ -214,7 +224,7 @@ class Steps:
 
 
 def spend(count: int) -> None:
-    """Add steps to the running call, if it is counted. Raises OutOfSteps."""
+    """Add steps to the running call, if it is counted. A negative count refunds nothing. Raises OutOfSteps."""
     if (steps := RUNNING.get()) is not None:
         steps.spend(max(count, 0))
 
@@ -261,7 +271,7 @@ def steps_for(steps_max: int, *, strict: bool, has_step_limit: bool, is_local: b
 
 
 def cautions_of_steps(parameters: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the risk of a chain with user code and without `stepLimit`."""
+    """Yield a warning for the operator if the genesis `parameters` of a chain with user code lack `stepLimit`."""
     if not parameters.get(STEP_LIMIT):
         yield (
             f"{STEP_LIMIT} false: a Byzantine proposer can halt every node with a transaction whose code does not end; "

@@ -1,12 +1,18 @@
 """Fork detection: comparison of this node's final blocks with those of each peer.
 
-The sync handler calls `ForkWatch.look` every few seconds. If a peer's head stays off this node's branch, a comparison
-runs in two phases. First it searches for the first block that differs, since both histories name the same validators up
-to there. Each request has a *locator*, a list of our block hashes, and the peer returns its header after the highest
-one that it shares. Then it follows the peer's branch to the first certificate, which proves the fork.
+Final blocks must never conflict. If they do, the operator must learn of it, but a peer's word is no evidence. The proof
+is a *certificate*, the validators' signatures that make a block final, for a branch other than ours.
 
-The requests are ordinary ones, so peers of any version answer. Only the health checks read the findings. Times are in
-nanoseconds. FORK-n are rules of spec/forks.md.
+The sync handler calls `ForkWatch.look` every few seconds. A peer whose head stays off our branch is compared:
+
+1. Search for the first block that differs: up to there, both histories name the same validators. Each request has a
+   *locator*, the hashes of our blocks at sampled heights, and the peer returns its header after the highest that it
+   shares. Say that 20, 10 and 0 yield header 11. If ours differs, it is the first; else search between 11 and 20.
+2. Follow the peer's branch from that block to its first certificate, and check who signed it.
+
+The requests are those of block sync, so peers of any version answer. They have no timeout: a stuck comparison is
+replaced by the peer's next. Only the health checks read the findings. Times are in nanoseconds. FORK-n are rules of
+spec/forks.md.
 """
 
 from collections.abc import Mapping
@@ -26,8 +32,8 @@ from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, GetHeaders, Hea
 from raclette.node.trusted_block import FIRST_REQUEST
 from raclette.primitives.units import HOUR, SECOND
 
-# The request ids reserved for comparisons. In their answers, `gate.py` verifies the first certificate and drops the
-# headers after it. The ids from FIRST_REQUEST on belong to `trusted_block`.
+# The request ids reserved for comparisons; the higher ones belong to `trusted_block`. Before an answer with such an id
+# arrives here, the node's verifier (`gate.py`) checks its first certificate and drops the headers after that.
 FORK_REQUESTS = range(FIRST_REQUEST // 2, FIRST_REQUEST)
 # FORK-6: the most comparisons that one call of `look` starts, the most requests in one comparison, and the least time
 # between two comparisons with the same peer.
@@ -42,7 +48,7 @@ class Finding(NamedTuple):
     """The result of comparing chains with one peer.
 
     If `signers` is None, the peer agrees up to block `number`. Otherwise it has another, certified block at that
-    height, and `signers` says whether those who signed were entitled to.
+    height. `signers` then says who certified it: that height's validators, or ones that our operator has replaced.
     """
 
     number: int
@@ -51,28 +57,27 @@ class Finding(NamedTuple):
 
 @dataclass
 class _Comparison:
-    """A running comparison. `target` is the peer's head hash, and `common` the lower of the two final heights."""
+    """A running comparison: in phase 1 while `own` is None, then in phase 2."""
 
-    target: bytes
-    common: int
+    target: bytes  # the peer's head hash at the start; every request asks for the branch towards it
+    common: int  # the lower of the two final heights, where the search ends; the blocks there may differ
     # The id of the last request, and the number of requests so far.
     request: int = 0
     requests: int = 0
-    # The heights of the hashes in the last request.
+    # The heights of the last locator of phase 1, highest first.
     samples: tuple[int, ...] = ()
-    # Once found: this node's first block that differs, and the hash of the peer's last header so far.
-    own: Header | None = None
-    tip: bytes = b""
+    own: Header | None = None  # our first block that differs from the peer's
+    tip: bytes = b""  # in phase 2, the hash that the peer's next header must name as its parent
 
 
 @dataclass
 class _PeerState:
-    """A linked peer: when it may be compared next, its head at the last check, and its unanswered requests."""
+    """The state of a connected peer."""
 
-    due: int
-    head: bytes = b""
-    owed: int = 0
-    comparison: _Comparison | None = None
+    due: int  # the earliest time for its next comparison
+    head: bytes = b""  # its head hash at the previous `look`; empty before the first
+    owed: int = 0  # its unanswered requests, including those of abandoned comparisons
+    comparison: _Comparison | None = None  # the one that awaits an answer
 
 
 class ForkWatch:
@@ -81,7 +86,7 @@ class ForkWatch:
     def __init__(self, port: EnginePort, chain: Chain, out: Outbound, links: Links, penalties: PeerPenalties) -> None:
         # `port` gives access to the consensus engine. `out` sends frames, logs events (`note`) and has the time.
         self._port, self._chain, self._out, self._links, self._penalties = port, chain, out, links, penalties
-        self._has_finality = certifies_finality(port.engine)
+        self._has_finality = certifies_finality(port.engine)  # without such certificates no fork can be proved
         self._last_request_id = FORK_REQUESTS.start
         self._watched: dict[bytes, _PeerState] = {}
         self._findings: dict[bytes, Finding] = {}
@@ -128,7 +133,7 @@ class ForkWatch:
         self._forget_absent()
 
     def answered(self, peer: bytes, answer: Headers) -> None:
-        """Take an answer that the peer owes. One that proves nothing ends the comparison, without a penalty."""
+        """Handle an answer; `is_owed(peer)` must hold. A useless one ends the comparison, without a penalty."""
         state = self._watched[peer]
         state.owed -= 1
         comparison = state.comparison
@@ -145,13 +150,15 @@ class ForkWatch:
             self._follow_branch(peer, comparison, comparison.own, answer)
 
     def _on_branch(self, block_hash: bytes) -> Header | None:
+        """Return the block's header if it is our head or an ancestor of it; else None."""
         header = self._chain.header(block_hash) if block_hash else None
         return header if header is not None and self._chain.is_canonical(header) else None
 
     def _start_comparison(self, peer: bytes, status: wire.Status) -> None:
         self._watched[peer].due = self._out.now + PAUSE
         common = min(status.finalized, self._chain.finalized.number)
-        # Search only where neither side has pruned: we have the headers from `kept.header`, and the peer from `first`.
+        # Search only where neither side has pruned. Our headers begin at the height `kept.header`, and the peer's at
+        # `first`. It answers with the child of a sample, so the lowest sample may be one below that.
         lowest = max(self._chain.kept.header, status.first - 1)
         self._search(peer, _Comparison(status.head_hash, common), lowest, common)
 
@@ -193,6 +200,7 @@ class ForkWatch:
         self._request_headers(peer, comparison, (comparison.tip,), HEADERS_PER_REQUEST_MAX)
 
     def _request_headers(self, peer: bytes, comparison: _Comparison, locator: tuple[bytes, ...], count: int) -> None:
+        """Send the comparison's next request, which keeps it running. At the limit it ends without a new finding."""
         if comparison.requests >= REQUESTS_MAX:
             return
         self._last_request_id += 1
@@ -205,6 +213,7 @@ class ForkWatch:
         self._out.transmit((peer,), Lane.BLOCKS, wire.encode_get_headers(request), "get-headers")
 
     def _record_agreement(self, peer: bytes, number: int) -> None:
+        """Record that the peer shares our chain up to height `number`, which clears any fork found earlier."""
         if peer in self._findings and self._findings[peer].signers is not None:
             self._out.note("fork-ended", peer=peer.hex())
         self._findings[peer] = Finding(number)

@@ -1,18 +1,22 @@
 """Persistent (immutable) Merkle-Patricia trie whose versions share unchanged nodes.
 
-Source: Ethereum Yellow Paper, appendix D. `update` applies a block's sorted changes in one pass, so a shared branch is
-encoded and hashed once per block, not once per key. Nodes are loaded lazily from `source` and checked against the hash
-in their parent. Small subtrees are packed into byte strings (`subtrees`) and unpacked when their shape changes.
+Each block needs a root hash of the whole state, but changes few keys. So `update` copies only the nodes above changed
+keys, in one pass that hashes each once. Nodes are loaded lazily from `source`, which checks their hashes, and cached in
+their parents; such caching never changes a version's contents. Source: Ethereum Yellow Paper, appendix D.
 
 Keys may have any length; the state trie uses keccak256 of the ledger's keys ("secure" trie).
 
 Terms from `nodes` and `subtrees`:
 
-- A *path* has one byte per nibble of a key, then the terminator 16. A *slot* is a child's index in a branch.
-- A *ref* stands for a node in its parent: 33 bytes (0xa0 and its hash), or a short node's own RLP list.
-- A `Subtree` is a node object or packed bytes. `try_pack` packs a node if its subtree is small and fully loaded, and
-  else returns the node. `unpack_top` returns any subtree's top node as an object.
-- A branch has 17 slots; the last is for a key that ends there. Its `children` are None if absent or not loaded.
+- A *path* has one byte per nibble of a key, then the terminator 16: the key 0xAB has the path (10, 11, 16). So no key's
+  path is a prefix of another's. A node's `depth` is the number of nibbles above it.
+- A `Leaf` holds the rest of one path and its value. An `Extension` holds nibbles that all keys below it share.
+- A `Branch` has 17 *slots*, one for each next nibble and one for the terminator. `encoded` is its RLP, with a ref for
+  each slot. `children` is only a cache: None there means absent if the slot has `EMPTY_REF`, and else not loaded.
+- A *ref* stands for a node in its parent: 33 bytes (0xa0 and its hash), or the node's own RLP if under 32 bytes.
+- A `Subtree` is a node object, or *packed*: the encodings of all its nodes in one `bytes`, which is faster to update.
+  `try_pack` packs a node if its subtree is small and fully loaded, and else returns the node. `unpack_top` returns
+  any subtree's top node as an object. Packing affects no hash.
 - `subtrees.operations` holds the functions, compiled if possible, that work directly on encoded nodes. They take only
   bytes, so a slot or a flag is passed as a string of one byte.
 """
@@ -89,7 +93,7 @@ class Trie:
     def prove(self, key: bytes) -> list[bytes]:
         """Return the encoded nodes from the root towards `key`, in eth_getProof's order; also proves absence.
 
-        Embedded nodes are not listed separately. The proof of an empty trie is empty.
+        A short node is embedded in its parent's encoding, so it is not listed. The proof of an empty trie is empty.
         """
         nodes, _ = self._walk(path_of(key))
         return [node.encode() for index, node in enumerate(nodes) if index == 0 or is_hashed(node)]
@@ -102,7 +106,7 @@ class Trie:
         """Return a new version from (path, value) pairs with distinct paths. Sorts `changes` in place."""
         if not changes:
             return self
-        changes.sort()
+        changes.sort()  # the paths are distinct, so a value is never compared with None
         return Trie(_update(self.root, changes, 0, len(changes), depth=0, source=self.source), self.source)
 
     def _walk(self, path: bytes) -> tuple[list[Node], int]:
@@ -196,15 +200,15 @@ def _update(
 def _update_packed(
     subtree: bytes, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
 ) -> Subtree | None:
-    """Replace values in a packed subtree; unpack it if a change cannot be made in the packed form."""
+    """Apply the changes directly to the packed bytes, or to node objects if any change needs that."""
     new, put_value = subtree, subtrees.operations.put_value
-    # With several changes, `settle` computes the hashes once at the end.
+    # With several changes, `put_value` leaves the hashes above each value stale, and `settle` computes them once.
     defer_hashes = b"\x01" if high - low > 1 else b"\x00"
     for index in range(low, high):
         path, value = changes[index]
         new = put_value(new, path[depth:], value, defer_hashes) if value else b""
-        # `new` is empty after a removal, or a change that `put_value` cannot make. Unpack the original subtree, and
-        # apply all changes to it.
+        # Empty bytes mean that the packed form cannot take this change, as with any removal. Discard the work so far,
+        # and apply all changes to the unpacked original.
         if not new:
             node = unpack_top(subtree)
             updated = _update(node, changes, low, high, depth, source)
@@ -220,9 +224,10 @@ def _update_branch(
     branch: Branch, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
 ) -> Subtree | None:
     encoded, children = branch.encoded, branch.children.copy()
+    # `put_ref` returns a new encoding with one slot's ref replaced. `path` is needed after the loop too: the first
+    # `depth` nibbles of any change are the path of this branch.
     put_ref, path = subtrees.operations.put_ref, b""
-    # The branch may collapse only if a child was removed. Packing is tried only if a child was loaded, added or
-    # removed, or changed its type.
+    # Packing is tried only if a child was loaded, added or removed, or changed its type, as from object to packed.
     removed = may_pack = False
     # Each pass takes changes[low:end], which all fall into one slot, and applies them to that child.
     while low < high:
@@ -235,7 +240,7 @@ def _update_branch(
         if child is None:
             may_pack = True
             child = children[slot] = branch_child(branch, slot, path[: depth + 1], source)
-        if type(child) is bytes:
+        if type(child) is bytes:  # a shortcut: `_update` would make the same call
             new = _update_packed(child, changes, low, end, depth + 1, source)
         else:
             new = _update(child, changes, low, end, depth + 1, source)
@@ -245,9 +250,9 @@ def _update_branch(
             may_pack = may_pack or type(new) is not type(child)
             encoded = put_ref(encoded, path[depth : depth + 1], EMPTY_REF if new is None else ref_to(new))
         low = end
-    if encoded is branch.encoded:
+    if encoded is branch.encoded:  # no child has changed
         return branch
-    # TERMINATOR is 16. With that many of its 17 refs empty, the branch has at most one child.
+    # A branch needs two or more children. TERMINATOR is the count 16 here: at most one of the 17 slots is in use.
     if removed and (refs := refs_in(encoded)).count(EMPTY_REF) >= TERMINATOR:
         return _collapse(refs, children, path[:depth], source)
     return try_pack(Branch(encoded, children)) if may_pack else Branch(encoded, children)
@@ -264,7 +269,7 @@ def _collapse(refs: list[bytes], children: list[Subtree | None], prefix: bytes, 
 
 
 def _prepend(path: bytes, subtree: Subtree) -> Subtree:
-    """Return `subtree` with `path` prepended to its own path."""
+    """Put the nibbles `path` above `subtree`: a leaf or extension absorbs them, and a branch gets a new extension."""
     if not path:
         return subtree
     node = unpack_top(subtree)
@@ -285,7 +290,7 @@ def _update_leaf(leaf: Leaf, changes: list[Change], low: int, high: int, depth: 
     # Merge the leaf's own entry into the sorted changes, unless one of them replaces it, and rebuild from the result.
     items: list[tuple[bytes, bytes]] = []
     leaf_path = path[:depth] + rest
-    unmerged: tuple[bytes, bytes] | None = (leaf_path, leaf.value)
+    unmerged: tuple[bytes, bytes] | None = (leaf_path, leaf.value)  # None once it is in `items` or overridden
     for path, value in changes[low:high]:
         if unmerged is not None and path >= leaf_path:
             if path != leaf_path:
@@ -305,7 +310,7 @@ def _update_extension(
 ) -> Subtree | None:
     path = extension.path
     first, last = changes[low][0], changes[high - 1][0]
-    # The changes are sorted, so all of them share at least the prefix that both the first and the last share.
+    # How many of the extension's nibbles all changes follow. They are sorted, so the first or last diverges earliest.
     common = min(_common_nibbles(path, first, depth), _common_nibbles(path, last, depth))
     if common == len(path):  # all changes lie below the extension's child
         child_depth = depth + common
@@ -318,7 +323,8 @@ def _update_extension(
     effective = [change for change in changes[low:high] if change[1] is not None or change[0].startswith(path, depth)]
     if len(effective) < high - low:
         return _update_extension(extension, effective, 0, len(effective), depth, source) if effective else extension
-    # A new key diverges inside the path. Put a branch with one child there, and apply the changes to that branch.
+    # A new key diverges inside the path. Put a branch there whose only child is the old subtree; applying the changes
+    # adds the others. Inserting (1, 5, ...) splits the extension (1, 2, 3) into (1), a branch, and (3) in its slot 2.
     refs, children = new_branch()
     # The branch consumes the nibble `path[common]`. Any nibbles after it remain as a shorter extension.
     if common + 1 < len(path):

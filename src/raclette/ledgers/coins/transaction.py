@@ -4,6 +4,11 @@
     input  = [hash of the transaction that made the spent output, index, amount, locking script, unlocking script]
     output = [amount, locking script]
 
+A transaction spends whole outputs of earlier ones (*coins*) and creates new outputs. A coin's locking script (`lock`)
+names the addresses that must sign to spend it, and the input's unlocking script (`unlock`) supplies their signatures.
+A script has two operations: `DATA` pushes bytes on a stack, and `CHECK_SIG` verifies a signature. A coin's *owner* is
+the address in a standard one-key lock; for any other lock it is 20 bytes of the script's hash.
+
 The fee is inputs minus outputs. An input repeats the amount and locking script of the output it spends (about 30 bytes;
 BIP-341 signs the same for hardware wallets). Scripts, signatures, sums and fee are therefore checked once, without a
 state, and block execution does no cryptography: it only compares inputs with the unspent outputs.
@@ -12,10 +17,16 @@ A signature covers `sighash`: chain id, all inputs without unlocking scripts, al
 It is valid for one chain, one transaction and one input. Encodings are unique (see `script`), so only the signers can
 change a transaction's hash.
 
-One output may be a *request*: it has amount zero, and its script only pushes data. Pushing `ROLL_ADDRESS`, a node id
-and the node's signature adds the node of the first input's owner to the validator registry (the *roll*); `ROLL_ADDRESS`
-alone removes that node. If the genesis parameter `names` is set, pushing `DIRECTORY_ADDRESS`, that owner's public key
-and a name registers both in the directory of names.
+One output may be a *request*, made for the owner of the first input. It has amount zero and creates no coin. Its script
+only pushes data, beginning with a fixed address that tells the kind:
+
+- `ROLL_ADDRESS`, a node id, the node's signature: add the owner's node to the validator registry (the *roll*).
+- `ROLL_ADDRESS` alone: remove the owner's node.
+- `DIRECTORY_ADDRESS`, the owner's public key, a name: register both in the directory of names. This needs the genesis
+  parameter `names`.
+
+`sign_spend` builds a transaction, and `decode_spend` checks one. DecodeError means malformed RLP or fields, and Refused
+a broken rule of the ledger; both take a reason code and a message.
 
 Source of the idea: Nakamoto, "Bitcoin: A Peer-to-Peer Electronic Cash System" (2008), sections 2 and 9.
 """
@@ -41,8 +52,8 @@ from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to
 
 # The transaction's first byte, its type under EIP-2718: ASCII "U" for unspent. Ethereum itself uses the types 0 to 4.
 TRANSACTION_TYPE = 0x55
-INDEX_BYTES = 4
-OUTPOINT_BYTES = 32 + INDEX_BYTES
+INDEX_BYTES = 4  # of an input's or output's position in its transaction
+OUTPOINT_BYTES = 32 + INDEX_BYTES  # a transaction's hash and an output's position
 _DOMAIN = b"raclette/coins"  # separates the signed digests from those of other messages
 # The beginnings of the scripts of the two kinds of request.
 _ROLL_PUSH = push(ROLL_ADDRESS)
@@ -57,7 +68,7 @@ class Output(NamedTuple):
 
 
 class Coin(NamedTuple):
-    """An output and its location: index `place` in the transaction `hash`."""
+    """An output, with the `hash` of the transaction that created it and its index (`place`) among the outputs there."""
 
     hash: bytes
     place: int
@@ -70,7 +81,7 @@ class Coin(NamedTuple):
 
 
 class RollChange(NamedTuple):
-    """Request to add a node to the validator registry, or to leave it (None)."""
+    """Request to add `node_id` to the validator registry; None removes the owner's node."""
 
     node_id: bytes | None
 
@@ -80,7 +91,7 @@ Request: TypeAlias = RollChange | directory.Entry
 
 
 class Spend(NamedTuple):
-    """A decoded transaction; `Transaction.detail` of this ledger.
+    """A transaction that has passed `decode_spend`. The ledger-independent `Transaction` carries it as `detail`.
 
     `coins` are the inputs and `unlocks` their unlocking scripts. `signatures` is the number of verified signatures,
     `fee` the whole fee (not per gas), and `asks` the request that an output carries, if any.
@@ -105,25 +116,31 @@ class Spend(NamedTuple):
 
 
 def decode_spend(raw: bytes, chain_id: int, *, names: bool = False) -> Spend:
-    """Decode and run the stateless checks, scripts last. `names` allows registration. Raises Refused, DecodeError."""
+    """Decode a transaction, and check all that needs no state. Raises Refused, DecodeError.
+
+    `names` is the genesis parameter that allows name requests. The costly signatures are verified last.
+    """
     if len(raw) > TRANSACTION_BYTES_MAX:
         raise Refused("oversized", f"oversized data: transaction size {len(raw)}, limit {TRANSACTION_BYTES_MAX}")
     if raw[:1] != bytes((TRANSACTION_TYPE,)):
         raise Refused(
             "type-not-supported", f"transaction type not supported: the coins ledger needs type {TRANSACTION_TYPE:#x}"
         )
-    chain, inputs, outputs = rlp.decode_list(raw[1:], 3)
-    signed_chain_id = bytes_to_int(chain, size_max=8)
+    chain_id_item, inputs, outputs = rlp.decode_list(raw[1:], 3)
+    signed_chain_id = bytes_to_int(chain_id_item, size_max=8)
     if signed_chain_id != chain_id:
         raise Refused("wrong-chain", f"invalid chain id: have {signed_chain_id} want {chain_id}")
     output_items = _bounded_list(outputs, OUTPUTS_MAX, "output")
-    created = tuple(_parse_output(*_byte_fields(item, 2)) for item in output_items)
-    consumed = [_parse_input(*_byte_fields(item, 5)) for item in _bounded_list(inputs, INPUTS_MAX, "input")]
+    created = tuple(_parse_output(*_byte_fields(item, count=2)) for item in output_items)
+    input_items = _bounded_list(inputs, INPUTS_MAX, "input")
+    consumed = [_parse_input(*_byte_fields(item, count=5)) for item in input_items]
     coins = tuple(coin for coin, _ in consumed)
     unlocks = tuple(unlock for _, unlock in consumed)
     _require_distinct(coins)
     fee = _fee(coins, created)
-    request = _check_outputs(created, chain_id, owner_of(coins[0].output.lock), names)
+    request = _check_outputs_and_find_request(
+        created, chain_id, owner=owner_of(coins[0].output.lock), allows_names=names
+    )
     signatures_needed = sum(signatures_of_lock(coin.output.lock) for coin in coins)
     if signatures_needed > SIGNATURES_MAX:
         raise Refused("too-many-signatures", f"{signatures_needed} signatures to check, at most {SIGNATURES_MAX}")
@@ -162,7 +179,7 @@ def sign_spend(
 ) -> bytes:
     """Sign a transaction that spends `coins`. Raises Misuse for invalid amounts.
 
-    `keys` has a list for each input, in the order of the addresses in that input's locking script.
+    `keys[n]` holds the keys that sign for `coins[n]`, in the order of the addresses in that coin's locking script.
     """
     for output in outputs:
         if not 0 <= output.amount <= AMOUNT_MAX:
@@ -214,13 +231,14 @@ def _byte_fields(item: Item, count: int) -> list[bytes]:
 def _parse_output(amount: bytes, lock: bytes) -> Output:
     value = bytes_to_int(amount)
     if value > AMOUNT_MAX:
-        # This also catches negative amounts in two's complement.
+        # RLP integers are unsigned, so a negative amount in two's complement arrives here as a huge one.
         raise Refused("amount-overflow", f"an amount of {value}, at most {AMOUNT_MAX}")
     return Output(value, lock)
 
 
-def _parse_input(parent: bytes, index: bytes, amount: bytes, lock: bytes, unlock: bytes) -> tuple[Coin, bytes]:
-    coin = Coin(as_bytes(parent, 32), bytes_to_int(index, size_max=INDEX_BYTES), _parse_output(amount, lock))
+def _parse_input(creating_hash: bytes, index: bytes, amount: bytes, lock: bytes, unlock: bytes) -> tuple[Coin, bytes]:
+    """Return the spent coin, as the input describes it, and the unlocking script."""
+    coin = Coin(as_bytes(creating_hash, 32), bytes_to_int(index, size_max=INDEX_BYTES), _parse_output(amount, lock))
     if not coin.output.amount:
         raise Refused("amount-zero", "an input has the amount 0")
     return coin, unlock
@@ -243,15 +261,18 @@ def _fee(coins: Sequence[Coin], outputs: Sequence[Output]) -> int:
     return input_sum - output_sum
 
 
-def _check_outputs(outputs: Sequence[Output], chain_id: int, owner: bytes, allows_names: bool) -> Request | None:
+def _check_outputs_and_find_request(
+    outputs: Sequence[Output], chain_id: int, owner: bytes, allows_names: bool
+) -> Request | None:
     """Require spendable locks and positive amounts, except for one request output; return that request."""
+    request_prefixes = (_ROLL_PUSH, _NAME_PUSH) if allows_names else (_ROLL_PUSH,)
     request: Request | None = None
     for index, output in enumerate(outputs):
         if output.amount:
-            signatures_of_lock(output.lock)  # raises if the lock is unspendable
-        elif not output.lock.startswith((_ROLL_PUSH, _NAME_PUSH) if allows_names else _ROLL_PUSH):
+            signatures_of_lock(output.lock)  # called only to raise Refused for a malformed or unspendable lock
+        elif not output.lock.startswith(request_prefixes):
             raise Refused("amount-zero", f"output {index} has the amount 0")
-        elif request is not None:
+        elif request is not None:  # a second request of either kind
             raise Refused("bad-roll-entry", "a transaction can change only one name or validator entry")
         elif output.lock.startswith(_ROLL_PUSH):
             request = _parse_roll_request(output.lock, chain_id, owner)

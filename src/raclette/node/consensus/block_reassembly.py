@@ -11,8 +11,11 @@ complete. `Assemblies` only keeps state: it returns a `Step`, which `consensus_r
 The list of short ids is not authenticated, unlike the header. So each sender's list is a separate *offer*: a false one
 penalises its sender, and the block is filled from the others.
 
-Two sets of peers get more time to answer. `unheard` peers have sent frames that still wait at the *gate*, this node's
-decoder and verifier. `moving` peers have a link that is busy with a transfer. Times are in nanoseconds.
+Each block has one timer, which every `Wait` or `Ask` sets anew and which calls `timed_out`. Times are in nanoseconds.
+The caller names two sets of peers that get more time, since their answer may already be under way:
+
+- `unheard`: their frames still wait at the *gate*, this node's decoder and verifier.
+- `moving`: their link is *busy* with a transfer. Any other link is *idle*.
 
 `mark` labels a rare branch that randomised tests must reach.
 """
@@ -32,7 +35,7 @@ from raclette.primitives.marks import mark
 from raclette.primitives.slow_links import time_to_carry
 from raclette.primitives.units import MILLISECOND, SECOND
 
-# The name under which the node routes these timers. Each timer is named by its block's hash.
+# The name under which the node routes the blocks' timers; unrelated to `_Pending.owner`.
 OWNER = "assembly"
 # Most blocks waiting at once. A pipelined engine has a handful in flight; more is a flood.
 ASSEMBLIES_MAX = 64
@@ -41,7 +44,7 @@ ASSEMBLIES_PER_PEER_MAX = 16
 # Most messages waiting for one block (proposal, re-proposal, announcements). Each peer's first is always kept, so
 # Byzantine peers cannot crowd out the proposer.
 WAITING_PER_BLOCK_MAX = 16
-# The same limit for each peer: an honest one rarely sends two messages about a block that we lack.
+# Most messages of one peer for one block: an honest peer rarely sends two about a block that we lack.
 WAITING_PER_PEER_MAX = 4
 # How long the node waits for gossip to bring missing transactions. Gossip sends a batch every few milliseconds.
 GOSSIP_GRACE = 10 * MILLISECOND
@@ -50,8 +53,8 @@ ANSWER_TIMEOUT = 500 * MILLISECOND
 ANSWER_TIMEOUT_MAX = 4 * SECOND
 # Most timeouts that are ignored because frames of the asked peer are queued at our gate, or its link is busy.
 UNHEARD_MAX = 20
-# The same limit if every sender of the block has been asked and has a busy link, so that another request would only
-# queue a second copy. It covers the time in which the slowest supported link carries the largest block.
+# Replaces `UNHEARD_MAX` if every sender has been asked and has a busy link, so that another request would only queue a
+# second copy. It also bounds the waits of stage 2. It lets the slowest supported link carry the largest block.
 MOVING_MAX = time_to_carry(BLOCK_BYTES_MAX) // ANSWER_TIMEOUT
 # Most waits for announced transactions while a peer that has the block is idle. Their announcer may withhold them.
 IDLE_WAITS_MAX = 1
@@ -87,7 +90,7 @@ class Wait(NamedTuple):
 
 
 class Ready(NamedTuple):
-    """The block is whole: these messages can go to the engine."""
+    """The block is complete: these messages can go to the consensus engine."""
 
     block: Block
     waiting: tuple[Waiting, ...]
@@ -103,15 +106,15 @@ class _Offer:
     __slots__ = ("missing", "reassembly")
 
     def __init__(self, reassembly: Reassembly) -> None:
-        # The partial body. If its root is wrong, it discards the mempool's matches and needs the whole body
-        # (`is_whole`).
+        # The partial body. After a wrong root it empties itself, since a mempool match may have been an id collision.
+        # `is_whole` then means that all transactions must come from a peer, not that the body is complete.
         self.reassembly = reassembly
         # Short ids that gossip may still bring, with their indexes; empty once we have asked.
         self.missing = reassembly.missing_ids()
 
 
 class _Pending:
-    """The state of one incomplete block."""
+    """One incomplete block. It waits for gossip (stages 1 and 2) while `attempts` is 0, and for answers after that."""
 
     __slots__ = ("asked", "attempts", "awaited", "idle_waits", "offers", "owner", "timeouts", "waiting", "waits")
 
@@ -119,13 +122,13 @@ class _Pending:
         # The peer against whose limit the block counts: its earliest remaining sender.
         self.owner = owner
         self.waiting: list[Waiting] = []
-        # Peers and their offers, in order of arrival.
+        # Sender -> offer, in order of arrival. Senders of equal lists share one object.
         self.offers: dict[bytes, _Offer] = {}
-        # Peers with unanswered requests, the latest last.
+        # An ordered set of the peers with unanswered requests. The timer is for the last one.
         self.asked: dict[bytes, None] = {}
         self.attempts = 0  # requests sent
-        self.timeouts = 0  # timeouts while a request was open, including the ignored ones
-        # How often the timer fired before the first request: in all, and while a sender of the block had an idle link.
+        self.timeouts = 0  # timer firings while a request was open; never reset, so all requests share the extra time
+        # `waits` counts timer firings before the first request, and `idle_waits` those at which a sender was idle.
         self.waits = self.idle_waits = 0
         # Hashes of the announced transactions that the present wait is for.
         self.awaited: list[bytes] = []
@@ -169,14 +172,15 @@ class Assemblies:
         pending = self._pending.get(block_hash)
         if pending is None or not self._is_validator(pending.owner):
             return False
-        # Before the first request, a block outlasts its timer (`waits`) only if it waits for announced transactions.
+        # If the timer has fired (`waits`) and yet nothing was requested, the block is in stage 2.
         return any(peer in moving for peer in pending.asked) if pending.attempts else pending.waits > 0
 
     def add(self, waiting: Waiting, reassembly: Reassembly) -> Step:
         """Queue a message whose block is missing.
 
-        Return None if the body is already awaited. Raises InvalidBlock (body-root) if the sender's list does not match
-        the header.
+        `reassembly` is the sender's list, filled from the mempool. Return `Ready` if that completes the block, and else
+        `Wait` or `Ask` for a new block. Return None if the block was pending already, or a limit drops the message.
+        Raises InvalidBlock (body-root) if the sender's list does not match the header.
         """
         block_hash, peer = waiting.message.header.hash, waiting.peer
         pending = self._pending.get(block_hash)
@@ -189,7 +193,7 @@ class Assemblies:
         elif pending.messages_of(peer) >= (WAITING_PER_PEER_MAX if len(pending.waiting) < WAITING_PER_BLOCK_MAX else 1):
             return None  # the peer has used its quota, which is one message once the block's queue is full
         pending.waiting.append(waiting)
-        if peer in pending.offers:
+        if peer in pending.offers:  # only a peer's first list counts
             return None
         equal_offers = (offer for offer in pending.offers.values() if offer.reassembly.ids == reassembly.ids)
         offer = next(equal_offers, None)
@@ -202,6 +206,7 @@ class Assemblies:
             return ready
         if was_pending:  # the first offer has already started a wait or a request
             return None
+        # If nothing was missing and yet there is no block, the root was wrong, and gossip cannot help.
         return Wait(block_hash, GOSSIP_GRACE) if offer.missing else self.ask(block_hash)
 
     def gossiped(self, transactions: Sequence[Transaction]) -> list[Ready]:
@@ -223,7 +228,7 @@ class Assemblies:
     def answered(self, peer: bytes, block_hash: bytes, items: Items) -> Step:
         """Fill in a peer's answer, unless it was not asked.
 
-        Raises PeerFault if the answer does not match the block. The caller must then call `ask`, to try the next peer.
+        A false answer withdraws the peer's offer and raises InvalidBlock. The caller must then `ask` the next peer.
         """
         pending = self._pending.get(block_hash)
         if pending is None or peer not in pending.asked:
@@ -256,7 +261,7 @@ class Assemblies:
             if (peer in unheard or peer in moving) and pending.timeouts <= limit:
                 return Wait(block_hash, ANSWER_TIMEOUT)
         elif not pending.attempts:
-            # Nothing has been requested yet. Wait on, within limits, if gossip is fetching missing transactions.
+            # Stage 2: wait on if gossip is fetching what the owner's list lacks, but only briefly if a sender is idle.
             pending.waits += 1
             pending.idle_waits += not all(peer in moving for peer in pending.offers)
             has_time = pending.waits <= MOVING_MAX and pending.idle_waits <= IDLE_WAITS_MAX
@@ -266,7 +271,7 @@ class Assemblies:
         return self.ask(block_hash, everything=True)
 
     def resume(self, expects: Callable[[bytes], bool]) -> list[Step]:
-        """Ask the senders of the blocks that wait for announced transactions which gossip can no longer bring.
+        """End stage 2 early for each block whose announced transactions gossip can no longer bring: ask a sender.
 
         `expects(transaction_hash)` returns whether gossip can still bring that transaction.
         """
@@ -292,8 +297,9 @@ class Assemblies:
         return self.ask(block_hash)
 
     def ask(self, block_hash: bytes, *, everything: bool = False) -> Ask | None:
-        """Ask the block's next sender for the missing transactions. With `everything`, a retry asks for the whole body.
+        """Ask the block's next sender, in round-robin order, for the missing transactions.
 
+        `everything` asks for the whole body instead, but is ignored in a block's first request.
         Return None if the block is not pending, or has just been given up after `ATTEMPTS_MAX` requests.
         """
         pending = self._pending.get(block_hash)
@@ -328,7 +334,7 @@ class Assemblies:
         A peer over its own limit loses its oldest offer. If only the total is too high, the peer with the most blocks
         does; validators are chosen last.
         """
-        if len(self._pending) <= ASSEMBLIES_PER_PEER_MAX:
+        if len(self._pending) <= ASSEMBLIES_PER_PEER_MAX:  # too few blocks to exceed either limit
             return
         counts = Counter(pending.owner for pending in self._pending.values())
         if counts[peer] <= ASSEMBLIES_PER_PEER_MAX:
@@ -341,7 +347,7 @@ class Assemblies:
             self._make_room(pending.owner)
 
     def _fill_from_gossip(self, offer: _Offer, transactions: Sequence[Transaction]) -> bool:
-        """Fill gossiped transactions into the offer; return whether it is complete."""
+        """Fill gossiped transactions into the offer; return whether they closed its last gap. No root is checked."""
         if not offer.missing:
             return False
         raw_by_index = {}

@@ -3,16 +3,20 @@
 Only a transaction in a block costs its sender a fee. One behind a missing nonce, below the base fee, or dependent on an
 unconfirmed output can be replaced or evicted for free, so relaying it would let one peer keep all nodes busy.
 
-- A sender earns the relay of `ALLOWANCE` queued transactions with each executable one. Otherwise a client that spreads
-  its nonces over several nodes would advance by one nonce per hop; this way its window doubles with each hop.
-- An executable transaction also earns the relay of `DEPENDENTS_MAX` that descend from it, so that a client can send
-  a chain of payments to several nodes. The relayed part of a chain is at most as long as one sender's may be.
-- A replacement is relayed at once, but the replacement of a recent replacement waits for a timer.
+When a transaction is relayed depends on its kind:
 
-An *executable* transaction pays the base fee and waits for no missing nonce or unconfirmed output; a *queued* one is
-behind a missing nonce. A *replacement* takes the place of a pooled transaction. A *lane* holds one sender's
-transactions, keyed by the sender; on a ledger without nonces, each transaction has its own, keyed by its hash. `item`
-is always a transaction's hash.
+- *Executable* (it pays the base fee and waits for nothing): at once.
+- *Queued* (behind a missing nonce): each nonce of its sender that becomes executable earns the relay of `ALLOWANCE`.
+  With the nonces 0, 2, 4 and 6 pooled, 0 is executable and pays for 2 and 4. Without this, a client that spreads its
+  nonces over several nodes would advance by only one nonce per gossip hop.
+- *Dependent* (it spends an output of a pooled transaction): after its parents, and at most `DEPENDENTS_MAX` for each
+  executable ancestor. So a client can send a chain of payments to several nodes.
+- A *replacement* of a pooled transaction: by the same rules, but if the old one was itself a replacement in the
+  current `REPLACEMENT_INTERVAL`, not before that interval ends.
+
+Withheld transactions wait in *lanes*: one per sender, keyed by its address, or without nonces one per transaction,
+keyed by its hash. `offer` fills the lanes, and `_release` drains each in nonce order until a transaction must wait.
+A `sender` is an account; `origin` is the peer that delivered a transaction, or None for a local client.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -42,13 +46,13 @@ class _Lane:
     __slots__ = ("allowance", "is_active", "next_nonce", "waiting")
 
     def __init__(self, next_nonce: int | None) -> None:
-        # A heap of (nonce, hash). It may have stale entries, which have left the pool.
+        # A heap of (nonce or 0, hash). It may have duplicates, and stale entries that have left the pool.
         self.waiting: list[tuple[int, bytes]] = []
         # The nonces below this have already earned allowance. None for a transaction without a nonce.
         self.next_nonce = next_nonce
         # How many queued transactions may still be relayed.
         self.allowance = 0
-        # Whether the lane is new or has earned allowance since the last `sweep`.
+        # Whether the lane is new or has earned allowance since the last `sweep`. If so, it is kept even when empty.
         self.is_active = True
 
 
@@ -58,13 +62,13 @@ class TransactionRelay:
     def __init__(self, mempool: Mempool, gossip: GossipHandler, out: Outbound) -> None:
         self._mempool, self._gossip, self._out = mempool, gossip, out
         self._lanes: dict[bytes, _Lane] = {}
-        # Hash -> the peer that sent it (None: a client), and whether it replaced no other.
+        # Hash -> (origin, whether it replaced no other). A lane's entry that is not listed here is stale.
         self._withheld: dict[bytes, tuple[bytes | None, bool]] = {}
         # The replacements of the current REPLACEMENT_INTERVAL -> whether each is withheld until the interval ends.
         self._replacements: dict[bytes, bool] = {}
         # Executable transaction -> how many of its descendants were gossiped.
         self._dependents: dict[bytes, int] = {}
-        self._base_fee = mempool.base_fee
+        self._base_fee = mempool.base_fee  # as of the last head, so that `head_moved` can detect a fall
 
     def withholds(self, transaction_hash: bytes) -> bool:
         """Return whether a pooled transaction is not to be announced yet."""
@@ -73,30 +77,30 @@ class TransactionRelay:
     def offer(self, admitted: Sequence[Transaction], replaced: Mapping[bytes, bytes], origin: bytes | None) -> int:
         """Gossip or withhold newly pooled transactions; `replaced` maps a new hash to the old one.
 
-        Return how many transactions were gossiped that replace no other, including earlier ones that these release.
+        Return how many transactions this call gossips, not counting replacements. Some may have been withheld earlier.
         """
-        if replaced and not self._replacements:
+        if replaced and not self._replacements:  # the first replacement starts an interval, which all senders share
             self._out.set_timer(OWNER, TIMER, REPLACEMENT_INTERVAL)
         for new, old in replaced.items():
             self._replacements[new] = old in self._replacements
             self._withheld.pop(old, None)
         lanes, is_executable = self._lanes, self._mempool.is_executable
         ready: list[bytes] = []
-        touched: dict[bytes, None] = {}
+        touched: dict[bytes, None] = {}  # an ordered set of the keys of the lanes that get an entry
         for transaction in admitted:
-            item = transaction.hash
-            # Fast path: an executable transaction that replaces none, from a sender that has no lane here.
-            if transaction.sender not in lanes and item not in replaced and is_executable(item):
-                ready.append(item)
+            tx_hash = transaction.hash
+            # Fast path. A sender with a lane cannot take it, since this transaction may release those waiting there.
+            if transaction.sender not in lanes and tx_hash not in replaced and is_executable(tx_hash):
+                ready.append(tx_hash)
                 continue
-            if item not in self._mempool:
+            if tx_hash not in self._mempool:
                 continue  # a later one of these has replaced or evicted it
             key = lane_key(transaction)
             if key not in lanes:
                 # `executable_nonces` is the range of the sender's pooled nonces that a block could take now.
                 lanes[key] = _Lane(None if transaction.nonce is None else self._mempool.executable_nonces(key).start)
-            heappush(lanes[key].waiting, (transaction.nonce or 0, item))
-            self._withheld[item] = origin, item not in replaced
+            heappush(lanes[key].waiting, (transaction.nonce or 0, tx_hash))
+            self._withheld[tx_hash] = origin, tx_hash not in replaced
             touched[key] = None
         if ready:
             self._gossip.publish(Topic.TRANSACTIONS, tuple(ready), origin)
@@ -118,9 +122,9 @@ class TransactionRelay:
         self._release(self._lanes)
 
     def sweep(self) -> None:
-        """Forget transactions that have left the pool, and the allowance of idle senders."""
-        self._withheld = {item: entry for item, entry in self._withheld.items() if item in self._mempool}
-        self._dependents = {item: count for item, count in self._dependents.items() if item in self._mempool}
+        """Periodically forget what has left the pool, gossip what has become ready, and drop empty, inactive lanes."""
+        self._withheld = {tx_hash: entry for tx_hash, entry in self._withheld.items() if tx_hash in self._mempool}
+        self._dependents = {tx_hash: count for tx_hash, count in self._dependents.items() if tx_hash in self._mempool}
         self._release(self._lanes)
         for lane in self._lanes.values():
             lane.waiting = [entry for entry in dict.fromkeys(lane.waiting) if entry[1] in self._withheld]
@@ -137,14 +141,14 @@ class TransactionRelay:
             lane = self._lanes[key]
             self._add_allowance(key, lane)
             while lane.waiting:
-                _, item = lane.waiting[0]
-                is_pooled = item in self._withheld and item in self._mempool
-                if is_pooled and not self._approve_relay(lane, item):
+                _, tx_hash = lane.waiting[0]
+                is_live = tx_hash in self._withheld and tx_hash in self._mempool
+                if is_live and not self._approve_relay(lane, tx_hash):
                     break
                 heappop(lane.waiting)
-                origin, replaces_none = self._withheld.pop(item, (None, False))
-                if is_pooled:
-                    by_origin.setdefault(origin, []).append(item)
+                origin, replaces_none = self._withheld.pop(tx_hash, (None, False))
+                if is_live:
+                    by_origin.setdefault(origin, []).append(tx_hash)
                     count += replaces_none
         for origin, items in by_origin.items():
             self._gossip.publish(Topic.TRANSACTIONS, tuple(items), origin)
@@ -154,20 +158,21 @@ class TransactionRelay:
         """Add allowance for the sender's nonces that have become executable, up to the pool's largest nonce gap."""
         if lane.next_nonce is None:
             return
+        # The sender's first nonce that is not executable.
         end = self._mempool.executable_nonces(sender, lane.next_nonce).stop
         if end > lane.next_nonce:
             lane.allowance = min(lane.allowance + ALLOWANCE * (end - lane.next_nonce), self._mempool.limits.gap_max)
             lane.next_nonce, lane.is_active = end, True
 
-    def _approve_relay(self, lane: _Lane, item: bytes) -> bool:
-        """Return whether the lane's first withheld transaction is gossiped now; a queued one uses up allowance."""
-        if self._replacements.get(item):
+    def _approve_relay(self, lane: _Lane, tx_hash: bytes) -> bool:
+        """Return whether the lane's first transaction may be gossiped. If so, any allowance it needs is now spent."""
+        if self._replacements.get(tx_hash):
             return False
-        if self._mempool.is_executable(item):
+        if self._mempool.is_executable(tx_hash):
             return True
-        if parents := self._mempool.dependencies(item):
+        if parents := self._mempool.dependencies(tx_hash):
             return self._approve_dependent(parents)
-        if not lane.allowance or not self._mempool.pays_base_fee(item):
+        if not lane.allowance or not self._mempool.pays_base_fee(tx_hash):
             return False
         lane.allowance -= 1
         return True
@@ -180,9 +185,9 @@ class TransactionRelay:
         ancestors = dict.fromkeys(parents)
         unvisited, roots = list(ancestors), list[bytes]()
         while unvisited:
-            # Visit at most `held_sender_max` ancestors besides roots, the pool's limit on one sender's dependent
-            # transactions. DEPENDENTS_MAX does not bound this walk: each block turns descendants into new roots with a
-            # count of zero, so a chain over many senders could grow without limit.
+            # The left side counts the visited ancestors that are not roots. `held_sender_max`, the pool's limit on one
+            # sender's dependent transactions, bounds them. DEPENDENTS_MAX does not: each block turns descendants into
+            # new roots with a count of zero, so a chain over many senders could grow without limit.
             if len(ancestors) - len(unvisited) - len(roots) >= self._mempool.limits.held_sender_max:
                 return False
             ancestor = unvisited.pop()

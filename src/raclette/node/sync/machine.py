@@ -1,17 +1,24 @@
 """Headers-first sync as a pure state machine: checks headers, fetches bodies and imports blocks in order.
 
-The *main download* follows one peer that claims a better head, and *fetches* follow single blocks
-(`download_scheduler`). Checked headers are queued, and their bodies requested from every peer that may have them. A
-restart resumes from the head.
+A node that is behind must get blocks from peers that may be slow or lie. Each block passes three stages:
 
-Slowness is not penalised: batches shrink, deadlines grow, and a block is not requested again while its answer may still
-come. Claims only select the peer to ask. A silent peer is backed off, an invalid answer costs score and the download.
-Gossiped blocks are imported meanwhile, so a false claim costs a deadline, never progress.
+1. Header. `_downloads` chooses whom to ask. Its *main download* follows one peer whose unverified status *claims* a
+   better head, and is `waiting` while another peer has a turn. A *fetch* follows one `target` block. `_check` validates
+   the headers; they are `held` until their branch has enough weight or proof, and then `released` into `_queue`.
+2. Body. `_ask_bodies` requests it from any peer that may have it, and `bodies` checks it against the header.
+3. Import. `_import_ready` emits `Import`, parents first, and the node reports back with `imported` or `failed`.
 
-A *claim* is the head that a peer announces in its unverified status. A block is *decided* or *proven* if it or a
-descendant has a *certificate*, a quorum's signatures. A *border* is the last block of one validator set, and a *reset*
-is the operator's replacement of that set. The *engine* is the consensus protocol, and the *gate* verifies incoming
-frames. TERM-n are rules of spec/terms.md, and REP-n of spec/repetition.md.
+Only a `Penalise` effect costs a peer score, and slowness causes none. Besides, a peer (`SyncPeer`) can be:
+
+- *slow*: a request has waited long, so other peers are preferred;
+- *backed off*: after a timeout or a bad answer (`SyncPeer.failed`), it gets no new work for a while;
+- *doubted*: its unfulfilled claim is ignored for a while;
+- *refuted*: it may be asked, but its claim is not believed until it sends new headers.
+
+Gossiped blocks are imported meanwhile, so a false claim costs a deadline, never progress. A restart resumes from the
+head. The *engine* is the consensus protocol. A block is *decided* or *proven* if it or a descendant has a
+*certificate*, a quorum's signatures. The *gate* verifies incoming frames. TERM-n are rules of spec/terms.md, and REP-n
+of spec/repetition.md.
 
 `node.sync_handler` drives this machine. Each method that handles an event takes `now` (ns), and returns effects in
 order. It ends with `_finish_event`, which starts whatever the event has made possible.
@@ -70,7 +77,8 @@ class Sync:
         self._engine = engine
         # Computes a body's transactions root.
         self._root = root
-        # Each entry (`Wanted`) is a checked header. Its body goes from WAITING to ASKED, HERE and IMPORTING.
+        # Each entry (`Wanted`) is a checked header, sent by the peer `source`. Its body goes from WAITING to ASKED,
+        # HERE and IMPORTING. `put_back` makes it WAITING again; `refused_by` excludes that peer until `_next_round`.
         self._queue = BlockQueue(self.limits)
         self._requests = Requests(self.limits)
         # Both are shared with `_requests`. `_out` collects the effects of the current event.
@@ -79,9 +87,9 @@ class Sync:
         self._downloads = DownloadScheduler(
             chain, engine, random, total_weight, self.limits, queue=self._queue, requests=self._requests
         )
-        self._retry_at: int | None = None
-        # How many more small blocks may be imported before the timer `IMPORT_TIMER` must fire. `_paused_parents` is the
-        # ordered set of the blocks whose children are imported then.
+        self._retry_at: int | None = None  # when the timer `RETRY` fires; None if it is not set
+        # Imports left until `IMPORT_TIMER` refills the budget; a large block counts as several. The timer has no delay,
+        # and only lets other events run. `_paused_parents` is the ordered set of the blocks whose children wait for it.
         self._import_budget = self.limits.imports_at_once
         self._paused_parents: dict[bytes, None] = {}
         # Our height when the current catch-up began, for `progress`.
@@ -90,7 +98,7 @@ class Sync:
         self._idle_at: tuple[bytes, int] | None = None
         # The height of the highest stored block whose certificate a peer has sent.
         self._proven_height = 0
-        # Answers with new headers of a better chain, or with a new body that a certificate or work vouches for.
+        # Counts the answers with new headers of a better chain, or a new body that a certificate or work vouches for.
         self.useful_answers = 0
         # The hashes of the last invalid block and of its queued descendants.
         self.invalid_branch: Container[bytes] = ()
@@ -138,7 +146,7 @@ class Sync:
         return sync_peer is not None and not sync_peer.is_refuted and self._downloads.is_better(sync_peer)
 
     def may_be_shown_more(self) -> bool:
-        """Return whether a peer claims a better head and has not failed to deliver it."""
+        """Return whether a peer claims a better head, with no failure or unfulfilled download counted against it."""
         untried = (state for state in self._peers.values() if not (state.failures or state.unfulfilled_downloads))
         return any(map(self._downloads.is_better, untried))
 
@@ -165,7 +173,7 @@ class Sync:
         return self._queue.has_child(block_hash) or self._downloads.continues_from(block_hash)
 
     def ceiling(self) -> int | None:
-        """Return the height above which votes are useless while many decided blocks await import; else None."""
+        """Return the height above which consensus votes are useless to us; None unless far behind decided blocks."""
         gap = self.limits.fetch_gap
         return self._chain.head.number + gap if self._queue.decided > gap else None
 
@@ -210,10 +218,10 @@ class Sync:
         return self._finish_event(now, sync_peer)
 
     def retry(self, now: int) -> Effects:
-        """Drop the downloads after a reset, since blocks above the reset's block may be queued as proven (TERM-36).
+        """Start over after the operator has replaced the validator set (TERM-36). Unrelated to the timer `RETRY`.
 
-        The peers' back-offs end as after a changed status. Claims that were *doubted* (ignored for a while, because the
-        peer did not fulfil them) count again.
+        Queued blocks may count as proven by the replaced set, so all are dropped. Back-offs end as after a useful
+        answer, and doubted claims count again.
         """
         self._queue.clear()
         for peer, sync_peer in self._peers.items():
@@ -238,9 +246,9 @@ class Sync:
         if not self._requests.count_answer(peer):
             return self._finish_event(now)
         request = self._requests.answered(answer.request, peer, bodies=False)
-        if request is None or request.download is None:
+        if request is None or request.download is None:  # it matches no known request for headers
             return self._finish_event(now)
-        download = self._download_of(request, request.download)
+        download = self._attach_answer(request, request.download)
         if len(answer.items) > HEADERS_PER_REQUEST_MAX:
             self._punish(now, peer, "too-many-headers")
             return self._finish_event(now)
@@ -279,15 +287,16 @@ class Sync:
     def _note_proven(self, now: int, peer: bytes, first: int, last: int) -> None:
         """Note that the peer sent certificates for our stored blocks from height `first` to `last`.
 
-        If such heights were proven before, the engine has declined their certificates, so the peer is paused.
+        If such heights were proven before, the engine has declined their certificates, so the peer is backed off.
         """
         if first <= self._proven_height:
             self._peers[peer].back_off_briefly(now, self.limits)
         self._proven_height = max(self._proven_height, last)
 
-    def _download_of(self, request: Request, download: HeaderDownload) -> HeaderDownload:
+    def _attach_answer(self, request: Request, download: HeaderDownload) -> HeaderDownload:
         """Return the download for an answer. A late answer gets a new one, which becomes the main one if none runs."""
-        # A request is `late` once it has expired, or a faster peer has taken it over.
+        # A request is `late` once it has expired, or a faster peer has taken it over. Its download may have ended or
+        # moved to another peer since, so it is continued only if it still waits for this peer's next turn.
         if not request.late or self._downloads.waiting.get(request.peer) is download:
             download.request = None
             return download
@@ -306,6 +315,7 @@ class Sync:
             return self._finish_event(now)
         missing = dict.fromkeys(request.hashes)
         sync_peer = self._peers[peer]
+        # `delivered` includes bodies that we no longer need; `is_useful` feeds `useful_answers`.
         delivered, is_useful = 0, False
         for block_hash, body in answer.items:
             wanted = self._queue.get(block_hash)
@@ -408,7 +418,7 @@ class Sync:
         for sync_peer in self._peers.values():
             sync_peer.restore_doubted_claim(now)
         self._downloads.resume(now)  # those that a full queue has paused
-        # TERM-35: headers above a border can be checked only after its import.
+        # TERM-35: headers above `border`, the last block of a validator set, can be checked only after its import.
         if self._check.border not in self._queue:
             self._downloads.start(now)
         self._downloads.start_deferred(now)
@@ -489,8 +499,8 @@ class Sync:
     def _next_round(self, now: int, wanted: Wanted) -> bool:
         """Start a new *round*, in which each peer is asked for the body once; or drop the block after too many rounds.
 
-        Return False if the present round must still wait for a peer. It does not wait for the back-off of a peer that
-        need not have the body, or that keeps failing (REP-6).
+        Return True in both cases, and False if the present round must still wait for a peer. It does not wait for the
+        back-off of a peer that need not have the body, or that has failed `failures_max` times in a row (REP-6).
         """
         holders = [p for p, state in self._peers.items() if p == wanted.source or state.may_have(wanted.header.number)]
         failures_max = 2 * self.limits.rounds_max

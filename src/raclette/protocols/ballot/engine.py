@@ -1,14 +1,17 @@
 """Ballot consensus engine: miners propose candidates, stakeholders vote, and the heaviest certified branch wins.
 
-After each new head, a voter collects candidates for a *window* of time, and then votes in *rounds* until one is
-elected. Votes are counted on arrival, so a block may be elected before this node votes. A branch weighs as much as the
-votes for its blocks, so late votes may move the head while it is not final. An event causes at most one `Adopt`, the
-effect that sets the chain's head.
+Proof of work only entitles a block to stand for election, as a *candidate*. One height goes as follows:
 
-A *candidate* is a mined block that stands for election, and its *certificate* holds the votes that elected it. A
-block's *register* lists the voters on its children, with their weights. The node feeds events to `Ballot.handle` and
-carries out the returned effects. The engine routes the work: `Polls` validates candidates and counts votes, `Voter`
-casts this node's votes, `Mining` builds its candidates, and `BallotTree` chooses the head. BAL-n are rules of
+1. `Mining` builds this node's candidate on the head. `Polls` validates all candidates and adds them to the chain.
+2. `Voter` collects candidates until the timer `WINDOW`, and then votes in *rounds* until one is elected.
+3. `Polls` counts votes on arrival, even before this node votes, by the parent's *register* of voters and weights. At
+   the *quorum*, a configured fraction of the weight, it calls `_on_elected` with the votes: the block's *certificate*.
+4. `BallotTree` chooses the branch whose certificates have the most weight. Late votes make a certificate heavier, so
+   they may move a head that is not final.
+5. At the end of the event, `handle` emits one `Adopt` if that choice has changed, which sets the chain's head.
+
+The engine does no I/O: the node feeds events to `Ballot.handle` and carries out the returned effects. `Send` goes to
+one peer, `Broadcast` to the voters, and `Publish` to all nodes. Times are in nanoseconds. BAL-n are rules of
 spec/ballot.md.
 """
 
@@ -61,7 +64,7 @@ class AnswerLimiter:
         self._answered: dict[bytes, dict[bytes, None]] = {}
 
     def admit(self, now: int, peer: bytes, block_hash: bytes) -> bool:
-        """Return whether `peer` may get an answer about this block, and record it if so."""
+        """Return whether `peer` may get this block's certificate, at most once a period, and record it if so."""
         if now - self._period_start >= self._period_ns:
             self._answered.clear()
             self._period_start = now
@@ -73,7 +76,7 @@ class AnswerLimiter:
 
 
 class Ballot:
-    """Ballot engine of one node; spec/ballot.md numbers the rules."""
+    """One node's implementation of `engine.contract.Engine`, which routes events to the parts named above."""
 
     name = "ballot"
     # Lets the node's self-checks read this engine's votes from its records and messages.
@@ -88,17 +91,18 @@ class Ballot:
         self.finalises = makes_final(core.quorum)
         self._rules = CandidateRules(parameters, seal_check)
         self.tree = BallotTree(setup.chain.head, self._stored_weight, setup.chain.header, self._final_height)
-        # Block hash -> (height, heaviest known certificate), for recent heights.
+        # Block hash -> (height, heaviest known certificate), for recent heights. The chain stores a block's first
+        # certificate at once, and a heavier one at the next `WINDOW`. The tree knows only their weights.
         self._certificates: dict[bytes, tuple[int, Certificate]] = {}
         # Ordered set of the blocks whose certificate has become heavier than the one on disk.
         self._unsaved_certificates: dict[bytes, None] = {}
         self.polls = Polls(core, self._rules, self.tree, self._on_elected)
         self._restored = records.restore(setup.records)  # what this node persisted before a restart
         self.voter = Voter(core, self.polls, self._restored)
-        self._mining = Mining(setup, parameters) if setup.active else None
-        self._answer_limiter = AnswerLimiter(parameters.round_ms * MILLISECOND // 2)
-        self._reorganisations = 0
-        # Peer that delivered the current event.
+        self._mining = Mining(setup, parameters) if setup.active else None  # None on a node that only follows
+        self._answer_limiter = AnswerLimiter(period_ns=parameters.round_ms * MILLISECOND // 2)
+        self._reorganisations = 0  # adopted heads that did not descend from the previous one
+        # The peer that delivered the current event, if any. `_on_elected` asks it for a missing certificate.
         self._peer: bytes | None = None
 
     def _final_height(self) -> int:
@@ -124,7 +128,7 @@ class Ballot:
             case Pending():  # The mempool has transactions.
                 if self._mining is not None:
                     core.emit(*self._mining.on_pending(core.now, self._head()))
-            case Gathered(_, votes):  # The host delivers a batch of votes that it has collected.
+            case Gathered(_, votes):  # Votes that the node has batched. Our own id stands in for the delivering peer.
                 for vote in votes:
                     self._on_message(core.node_id, vote)
             case Started():
@@ -169,7 +173,7 @@ class Ballot:
                 self.polls.add_vote(peer, message)  # records and counts the vote, and may call `_on_elected`
             case Ballots(votes):
                 self._on_ballots(peer, votes)
-            case Elected(number, block_hash, certificate):
+            case Elected(number, block_hash, certificate):  # an election's result, announced or requested
                 self._on_certificate(peer, number, block_hash, certificate)
             case Question(number, block_hash):  # a request for this block's certificate
                 self._send_certificate(peer, number, block_hash)
@@ -191,17 +195,23 @@ class Ballot:
             self._add_candidate(peer, message.block)
 
     def _may_outweigh(self, block_hash: bytes, signers: int) -> bool:
-        """Return whether the block has no certificate yet, or one in memory with fewer `signers` (BAL-27)."""
+        """Return whether a certificate with `signers` votes, attached to a candidate, is worth processing (BAL-27).
+
+        The number of votes serves as an estimate of its weight.
+        """
         known = self._certificates.get(block_hash)
-        if not self.tree.weight(block_hash):
+        if not self.tree.weight(block_hash):  # the tree knows no certificate of this block
             return True
-        if known is None:
+        if known is None:  # it has one, but not in memory to compare with
             return False
         _, certificate = known
         return signers > len(certificate.votes)
 
     def _add_candidate(self, peer: bytes | None, block: Block, *, from_store: bool = False) -> None:
-        """Validate a block, and notify the voter and the miner if it is accepted. A local block has no `peer`."""
+        """Validate a block, and notify the voter and the miner if it is accepted.
+
+        `peer` is None for a block that we mined or stored. `from_store` exempts it from the limits on candidates.
+        """
         if self.polls.add_block(peer, block, from_store=from_store):
             self.voter.on_candidate(block.header)
             # Until the vote begins, our miner may try to beat this candidate with a harder one.
@@ -230,7 +240,7 @@ class Ballot:
             self.core.emit(Send(peer, self.core.codec.make_elected(number, block_hash, certificate)))
 
     def _on_certificate(self, peer: bytes | None, number: int, block_hash: bytes, data: bytes) -> None:
-        """Process a certificate that came with a message or a block."""
+        """Pass an encoded certificate to `Polls`, unless its height is final or is not that of its block."""
         header = self.core.chain.header(block_hash)
         if number <= self.core.final or (header is not None and header.number != number):
             return
@@ -245,9 +255,9 @@ class Ballot:
             self.polls.fetch_certified_block(peer, block_hash, certificate)
 
     def _on_block(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
-        """Process a block from sync or from the local store."""
+        """Process a block from sync, or from the local store if `peer` is None. `certificate` may be empty."""
         if certificate and self.core.chain.header(block.hash) is None:
-            # Register the certificate first: an elected block is exempt from the limits on candidates.
+            # Buffer the certificate first: an elected block is exempt from the limits on how many candidates are taken.
             with suppress(InvalidCertificate):  # It is refused below, once the block is known.
                 self.polls.buffer_certificate(block.hash, self.core.codec.read_certificate(block.number, certificate))
         self._add_candidate(peer, block, from_store=peer is None)
@@ -323,8 +333,8 @@ class Ballot:
         if self._mining is not None:
             self.core.emit(*self._mining.on_head())
         self.voter.on_head(head)
-        below = head.number - records.RING  # `RING` is the number of heights for which own votes are stored
-        for block_hash in [key for key, (height, _) in self._certificates.items() if height < below]:
+        oldest_kept = head.number - records.RING  # `RING` is the number of heights for which own votes are stored
+        for block_hash in [key for key, (height, _) in self._certificates.items() if height < oldest_kept]:
             del self._certificates[block_hash]
 
     def _best_certificate(self, block_hash: bytes) -> bytes:
@@ -336,7 +346,7 @@ class Ballot:
         return encode_certificate(certificate)
 
     def _stored_weight(self, header: Header) -> int:
-        """Return the weight of a stored certificate, which was verified before it was stored."""
+        """Return the weight of the block's stored certificate, which was verified before; 0 if it has none."""
         data = self.core.chain.certificate(header.hash) if header.number else b""
         return self.core.codec.read_certificate(header.number, data).weight if data else 0
 
@@ -355,7 +365,7 @@ class Ballot:
         self._rules.check(header, parent, now)
 
     def check_certificate(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
-        """Return the votes' signatures (BAL-26); `handle` checks the quorum. Raises InvalidCertificate."""
+        """Return the signatures for the node to verify (BAL-26); no quorum is checked. Raises InvalidCertificate."""
         return claims_of(self.core.codec.read_certificate(header.number, certificate))
 
     def weight(self, header: Header) -> int:
@@ -376,8 +386,10 @@ class Ballot:
         Votes are weighed by the register at the parent of `own`, or at the head if that state is no longer kept.
         """
         core = self.core
-        parent, decoded = core.chain.header(own.parent_hash), core.codec.read_certificate(header.number, certificate)
-        register = (None if parent is None else core.register(parent)) or core.register(self._head())
+        parent = core.chain.header(own.parent_hash)
+        decoded = core.codec.read_certificate(header.number, certificate)
+        register_at_fork = None if parent is None else core.register(parent)
+        register = register_at_fork or core.register(self._head())
         # In two-phase voting, even rounds choose a candidate and odd ones confirm it. Only a confirmation can elect.
         if register is None or (core.two_phase and not is_confirmation(decoded.round)):
             return False

@@ -1,22 +1,26 @@
 """The hybrid log: signing the blocks that the committee orders, and finalising them by threshold proofs.
 
-The *log* is the chain with the transactions. HYB-n are rules of spec/hybrid.md. Terms:
+There are two chains. A slow proof-of-work *snail chain* elects committees. Each committee serves for one *day*, in
+which its *inner* BFT engine orders the blocks of the *log*, the chain with the transactions. So that other nodes need
+not understand that engine, members sign each ordered block once more:
 
-- A *day* is the term of one committee, which orders blocks with an *inner* BFT engine. Its *election* is the block of
-  the proof-of-work *snail chain* that gave out its *seats* (votes); `day.snail_hash` is that block's hash. A log
-  block's `mix_hash` names its day's election. If it names the next day's instead, the block *ends* its day.
-- An *entry* is what a member signs for an ordered block. A *proof* is an entry signed by the *threshold*, a third of
-  the seats rounded up, which includes an honest member (HYB-20 to HYB-25). Miners *record* proofs in snail blocks.
-- A day that does not end in time is *cut*: its members stop signing, and only blocks up to a recorded one count. The
-  snail chain later *closes* such a day, that is, ends it by force.
-- *Stable* means too deep in the snail chain to be reverted. A *held* block is buffered until it can be validated.
+1. `on_ordered` makes the block the tip, persists it, and broadcasts `Signed`: our signature of the block's *entry*
+   (its day, election, number and hash, and whether it ends the day).
+2. `_try_prove` forms a *proof* once the signers have the *threshold*: a third of the *seats* (votes) rounded up, which
+   includes an honest member. A *certificate* is an encoded proof.
+3. `on_proved_block` finalises the block. Other nodes start here, from `Logged`, a block with its certificate, which
+   they can request with `Unproven`. A block that cannot be judged yet (`NotYet`) is *held* until `recheck`.
+4. Miners *record* proofs in snail blocks. What is too deep in the snail chain to be reverted is *stable*.
 
-Proofs cost one extra hop, but followers need no inner engine's codec. A member's tip runs ahead of finality, and it
-persists a block before signing it. With the parameter `ancestor_proofs`, a proof of a cut or ended day also finalises
-the blocks below it (HYB-25). A `peer` of None means that the proof was not sent by a peer.
+A day's *election* is the snail block that gave out its seats, with the hash `day.snail_hash`. A day ends in two ways:
 
-There are three messages: `Signed` is one member's signature, `Logged` a block with its encoded proof (*certificate*),
-and `Unproven` a request for a proof. `import_block` executes a block, and returns whether the chain has accepted it.
+- By handover. A log block's `mix_hash` names its day's election, but the day's last block names the next day's.
+  `day_of(header)` is always the number of the day that ordered the block.
+- By force. A day that does not hand over in time is *cut*: its members stop signing, and only blocks up to a recorded
+  one count. The snail chain later *closes* the day there, and members abandon what they ordered beyond that.
+
+A `peer` of None means that no peer sent the proof. `import_block` executes a block, and returns whether the chain has
+accepted it. HYB-n are rules of spec/hybrid.md.
 """
 
 from collections.abc import Callable
@@ -56,8 +60,8 @@ class Log:
     """One node's log. `tip` is the last ordered or accepted block, `final` the last proved one."""
 
     def __init__(self, core: Core, rules: Rules) -> None:
-        self._core = core
-        self._rules = rules
+        self._core = core  # shared with the engine: `chain` is the log's store, `me` our node id, `emit` queues effects
+        self._rules = rules  # how the snail chain's blocks determine the schedule of days
         self.tip = self.final = core.chain.finalized
         # Headers above `final` up to `tip`, by number (the chain adopts them only after the event).
         self._ordered: dict[int, Header] = {}
@@ -74,9 +78,10 @@ class Log:
         self._persisted: dict[bytes, int] = {}
         # Hashes of blocks above the last final one that this node has signed.
         self._own_signed_hashes: set[bytes] = set()
-        # The final block's number at the last tick (call of `ask_again`), and ticks without progress; -1 at first.
-        self._final_at_tick = self._stalled_ticks = -1
-        # Number of the last block whose proof was asked for.
+        # Both are -1 until the first tick (call of `ask_again`).
+        self._final_at_tick = -1  # the final block's number at the last tick
+        self._stalled_ticks = -1  # consecutive ticks without a new final block
+        # The number of the last block that we ordered and then requested a proof for; 0 if none.
         self._requested_height = 0
         # Counts of blocks that the inner engine ordered in conflict with ours, and of blocks that we abandoned.
         self.conflicts = self.abandoned = 0
@@ -169,7 +174,7 @@ class Log:
         return day is not None and sum(day.weights.get(node_id, 0) for node_id in proof.nodes) >= day.threshold
 
     def _check_in_time(self, day: Day, entry: Entry) -> None:
-        """Check that an entry of a cut or ended day is recorded (HYB-15, HYB-25). Raises NotYet, InvalidHeader."""
+        """Check that the entry is not beyond its day's end or cut (HYB-15, HYB-25). Raises NotYet, InvalidHeader."""
         end = self._stable_schedule.end_of(day.number)  # the day's last log block; None if it has not ended
         if end is not None:
             if entry.number > end.number or (entry.number == end.number and entry.block_hash != end.block_hash):
@@ -215,7 +220,7 @@ class Log:
             return []
         path.reverse()
         for index, link in enumerate(path):
-            if link.mix_hash != day.snail_hash:
+            if link.mix_hash != day.snail_hash:  # the day's last block
                 return path[: index + 1]
         return path
 
@@ -269,8 +274,10 @@ class Log:
             entry = day.entry(number, header.hash, ends=header.mix_hash != day.snail_hash)
             own_signed = self._signed.get(number, {}).get(self._core.me)
             has_ended = self.snail.schedule().end_of(day.number) is not None
-            # After the cut, sign again only what this node had signed before it.
-            if self.has_grown() and (self.may_sign(day) or (header.hash in self._own_signed_hashes and not has_ended)):
+            # After the cut, sign again only what this node had signed before it. `_own_signed_hashes` knows that even
+            # after a restart, whereas the signature itself (`own_signed`) is only in memory.
+            may_repeat = header.hash in self._own_signed_hashes and not has_ended
+            if self.has_grown() and (self.may_sign(day) or may_repeat):
                 self._sign(entry)
             elif own_signed is not None and own_signed.entry == entry and not has_ended:
                 # An entry signed before the cut can still be recorded if it reaches the miners.
@@ -385,11 +392,12 @@ class Log:
         """Finalise a proved block if it continues the log or is one that we ordered (HYB-24, HYB-25)."""
         if block.number <= self.final.number:
             return
-        old_final, day = self.final, self._elected_day(proof.entry)
+        old_final = self.final
+        day = self._elected_day(proof.entry)
         # Keep the proof for the miner even if the block cannot become final here.
         is_new = day is not None and self._matches_entry(block.header, proof.entry) and self._proofs.keep(day, proof)
         self._finalize_or_hold(peer, block, proof)
-        if is_new and self.final is old_final:
+        if is_new and self.final is old_final:  # otherwise `_finalize` has told the miner, or there is no news
             self.on_new_proof()  # HYB-6: record the proof anyway, since the block may be final at other nodes
         request_is_met = old_final.number < self._requested_height <= self.final.number
         if peer is not None and request_is_met and self.final.number < self.tip.number:
@@ -403,7 +411,7 @@ class Log:
 
     def _finalize_or_hold(self, peer: bytes | None, block: Block, proof: Proof) -> None:
         header = block.header
-        # Three cases: we ordered this block ourselves; it connects to our log; or it is an orphan, which must wait.
+        # Three cases: we ordered this block; it connects to our log; or it is an *orphan*, which awaits its ancestors.
         ours = self._ordered.get(header.number)
         if ours is not None and ours.hash == header.hash:
             self._finalize_ordered(peer, header, proof)
@@ -444,7 +452,8 @@ class Log:
     def _proves_ancestors(self, header: Header) -> bool:
         """Return whether a proof of this block also finalises the blocks between `final` and it (HYB-25).
 
-        That is allowed only once the day is cut or ended. Before, its members can still sign each block separately.
+        That needs the parameter `ancestor_proofs`, and a day that is cut or ended. Before, its members can still sign
+        each block separately.
         """
         day = self.next_day(self.final) if self._core.parameters.ancestor_proofs else None
         if day is None or day.number != day_of(header):
@@ -459,7 +468,10 @@ class Log:
         # Walk down until we meet a block that we ordered, or the height of the final block.
         while cursor is not None and cursor.number > self.final.number and cursor != self._ordered.get(cursor.number):
             cursor = self._core.chain.header(cursor.parent_hash)
-        return cursor if cursor is not None and (cursor.number > self.final.number or cursor == self.final) else None
+        if cursor is None:
+            return None
+        is_ordered_by_us = cursor.number > self.final.number
+        return cursor if is_ordered_by_us or cursor == self.final else None
 
     def _finalize_received(self, peer: bytes | None, block: Block, proof: Proof, base: Header) -> None:
         """Finalise a descendant of `base`, abandoning conflicting blocks that we ordered (HYB-28)."""
@@ -494,7 +506,7 @@ class Log:
         return True
 
     def _hold(self, peer: bytes, block: Block, proof: Proof) -> bool:
-        """Hold a block that cannot be judged yet, and return whether there was room."""
+        """Hold a block for `recheck` if it is above the tip and there is room; return whether it is held."""
         number = block.number
         if self._sync_target is None or number > self._sync_target[0]:
             self._sync_target = (number, block.hash, peer)
@@ -532,8 +544,9 @@ class Log:
         """
         day = self._elected_day(proof.entry)
         eligible = (node for node in proof.nodes if day is not None and day.weights.get(node, 0) < day.threshold)
-        # The extra data begins with the proposer's node id.
-        return self._core.me in (header.extra_data[:NODE_ID_BYTES], next(eligible, proof.nodes[0]))
+        proposer = header.extra_data[:NODE_ID_BYTES]
+        first_signer = next(eligible, proof.nodes[0])
+        return self._core.me in (proposer, first_signer)
 
     # --- reacting to the snail chain ------------------------------------------------------------------------------
 
@@ -609,7 +622,10 @@ class Log:
         self._final_at_tick = self.final.number
         # The first tick counts as 1, so that a restarted node republishes at once.
         is_first_tick = self._stalled_ticks < 0
-        self._stalled_ticks = self._stalled_ticks + 1 if stalled else int(is_first_tick)
+        if stalled:
+            self._stalled_ticks += 1
+        else:
+            self._stalled_ticks = 1 if is_first_tick else 0
         if self._stalled_ticks:
             self._republish()
         if stalled:
@@ -630,8 +646,8 @@ class Log:
         schedule = self.snail.schedule()
         proofs = list(self._proofs.unrecorded(schedule, self._rules))
         last = self._proofs.get(day_of(self.final))
-        # Back off: only when the count of ticks is a power of two.
-        if last is not None and last not in proofs and self._stalled_ticks & (self._stalled_ticks - 1) == 0:
+        is_power_of_two = self._stalled_ticks & (self._stalled_ticks - 1) == 0
+        if last is not None and last not in proofs and is_power_of_two:
             proofs.append(last)
         for proof in proofs:
             held = self._held.get(proof.entry.block_hash)
@@ -651,10 +667,8 @@ class Log:
         """Return the number of the highest log block that the snail chain has recorded."""
         # `past` is the latest ended day. `entry` and `entry_before` are the highest records of the two open days.
         ends = [schedule.past.end.number] if schedule.past is not None else []
-        return max(
-            [*ends, *(entry.number for entry in (schedule.entry, schedule.entry_before) if entry is not None)],
-            default=0,
-        )
+        recorded = [entry.number for entry in (schedule.entry, schedule.entry_before) if entry is not None]
+        return max(ends + recorded, default=0)
 
     def proof_for(self, schedule: Schedule) -> Proof | None:
         """Return the proof that the next snail block should record (HYB-13)."""

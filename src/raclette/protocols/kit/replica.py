@@ -49,14 +49,23 @@ from raclette.protocols.parameters import repeat_interval
 from raclette.protocols.retransmission import StatusResponder
 from raclette.protocols.timeouts import Patience
 
-# Terms: a *word* is a signed message, and a *note* an unsigned one. *Seats* are voting weights, and f is the number
-# that may be faulty. `me` is this replica's number, or None on an observer. A round is *lost* if it times out, and a
-# `Patience` is a timeout that adapts to such losses. `frame` stands for an enclosing engine, if there is one. The
-# *host* is the runtime or simulator that delivers the events.
+# Terms:
+# - A *word* is a signed message, and a *note* an unsigned one. A word's `claim` is its author, digest and signature. If
+#   its class sets `once`, an honest replica signs at most one per round.
+# - *Seats* are voting weights, and f is the number that may be faulty.
+# - The *host* is the runtime or simulator that delivers the events.
 #
-# `Replica` inherits finalisation from `Learner`, and signing and counting from its base, `messaging.Speaker`. There,
-# `_last` holds our last word of each kind, and `_own` our words that are not counted yet. A round `is_current` if it is
-# after the final block's and within `WINDOW` of ours. A word's `claim` is its author, digest and signature.
+# Inherited from `Learner` (finalisation) and its base `messaging.Speaker` (signing and counting):
+# - `me`: our replica number, or None on an observer. `committee.ids` and `.numbers` map numbers to node ids and back.
+# - `_last`: our last word of each kind. `_own`: the words that `say` has signed and that we have not counted yet.
+# - `is_current(round)`: whether the round is after the final block's and within `WINDOW` of ours.
+# - `frame`: the demands of an enclosing engine, such as the one that changes validators, on our blocks.
+#
+# This file adds three mechanisms:
+# - Timers. `advance` declares those it needs by calling `over`; `_set_timers` then starts and cancels them to match.
+# - Adaptive timeouts (`Patience`). A leader's *turn* is its time to get a block through, and a round that times out is
+#   *lost*. Losses lengthen the timeouts (`_on_lost`, `_learn`), and quick turns shorten them (`_moved`).
+# - Retransmission. Without progress, `_repeat` resends our last words and our `Standing`.
 
 # Name of the kit's own retransmission timer. Each of its firings is a *tick*.
 REPEAT = "say again"
@@ -96,7 +105,7 @@ class Standing(Note):
     """Status of a replica, sent to direct peers, which answer with what it lacks."""
 
     round: int
-    final: int
+    final: int  # the number of the sender's `proven` block
 
 
 class Replica(Learner, DecidingEngine):
@@ -125,7 +134,7 @@ class Replica(Learner, DecidingEngine):
         # The timers that the last `advance` asked for by calling `over`: name -> (since, duration in ms). `since` is a
         # key, usually the round; the timer restarts when it changes.
         self._awaited: dict[str, tuple[Hashable, int]] = {}
-        # Name -> `since`, for the timers that are running and for those that have expired (`_over`).
+        # Name -> `since`. A protocol's timer moves from `_running` to `_over` when it fires.
         self._running: dict[str, Hashable] = {}
         self._over: dict[str, Hashable] = {}
         # (final height, round) at the previous tick, and the ticks since the last retransmission.
@@ -137,16 +146,15 @@ class Replica(Learner, DecidingEngine):
         self._silent: dict[int, None] = {}
         # The rounds that were lost since the last final block. The set stops growing once `_is_stalled` is true.
         self._lost_since_final: set[int] = set()
-        # The round in which `_turn` expired while another replica was the leader. It is cleared when that round ends.
+        # The round in which `_turn` expired under another leader, until `_on_lost` takes that round; else None.
         self._expired: int | None = None
-        # The longest running timer, which measures the leader's turn.
+        # The timer taken to be the round's timeout: the one with the longest duration. None once it ends.
         self._turn: _TurnTimer | None = None
         # The number of consecutive ticks in which neither the final height nor the round has changed.
         self._still = 0
         # The longest pause of the retransmission backoff: `PAUSE_MS_MAX` in ticks, rounded down to a power of two.
-        self._pause_max = 1 << (
-            max(1, PAUSE_MS_MAX * MILLISECOND // repeat_interval(parameters.repeat_ms)).bit_length() - 1
-        )
+        pause_ticks = max(1, PAUSE_MS_MAX * MILLISECOND // repeat_interval(parameters.repeat_ms))
+        self._pause_max = 1 << (pause_ticks.bit_length() - 1)
 
     # --- methods that a protocol implements -----------------------------------------------------------------------
 
@@ -327,23 +335,25 @@ class Replica(Learner, DecidingEngine):
         self._measure_turn()
         for patience in self._adapting:
             if self._turn is None:
-                # The timer has run out before the blocks became final: they took all of its time.
+                # No turn is being measured, as after a timeout. Report that all of the allowed time was used.
                 patience.on_turn(took=1, allowed=1)
             patience.on_final()
 
     def _measure_turn(self) -> None:
         """Record how much of its time the leader has used."""
         if self._turn is not None:
-            _, started_at, ms, _ = self._turn
+            took_ns = self.now - self._turn.started_ns
+            allowed_ns = max(self._turn.duration_ms, 1) * MILLISECOND
             for patience in self._adapting:
-                patience.on_turn(self.now - started_at, max(ms, 1) * MILLISECOND)
+                patience.on_turn(took_ns, allowed_ns)
 
     def _begin_timer(self, name: str, ms: int) -> None:
         """Start a timer. The longest one measures the leader's turn."""
-        self._running[name] = self._awaited[name][0]  # the timer's `since` key
+        since, _ = self._awaited[name]
+        self._running[name] = since
         self.emit(SetTimer(name, ms * MILLISECOND))
         if self._turn is None or self._turn.name == name or ms > self._turn.duration_ms:
-            if self._turn is not None and self._turn.name == name:
+            if self._turn is not None and self._turn.name == name:  # a restart of the timer ends the previous turn
                 self._measure_turn()
             self._turn = _TurnTimer(name, self.now, ms, self.round)
 
@@ -412,7 +422,7 @@ class Replica(Learner, DecidingEngine):
 
     def _go_on(self) -> None:
         """Count this replica's new words and call `advance`, until it signs no more. Then update the timers."""
-        while self.me is not None:
+        while self.me is not None:  # an observer skips the loop; a replica leaves it by `break`
             own, self._own = self._own, []
             for word in own:
                 self._take(word)
@@ -468,7 +478,7 @@ class Replica(Learner, DecidingEngine):
         self._at_tick = position
 
     def _is_due_again(self) -> bool:
-        """Return whether to retransmit: after 1, 2, 4, ... stalled ticks, then every `_pause_max`."""
+        """Return whether to retransmit: after 1, 2, 4, ... ticks without progress, then every `_pause_max`."""
         pause_ticks = 1 << max(0, self._still.bit_length() - 1)
         return self._still > 0 and self._still % min(pause_ticks, self._pause_max) == 0
 
@@ -499,6 +509,7 @@ class Replica(Learner, DecidingEngine):
         return self.shows()
 
     def _with_body(self, word: Word) -> Word:
+        """Return the word with its block attached, if it is about a block whose body we have."""
         block = self.carried(word.header.hash) if isinstance(word, BlockWord) else None
         return word.with_block(block) if isinstance(word, BlockWord) and block is not None else word
 
@@ -587,7 +598,7 @@ class _StandingResponder(StatusResponder[Standing]):
         """Return the last final block and the messages that bring the sender up to date."""
         core = self.core
         proven = core.proven
-        # `status.final` is the number of the last block that the sender can prove to be final.
+        # `decided` builds the `Settled` message for a block and its certificate.
         settled = self.decided(Settled, core.codec.finality_claims, proven) if status.final < proven.number else None
         updates = core.helps(status.round) if status.round < core.round else []
         updates = [message for message in updates if core.codec.fits(message)]

@@ -1,12 +1,19 @@
 """Construction and renewal of the candidate blocks that a miner seals.
 
-A candidate is a block on the head without its nonce. It is replaced at once on a new head, at most every `refresh_ms`
-for new transactions, and every `time_refresh_ms` for a new timestamp. The search is memoryless, so no work is lost.
+To *seal* a block is to find its proof-of-work nonce. The node does the search; this module chooses the *candidate*, the
+block to seal. It is replaced at once on a new head, at most every `refresh_ms` for new transactions, and every
+`time_refresh_ms` for a new timestamp. Every hash has the same chance, so a replacement loses no work.
 
-The methods return effects for the node to carry out. `Seal` starts the nonce search, whose result comes back to
-`found`. The timers `MINE` and `REFRESH` both make the engine call `start`. `now` and all durations are in ns. Without
-the parameter `mine_empty`, a miner needs transactions, except to break a *tie* between branches of equal work. NAK-n
-are rules of spec/nakamoto.md.
+The consensus engine calls these methods, and the node carries out the effects that they return. A miner is:
+
+- Stopped: at first and after `stop`, until the engine calls `start`.
+- Searching (`active`): `Seal` has started the search, whose result comes to `found`. The timer `REFRESH` renews it.
+- Delayed (`waits`): the first candidate on this head waits for the timer `MINE`.
+- Idle (`is_idle`): there are no transactions, and the parameter `mine_empty` is off. `on_pending` wakes it.
+
+Both timers make the engine call `start`. In a *tie* between branches of equal work, even an empty block is mined, since
+only a further block makes the nodes agree. `now` and durations are in ns, and block timestamps in seconds. NAK-n are
+rules of spec/nakamoto.md.
 """
 
 from raclette.chain.block import Block
@@ -24,8 +31,8 @@ MINE = "nakamoto/mine"
 REFRESH = "nakamoto/refresh"
 # Candidates that are remembered: the search may report a nonce for one that has just been replaced.
 CANDIDATES_MAX = 4
-# Longest wait on a new head if the next timestamp would be too far in the future. That covers quick blocks and small
-# clock skew. A chain that is further ahead was made by wrong clocks, and continues with this wait before each block.
+# The longest delay on a new head for the wall clock to catch up with the next timestamp. It covers quick blocks and
+# small skew. A chain that wrong clocks have put further ahead is thus slowed, but not halted. Ties use this delay too.
 REST_MAX = 2 * SECOND
 # The longest delay before breaking a tie is `REST_MAX`, doubled for each empty block at the tip, up to this many times.
 DOUBLINGS_MAX = 5
@@ -40,8 +47,8 @@ class Mining:
 
     def __init__(self, setup: EngineSetup, parameters: Parameters, rule: DifficultyRule) -> None:
         self._chain = setup.chain
-        self._beneficiary = setup.beneficiary
-        self.tag = setup.signer.public_key[:TAG_BYTES]
+        self._beneficiary = setup.beneficiary  # the account that gets the rewards
+        self.tag = setup.signer.public_key[:TAG_BYTES]  # the extra data of our headers
         self._parameters = parameters
         self._rule = rule
         self._refresh_ns = parameters.refresh_ms * MILLISECOND
@@ -49,7 +56,7 @@ class Mining:
         self._candidates: list[Block] = []  # oldest first, all on `_head`
         self._refresh_timer = SetTimer(REFRESH, self._time_refresh_ns)
         self._head: bytes | None = None  # hash of the head last passed to `start`; None while stopped
-        # When the latest candidate was built, and when the timer `REFRESH` is due (None: not set).
+        # When the latest candidate was built, and the time for which `REFRESH` was last set (None: cancelled or never).
         self._built_at = 0
         self._refresh_at: int | None = None
         # `waits`: the first candidate on this head is delayed until the timer `MINE`, because its timestamp would be
@@ -63,7 +70,7 @@ class Mining:
 
     @property
     def is_idle(self) -> bool:
-        """Whether this miner is paused for lack of transactions (NAK-26)."""
+        """Whether this miner needs transactions and is neither searching nor delayed (NAK-26); it may be stopped."""
         return not (self._parameters.mine_empty or self.active or self.waits)
 
     def start(self, now: int, head: Header, rival: bytes | None = None) -> list[Effect]:
@@ -74,27 +81,28 @@ class Mining:
         """
         if head.hash != self._head:
             self._candidates.clear()
-            self._head, self.waits = head.hash, False
-        # A second call for the same head ends the delay.
-        has_waited = self.waits
+            self._head = head.hash
+            self.waits = False
+        # Only a search that has not begun is delayed, and any further call for the same head ends the delay.
+        may_delay = not (self.waits or self._candidates)
         self.waits = self._waits_in_tie = False
         if not self._parameters.mine_empty and not self._chain.has_pending(head):  # NAK-26
             if rival is None:
                 self._candidates.clear()
                 self._refresh_at = None
                 return list(STOP)
-            # Break the tie with an empty block. Only the first candidate on this head is delayed.
-            delay = 0 if has_waited or self._candidates else self._tie_delay(head, rival)
+            # Break the tie with an empty block.
+            delay = self._tie_delay(head, rival) if may_delay else 0
             if delay:
                 self.waits = self._waits_in_tie = True
                 return [StopSealing(), SetTimer(MINE, delay)]
         wall_ns = time_of_day(self._chain, now)
-        # A timestamp must exceed the median of the last 11, even if that is ahead of the wall clock.
+        # A timestamp must exceed the median of the last 11 blocks' timestamps, even if that is ahead of the wall clock.
         timestamp = max(wall_ns // SECOND, median_time_past(head, self._chain.header) + 1)  # NAK-24
         # The time until the timestamp is no more than `future_limit_s` ahead of the wall clock.
         too_early_ns = (timestamp - self._parameters.future_limit_s) * SECOND - wall_ns
-        # Wait at most once per head. That suffices, since peers accept the median plus one however far ahead it is.
-        if too_early_ns > 0 and not (has_waited or self._candidates):
+        # The wait only slows the timestamps' drift. It may end early: peers always accept the median plus one.
+        if too_early_ns > 0 and may_delay:
             self.waits = True
             return [StopSealing(), SetTimer(MINE, min(too_early_ns, REST_MAX))]
         difficulty = self._rule.after(head, self._chain.header)  # `chain.header` looks up ancestors by hash
@@ -116,23 +124,25 @@ class Mining:
         After failed attempts it grows and differs per miner; otherwise many miners could tie indefinitely.
         """
         # Each empty block at the tip counts as a failed attempt to break the tie.
-        empty_blocks, header = 0, head
+        empty_blocks = 0
+        header = head
         while empty_blocks < DOUBLINGS_MAX and header.number and header.transactions_root == EMPTY_ROOT:
             parent = self._chain.header(header.parent_hash)
             if parent is None:
                 break
-            empty_blocks, header = empty_blocks + 1, parent
+            empty_blocks += 1
+            header = parent
         if not empty_blocks:
             # On the first attempt, the miners of the branch with the lower hash go first.
             return REST_MAX if rival < head.hash else 0
         random_u64 = int.from_bytes(sha256(self.tag + head.hash)[:8])
-        # A pseudo-random fraction, random_u64 / 2**64, of the doubled limit.
-        return (REST_MAX << empty_blocks) * random_u64 >> 64
+        longest_delay = REST_MAX << empty_blocks
+        return longest_delay * random_u64 // 2**64
 
     def on_pending(self, now: int) -> list[Effect]:
         """Renew the candidate for new transactions once it is `refresh_ms` old (NAK-26)."""
-        # Transactions end the delay of a tie, but not the wait for the clock.
-        if self._head is None or (self.waits and not self._waits_in_tie):
+        waits_for_clock = self.waits and not self._waits_in_tie  # transactions end only the delay of a tie
+        if self._head is None or waits_for_clock:
             return []
         self.waits = self._waits_in_tie = False
         due = max(self._built_at + self._refresh_ns, now) if self._candidates else now

@@ -1,7 +1,14 @@
 """Arithmetic in BN254's extension fields Fp2 and Fp12, for the EVM's pairing precompile.
 
-An `Fp2` (a, b) is a + b*i with i * i = -1. An `Fp12` is six `Fp2`: the coefficients of 1, w, w**2 ... w**5, where w**6
-= 9 + i. Results are reduced modulo PRIME; arguments may be negative or a few times the prime.
+A pairing maps two curve points to an element of the field Fp12, which is built from the integers modulo PRIME:
+
+- An `Fp2` is like a complex number: (real, imaginary) stands for real + imaginary * i, with i * i = -1. In the code,
+  a0 and a1 are these two parts of a.
+- An `Fp12` is a polynomial in w: six `Fp2`, the coefficients of w**0 to w**5. Higher powers reduce by w**6 = 9 + i.
+  The factors 9 below come from that rule: (x + y*i) * (9 + i) = (9x - y) + (9y + x) * i.
+
+Arguments may be negative or exceed PRIME. Public functions reduce their results modulo PRIME, except for the parts that
+a conjugation leaves unchanged.
 
 Source: Beuchat et al., High-Speed Software Implementation of the Optimal Ate Pairing over Barreto-Naehrig Curves
 (Pairing 2010).
@@ -9,7 +16,7 @@ Source: Beuchat et al., High-Speed Software Implementation of the Optimal Ate Pa
 
 from typing import TypeAlias
 
-# The curve's parameter, from which prime and order follow (Barreto, Naehrig, SAC 2005).
+# X selects the curve from the family of Barreto and Naehrig (SAC 2005). ORDER is the number of the curve's points.
 X = 4965661367192848881
 PRIME = 36 * X**4 + 36 * X**3 + 24 * X**2 + 6 * X + 1
 ORDER = 36 * X**4 + 36 * X**3 + 18 * X**2 + 6 * X + 1
@@ -54,8 +61,11 @@ def conjugate(a: Fp2) -> Fp2:
 
 
 def _root_powers() -> list[Fp2]:
-    """Return the Frobenius coefficients: (9 + i) ** ((prime - 1) / 6) to the powers 0 to 5."""
-    root, square, exponent = (1, 0), (9, 1), (PRIME - 1) // 6
+    """Return root**0 to root**5, where root = w ** (PRIME - 1) = (9 + i) ** ((PRIME - 1) / 6)."""
+    # Exponentiation by squaring.
+    root = (1, 0)
+    square = (9, 1)
+    exponent = (PRIME - 1) // 6
     while exponent:
         if exponent & 1:
             root = multiply(root, square)
@@ -67,6 +77,7 @@ def _root_powers() -> list[Fp2]:
     return powers
 
 
+# The Frobenius coefficients: (w**k) ** PRIME = ROOT_POWERS[k] * w**k.
 ROOT_POWERS = _root_powers()
 
 
@@ -74,11 +85,12 @@ def multiply_fp12(a: Fp12, b: Fp12) -> Fp12:
     """Return a * b: the product of polynomials in w, reduced by w**6 = 9 + i."""
     real, imaginary = [0] * 11, [0] * 11  # coefficients of w**0 to w**10
     for a_degree, (a0, a1) in enumerate(a):
-        if not (a0 or a1):
+        if not (a0 or a1):  # only the zeros of `a` are skipped, so pass a sparse factor first
             continue
-        for degree, (b0, b1) in enumerate(b, a_degree):
+        for degree, (b0, b1) in enumerate(b, start=a_degree):  # `degree` is that of the two terms' product
             real[degree] += a0 * b0 - a1 * b1
             imaginary[degree] += a0 * b1 + a1 * b0
+    # Fold w**6 to w**10 into the lower terms: w**(degree + 6) = (9 + i) * w**degree.
     for degree in range(5):
         high_real, high_imaginary = real[degree + 6], imaginary[degree + 6]
         real[degree] += 9 * high_real - high_imaginary
@@ -87,12 +99,12 @@ def multiply_fp12(a: Fp12, b: Fp12) -> Fp12:
 
 
 def conjugate_fp12(a: Fp12) -> Fp12:
-    """Replace w by -w. This inverts an element of norm one, such as a pairing's result."""
+    """Replace w by -w, which gives a ** (PRIME**6). In the cyclotomic subgroup (see below) this equals 1 / a."""
     return tuple(((-a0 % PRIME, -a1 % PRIME) if degree & 1 else (a0, a1)) for degree, (a0, a1) in enumerate(a))
 
 
 def frobenius(a: Fp12, times: int = 1) -> Fp12:
-    """Raise to the power of the prime, `times` times."""
+    """Return a ** (PRIME**times). In this field, a sum can be raised to the power PRIME term by term."""
     for _ in range(times):
         a = tuple(multiply(conjugate(part), power) for part, power in zip(a, ROOT_POWERS, strict=True))
     return a
@@ -101,29 +113,39 @@ def frobenius(a: Fp12, times: int = 1) -> Fp12:
 def invert_fp12(a: Fp12) -> Fp12:
     """Return 1 / a. Raises ValueError for zero.
 
-    `even` = a * conjugate(a) has only even powers of w. Multiplied by its two other conjugates, it gives the norm,
-    which is in Fp2 and easy to invert. So 1 / a = conjugate(a) * other_conjugates / norm.
+    As with complex numbers, multiply `a` by its conjugates until the product, the norm, lies in a smaller field.
+    `even` = a * conjugate_fp12(a) has only even powers of w. Multiplied by its powers PRIME**2 and PRIME**4
+    (`other_conjugates`), it gives the norm in Fp2. So 1 / a = conjugate_fp12(a) * other_conjugates / norm.
     """
     conjugated = conjugate_fp12(a)
     even = multiply_fp12(a, conjugated)
     other_conjugates = multiply_fp12(frobenius(even, 2), frobenius(even, 4))
-    inverse_norm = invert(multiply_fp12(even, other_conjugates)[0])
+    norm = multiply_fp12(even, other_conjugates)[0]  # the other five coefficients are zero
+    inverse_norm = invert(norm)
     return tuple(multiply(part, inverse_norm) for part in multiply_fp12(conjugated, other_conjugates))
 
 
 def square_of_norm_one(a: Fp12) -> Fp12:
     """Square an element of the cyclotomic subgroup in half the time (Granger, Scott, PKC 2010).
 
-    The element is read as A + B * w + C * w**2, with A, B and C of the form u + v * w**3 (the field Fp4). Each
-    coefficient of the result is 3 times one of A**2, B**2 or C**2 * w**3, plus or minus 2 times the old coefficient.
+    That subgroup has the elements with a ** (PRIME**4 - PRIME**2 + 1) = 1, such as a pairing's results. Membership is
+    not checked, and the formula does not hold outside it.
+
+    Write a = A + B * w + C * w**2, where A = a[0] + a[3] * w**3, B = a[1] + a[4] * w**3 and C = a[2] + a[5] * w**3.
+    Such pairs u + v * w**3 form the field Fp4. With ' for negating v, the square is
+
+        (3 * A**2 - 2 * A') + (3 * C**2 * w**3 + 2 * B') * w + (3 * B**2 - 2 * C') * w**2
     """
-    a_squared, b_squared, c_squared = _square_fp4(a[0], a[3]), _square_fp4(a[1], a[4]), _square_fp4(a[2], a[5])
-    # Multiply C**2 by w**3, whose square is 9 + i.
+    a_squared = _square_fp4(a[0], a[3])
+    b_squared = _square_fp4(a[1], a[4])
+    c_squared = _square_fp4(a[2], a[5])
+    # (u + v * w**3) * w**3 = v * (9 + i) + u * w**3
     u, (v_real, v_imaginary) = c_squared
     c_squared_w3 = ((9 * v_real - v_imaginary, 9 * v_imaginary + v_real), u)
     return tuple(
-        ((3 * square[0] + sign * old[0]) % PRIME, (3 * square[1] + sign * old[1]) % PRIME)
-        for square, sign, old in (
+        ((3 * square[0] + old_factor * old[0]) % PRIME, (3 * square[1] + old_factor * old[1]) % PRIME)
+        for square, old_factor, old in (
+            # One row for each of w**0 to w**5: the u parts of the formula's three terms, then their v parts.
             (a_squared[0], -2, a[0]),
             (c_squared_w3[0], 2, a[1]),
             (b_squared[0], -2, a[2]),
@@ -140,6 +162,7 @@ def _square_fp4(a: Fp2, b: Fp2) -> tuple[Fp2, Fp2]:
     b0, b1 = b
     c0, c1 = (b0 + b1) * (b0 - b1), 2 * b0 * b1  # b**2, which is multiplied by w**6 = 9 + i below
     return (
+        # u = a**2 + (9 + i) * b**2, and v = 2 * a * b
         ((a0 + a1) * (a0 - a1) + 9 * c0 - c1, 2 * a0 * a1 + 9 * c1 + c0),
         (2 * (a0 * b0 - a1 * b1), 2 * (a0 * b1 + a1 * b0)),
     )
