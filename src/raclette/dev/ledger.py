@@ -1,12 +1,18 @@
 """The development chain's EVM ledger, with direct state edits and impersonated senders.
 
-`DevChain` executes its blocks with `DevLedger`. A *direct edit* changes the state without a transaction, and is applied
-at the start of the next block. An *impersonated* ("stamped") transaction has its sender's address in place of a
-signature. A *machine* is an implementation of the EVM: either "plain" Python, or the faster native one.
+A ledger decodes and executes transactions. `DevChain`, a local chain for contract tests like Anvil or Hardhat, needs
+one that lets a test break the rules:
 
-In a `Transaction`, `detail` has the decoded Ethereum fields, and `prepared` is the message for the machine. A
-`SimulatedContext` marks an execution that only answers a request, such as `eth_call`. The *console* is the address that
-contracts call for Hardhat's `console.log`; a read of its account shows that they did.
+- A *direct edit* changes the state without a transaction. Existing blocks cannot change, so it is filed under the
+  head's hash and applied at the start of the next block. Until then, `with_edits` shows it to readers.
+- An *impersonated* ("stamped") transaction has its sender's address in place of a signature.
+- A test can choose the base fee, gas limit, chain id and PREVRANDAO (the block's random value).
+- Contracts print by calling the address `CONSOLE` (Hardhat's `console.log`). The ledger only notes that this account
+  was read, so that its callers know when to collect the output.
+
+A *machine* is an EVM interpreter: "plain" Python, or the faster native one. In a `Transaction`, `detail` has the
+decoded Ethereum fields, and `prepared` the `Message` for the machine. A `SimulatedContext` marks an execution that only
+answers a request, such as `eth_call`.
 """
 
 from collections import OrderedDict
@@ -67,7 +73,7 @@ class LazyMachineFactory:
     because the native one has Ethereum's limits compiled in.
     """
 
-    # Whether the first use in this process loads the native EVM, if that is compiled already.
+    # Whether the first use loads the native EVM, if that is compiled already. `raclette dev` sets it while it runs.
     loads_on_use: ClassVar[bool] = False
 
     def __init__(self, code_max: int = 0) -> None:
@@ -86,7 +92,8 @@ class LazyMachineFactory:
         if self.loads_on_use:
             load_cached_machine()
         # `best_machine` is cached, so a filled cache means that it has finished loading.
-        return best_machine() if best_machine.cache_info().currsize and not self._code_max else machine_called("plain")
+        is_loaded = best_machine.cache_info().currsize > 0
+        return best_machine() if is_loaded and not self._code_max else machine_called("plain")
 
     def flaw(self, message: Message, fork: Fork) -> Refusal | None:
         """Return why the message is invalid in any state, or None. The machine also prepares it for execution."""
@@ -94,26 +101,32 @@ class LazyMachineFactory:
 
 
 class Edits(NamedTuple):
-    """Direct edits after a block: state entries, and the next base fee if it was set.
-
-    `parts` counts the extra database rows that hold further edits after the same block; see the module `records`.
-    """
+    """All direct edits that were made while one block was the head."""
 
     entries: Entries  # state key -> new value
-    fee: int | None = None
-    parts: int = 0
+    fee: int | None = None  # the next block's base fee, if it was chosen
+    parts: int = 0  # how many database rows were appended to the first to store these edits; see `dev.records`
 
 
 _NO_EDITS = Edits({})
 
 
 class DevLedger(Evm):
-    """The `evm` ledger with development features. Raises ConfigError for an unsupported genesis."""
+    """The `evm` ledger with development features. Raises ConfigError for an unsupported genesis.
+
+    From `Evm` it uses `message`, which builds a `Message`, and the schedule of hard forks: `begins` lists them oldest
+    first, and `_forks.at` gives a block's. `DevChain` and `dev.records` write `edits` and `randoms`. Its gas limits:
+
+    - `gas_limit` (inherited): decoding refuses a signed transaction above it.
+    - `transaction_gas_max` (inherited): the most for one transaction, which bounds gas estimates.
+    - `_gas_limit`: the limit of future blocks if a test has chosen one, else None.
+    - `_gas_cap`: the oldest fork's limit per transaction, or None. A signed transaction runs with at most this.
+    """
 
     blobs_per_block = BLOBS_MAX
 
     def __init__(self, genesis: Genesis) -> None:
-        # Deterministic deployments use transactions without a chain id.
+        # Allow signatures without a chain id, which deploy a contract at the same address on every chain.
         rules: dict[str, Any] = {**genesis.ledger_parameters, "allowUnprotected": True}
         self.code_max = quantity(rules.pop("codeSizeLimit", 0), "codeSizeLimit")
         super().__init__(
@@ -130,17 +143,16 @@ class DevLedger(Evm):
         self.edits: dict[bytes, Edits] = {}
         # PREVRANDAO values that were set, by parent hash.
         self.randoms: dict[bytes, bytes] = {}
-        self._gas_limit: int | None = None  # see `chosen_gas_limit`
+        self._gas_limit: int | None = None
         self._default_gas_max = self.transaction_gas_max  # restored when the chosen gas limit is cleared
-        # The first fork's limit on a transaction's gas, or None. `begins` lists the hard forks in order of activation.
         self._gas_cap = prices_of(self.begins[0].fork).gas_per_transaction
         # A copy of this ledger for each earlier chain id, to decode the transactions that were signed for that id.
         self._former_ledgers: list[DevLedger] = []
-        # Results by sender and nonce, cleared before each block: receipts lack the reason for a failure.
+        # Results by (sender, nonce), since receipts lack a failure's reason. `DevChain` clears it before each block.
         self.outcomes: dict[tuple[bytes, int], Result] = {}
         # True if a contract of the newest block called the console.
         self.used_console = False
-        # The last read-only call that called the console, with its context and state.
+        # The last read-only call that called the console, with its context and state. `info_methods` resets it.
         self.console_call: tuple[Message, BlockContext, StateReader] | None = None
         # A cache by raw bytes, oldest first: a transaction is decoded again for its receipt, its block and its revert.
         self._decoded: OrderedDict[bytes, Transaction] = OrderedDict()
@@ -162,7 +174,7 @@ class DevLedger(Evm):
             except Refused:
                 for former in self._former_ledgers:
                     with suppress(Refused):
-                        return Evm.decode(former, raw)
+                        return Evm.decode(former, raw)  # not `former.decode`, which would repeat this search
                 raise
         sender, detail = stamped
         message = self.message(sender, detail)._replace(unlocked=True)  # the sender may then be a contract
@@ -184,7 +196,7 @@ class DevLedger(Evm):
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Apply the direct edits, then execute the block."""
+        """Apply the edits, then execute the block. An invalid transaction raises if `strict`, else is left out."""
         for key, value in self.edits.get(context.parent_hash, _NO_EDITS).entries.items():
             state.set(key, value)
         execution = super().execute(context, _within_blob_limit(transactions), state, strict=strict)
@@ -200,7 +212,7 @@ class DevLedger(Evm):
         return result
 
     def call_if_brief(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
-        """Execute a call in the event loop if the native EVM is in use; otherwise return None.
+        """Execute a call in the event loop if the native EVM is in use. None tells the caller to use a thread.
 
         Blocking the loop with a long call is acceptable here, because no consensus protocol runs in that loop.
         """
@@ -249,7 +261,8 @@ class DevLedger(Evm):
 
     def environment(self, context: BlockContext) -> Environment:
         """Return the block environment, with PREVRANDAO if it was set."""
-        environment, prevrandao = super().environment(context), self.randoms.get(context.parent_hash)
+        environment = super().environment(context)
+        prevrandao = self.randoms.get(context.parent_hash)
         # `chosen` is the PREVRANDAO of a request's block overrides, which takes precedence.
         request_sets_random = isinstance(context, SimulatedContext) and context.chosen is not None
         return environment if prevrandao is None or request_sets_random else environment._replace(random=prevrandao)
@@ -285,7 +298,7 @@ class _RecordingMachine:
     """A `raclette.ledgers.evm.contract.Machine` that records each transaction's result."""
 
     def __init__(self, machine: Machine, outcomes: dict[tuple[bytes, int], Result]) -> None:
-        self._machine, self._outcomes = machine, outcomes
+        self._machine, self._outcomes = machine, outcomes  # `outcomes` is the ledger's own dictionary
         self.system_call, self.credit = machine.system_call, machine.credit
 
     def transact(self, message: Message) -> Result | Refusal:

@@ -1,20 +1,21 @@
 """`Peer`: a live node for a small program, with encrypted links, gossip, sync and mining on its own thread.
 
-It is the node of `raclette node` with the ledger `data` and the program's rule. All methods are thread-safe. `close`,
-the end of a `with` block or the program's exit delivers its values, disconnects it and stops the thread.
+Programs use it to share a log of JSON *values* through blocking, thread-safe calls. `add_data` signs a value as a
+transaction, and every peer checks it with the *rule*, the program's function `valid`. An accepted value is only
+pending: it either gets into a block, or has *lost*, because the rule refuses it after a value that got in first.
+Before a peer closes, also at the program's exit, it *delivers*: it waits until other peers have its values in a block.
 
-The *rule* is the program's validation function `valid`. `Peer` is a facade: `PeerNode` (`_live`) runs the node and
-passes calls to its thread, and `PeerLinks` (`_links`) manages the connections. `Fates` tracks whether each value is
-mined, or has *lost* to a conflicting one. *Delivering* means waiting until other peers have the values in a block.
+`Peer` is a facade over the asynchronous node of `raclette node`:
+
+- `_links` manages the connections, including that to the *tracker*, a server at which peers find each other.
+- `_live` owns the node's thread and event loop (`background`), the state machine (`node`), the driver that gives it
+  time and I/O (`host`, not to be confused with a network address), and the record of each value's outcome (`fates`).
 
 `disconnect()` stops the node's thread without closing the peer. There are three ways to reach the node:
 
 - `_live.call(function)` runs on the node's thread. It restarts a stopped node, unless `if_stopped` supplies the result.
 - `_live.run(work)` is like `call`, but `work` gets the background loop and submits a coroutine to it.
 - `_live.read(function)` never restarts the node. If that is stopped, `function` runs on the caller's thread.
-
-`_live.host` drives the node with real time and I/O; elsewhere, `host` is a network address. A *tracker* is a server at
-which peers find each other.
 """
 
 import atexit
@@ -130,23 +131,24 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
             raise ConfigError(f"name: {error.detail}") from None
         disable_notice()  # the store must not report slow work on the program's standard error
         self._folder = None if folder is None else Path(folder).absolute()
-        self.identity = identity or (Identity() if self._folder is None else Identity.kept_in(self._folder))
+        self.identity = identity or (Identity() if self._folder is None else Identity.kept_in(self._folder))  # keys
         if chain is not None:
-            genesis, valid = genesis or chain.genesis, valid or chain.valid
+            genesis = genesis or chain.genesis
+            valid = valid or chain.valid
         self.valid = valid
         self.genesis = genesis or make_genesis(valid, protocol, parameters, members)
         self._ledger = make_ledger(self.genesis, valid)
         if genesis is None and self._folder is not None:
             # The folder may hold a chain of an early release, whose genesis did not write out the protocol's
             # recommended parameters. `recall_genesis` picks the genesis that matches the stored chain.
-            former = make_genesis(valid, protocol, parameters, members, written_out=False)
+            legacy_genesis = make_genesis(valid, protocol, parameters, members, written_out=False)
             with _explaining_folder():
-                self.genesis = recall_genesis(self._folder / "db", self.genesis, former, self._ledger)
-            self._ledger = make_ledger(self.genesis, valid)
-        if parameters:
+                self.genesis = recall_genesis(self._folder / "db", self.genesis, legacy_genesis, self._ledger)
+            self._ledger = make_ledger(self.genesis, valid)  # again, since the genesis may have changed
+        if parameters:  # warn if the program's own protocol parameters are unsafe
             for caution in find_protocol(self.genesis.protocol).cautions(self.genesis.protocol_parameters):
                 _log.warning("unsafe-genesis", what=caution)
-        self._waits = wait
+        self._waits = wait  # the default for `wait` in `add_data`
         chain_identity = identity_of(self.genesis, self._ledger)  # chain id and genesis hash; not a key
         self._links = PeerLinks(self.name, self.identity, chain_identity, tracker, has_host=host is not None)
         config = node_config(
@@ -158,8 +160,8 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
             has_peers=False,
             active=active,
             ledger=self._ledger,
-            # Do not stop voting on finding own votes that the store lacks. A peer may keep its key without a database,
-            # and the library has no command that would let it vote again.
+            # A node normally stops voting if others have votes of its key that its store lacks, since it might
+            # contradict them. But a peer may keep its key without a database, and has no command to resume voting.
             seeks_unknown_votes=False,
         )
         with _explaining_folder():
@@ -168,7 +170,7 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
                 if self._folder is None
                 else open_store(self._folder / "db", chain_identity.chain_id, chain_identity.genesis_hash)
             )
-        listen = LOOPBACK if host is None else host, port
+        listen = (LOOPBACK if host is None else host, port)
         try:
             self._live = PeerNode(self.name, config, store, self._folder, self._links, listen)
             self._live.launch(lambda: self._take_over(chain))  # copies `chain` once the node has started
@@ -226,7 +228,7 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
 
         After `disconnect()` it also accepts links again; without address and tracker it does only that.
         """
-        key = None if node_id is None else read_hash(node_id, "the node id")
+        expected_id = None if node_id is None else read_hash(node_id, "the node id")
         if ":" in host and not port:
             host, port = parse_host_port(host)
         # After `disconnect()` (`is_offline`), a call without address and tracker is valid.
@@ -234,8 +236,9 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
             raise Misuse(
                 "connect: no address, and this peer has no tracker; pass host and port, or set tracker= in Peer()"
             )
-        link = partial(self._links.connect, host, port, key, timeout)
-        # `link` keeps to `timeout` itself. The longer limit only guards against a stuck thread.
+        link = partial(self._links.connect, host, port, expected_id, timeout)
+        # `link` keeps to `timeout` itself. The longer limit only guards against a stuck thread; TIMEOUT_MAX is the
+        # longest wait that `threading` accepts.
         return self._live.run(lambda background: background.run(link(), min(timeout + CALL_SECONDS_MAX, TIMEOUT_MAX)))
 
     def disconnect(self, who: str | bytes | None = None, *, timeout: float | None = DELIVERY_SECONDS) -> int:
@@ -263,7 +266,7 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
     @property
     def isolation(self) -> str:
         """The cause and the remedy while the peer has no link, although it knows that others run; else empty."""
-        return self._live.call(self._links.isolation, if_stopped=str)
+        return self._live.call(self._links.isolation, if_stopped=lambda: "")
 
     @property
     def lag(self) -> Lag | None:
@@ -286,7 +289,7 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
         With `wait` (default: that of `Peer`), return the `outcome` once a block contains the value, a conflicting one
         has won, or `timeout` seconds have passed.
         """
-        if traits_of(self.genesis.ledger).model != "entries":
+        if traits_of(self.genesis.ledger).model != "entries":  # a custom `genesis` may have a ledger of payments, say
             raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; pass its transactions to `submit`")
         raw = sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(value))
         answer = self.submit(raw)
@@ -306,17 +309,18 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
             transaction = self._live.node.decode(raw)
         except Refused as refusal:
             return Answer.refused(refusal)
+        # The rule judges a value by the earlier ones, so first fetch the blocks that this peer is known to lack.
         if not await self._links.catch_up(CONNECT_SECONDS):
             why = "syncing: this peer is still fetching the chain; repeat the call"
             return Answer(Status.RETRY, why, transaction.hash)
-        self._links.warn_if_stale(is_read=False)
+        self._links.warn_if_stale(is_read=False)  # only logs; the submission goes ahead
         self._live.fates.submitted(transaction)  # track it as this program's, whichever key has signed it
         # Answer at once if it is pending already (ACCEPTED), or conflicts with a pending transaction.
-        objection = validation.objection_to(self._live.node, raw)
-        if objection is not None:
-            return objection
+        early_answer = validation.objection_to(self._live.node, raw)
+        if early_answer is not None:
+            return early_answer
         try:
-            return Answer(Status.ACCEPTED, "", await self._live.host.submit(raw))
+            return Answer(Status.ACCEPTED, hash=await self._live.host.submit(raw))
         except Refused as refusal:
             return Answer.refused(refusal, transaction.hash)
 
@@ -377,9 +381,10 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
 
     def add_block(self, block: chain_block.Block, certificate: bytes = b"") -> Answer:
         """Verify a block from elsewhere and take it in; the engine decides whether it becomes the head."""
-        plain = chain_block.Block(block.header, block.transactions)  # the argument may be the library's `Block`
+        plain = chain_block.Block(block.header, block.transactions)  # without the library's additions to `Block`
 
         def offer() -> Answer:
+            # The node does no I/O itself. `apply_effects` carries out what it asks for, such as sending messages.
             return validation.offer(
                 self._live.node, plain, certificate, self._live.host.now(), self._live.host.apply_effects
             )
@@ -407,7 +412,7 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
         return bool(self._await_outcome(answer, timeout))
 
     def _await_outcome(self, answer: Answer, timeout: float) -> Answer:
-        """Poll `outcome` until it is decided. Return an `Undecided` if the wait ends before that."""
+        """Poll `outcome` until it is decided. On timeout or close, return `Undecided`, a RETRY for a pending value."""
         outcome: Answer = Undecided.of(answer.hash)
 
         def is_decided() -> bool:
@@ -426,7 +431,8 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
         """
         fates, read = self._live.fates, self._live.read
         if not _is_polling.get():
-            # `Fates` waits up to `CONTEST_MAX` for peers to agree. Wait twice as long, so that its timer fires first.
+            # A value that this node has dropped may still be mined by a peer. `fates` waits up to `CONTEST_MAX`
+            # nanoseconds for the peers before it decides. Wait twice as long, so that its timer fires first.
             timeout_seconds = 2 * CONTEST_MAX / SECOND
             self.wait_until(lambda: not read(lambda: fates.awaits_peers(answer.hash)), timeout=timeout_seconds)
         return read(lambda: fates.outcome(answer))

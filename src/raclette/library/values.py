@@ -1,10 +1,14 @@
 """Encoding of a program's values as canonical JSON (orjson with sorted keys), and the types that rules see.
 
-A chain with a rule rejects all other bytes, so the rule sees only values, and no value has two encodings. On a chain
-without a rule, white space after the JSON makes a repeated value a new entry.
+A program stores JSON values in a chain, and may give a *rule*, `valid(record, past)`, that says which are allowed. The
+ledger knows only bytes: an `Entry` is an author with data, and `Past` reads the earlier entries. `raw_rule` wraps the
+rule so that it gets these decoded, as a `Record` and a `History`.
 
-A *rule* is the program's function `valid(record, past)`. The ledger works on bytes (`Entry`, `Past`), and `raw_rule`
-converts them to `Record` and `History`. The ledger limits a rule's running time in *steps* (executed lines).
+The ledger refuses the same bytes twice from one author. With a rule, only canonical JSON is valid, so a value cannot be
+repeated in another spelling. Without a rule any bytes are, and `as_repeat` uses that to store a value again.
+
+All peers must reach the same verdict, so a rule's running time is limited in *steps*, not seconds. A trace function
+counts a step for each executed line, and work that hides within one line is charged separately.
 """
 
 from collections.abc import Callable, Coroutine, Iterator
@@ -64,9 +68,10 @@ class History:
         if not isinstance(field, str):
             raise Misuse(f"the field of past.has is {field!r:.60}; it must be a string")
         charge_size(value)  # spends the rule's steps in proportion to the value's size
-        # Decoding gives plain types, so the search runs no user code.
+        # The arguments may be of the program's own subclasses. A round trip makes them plain, so the search runs no
+        # user code, such as an `__eq__`.
         field, value = orjson.loads(encode_value(field)), orjson.loads(encode_value(value))
-        return self._past.read(has_field, field, value)  # calls `has_field(state, field, value)`
+        return self._past.read(has_field, field, value)  # calls `has_field` with the ledger's state and these two
 
     def by(self, author: str) -> Iterator[Record]:
         """Iterate over one author's records, newest first, without reading those of others."""
@@ -81,7 +86,8 @@ def encode_value(value: Any) -> bytes:
     """Encode a value; tuples become lists. Raises Misuse with the path of any part that JSON cannot preserve."""
     try:
         text = orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
-        # The round trip detects values that orjson changes silently, such as NaN. A tuple differs too, but is allowed.
+        # The round trip detects values that orjson changes silently, such as NaN to null. A tuple also comes back
+        # unequal, as a list, but `_find_non_json` then finds no problem.
         problem = "" if orjson.loads(text) == value else _find_non_json(value, "data")
     except TypeError as error:
         problem = _find_non_json(value, "data") or str(error)
@@ -91,21 +97,22 @@ def encode_value(value: Any) -> bytes:
 
 
 def as_repeat(data: bytes, number: int) -> bytes:
-    """Make a repeated value unique: append the block's `number` in binary, written as spaces and tabs."""
+    """Make a repeated value unique: append the block's `number` in binary, so that 5 becomes tab, space, tab."""
     return data + bytes(_BLANKS[int(digit)] for digit in f"{number:b}")
 
 
 def _find_non_json(value: Any, path: str, depth_left: int = DEPTH_MAX) -> str:
-    """Describe the first part of `value` that JSON cannot preserve; empty if there is none."""
+    """Describe the first part that JSON cannot preserve, or return "". `path` names `value`, as in `data[0]`."""
     if not depth_left:
         return "this is nested too deeply"
     if isinstance(value, dict):
+        # Keys are searched too, since even a string can fail, by a lone surrogate.
         problems = (
             _find_non_json(key, "a key") or _find_non_json(part, f"{path}[{key!r}]", depth_left - 1)
             for key, part in value.items()
         )
-        bad_key = next((f"{path} has the key {key!r}" for key in value if not isinstance(key, str)), "")
-        return bad_key or next(filter(None, problems), "")
+        key_type_problem = next((f"{path} has the key {key!r}" for key in value if not isinstance(key, str)), "")
+        return key_type_problem or next(filter(None, problems), "")
     if isinstance(value, list) or type(value) is tuple:  # orjson refuses named tuples
         problems = (_find_non_json(part, f"{path}[{index}]", depth_left - 1) for index, part in enumerate(value))
         return next(filter(None, problems), "")
@@ -122,7 +129,7 @@ def decode_value(data: bytes) -> Any:
     value = orjson.loads(data)
     try:
         is_canonical = orjson.dumps(value, option=orjson.OPT_SORT_KEYS) == data
-    except TypeError:  # nested too deeply
+    except TypeError:  # orjson reads deeper nesting than it can write
         is_canonical = False
     if not is_canonical:
         raise ValueError("not canonical JSON")
@@ -130,14 +137,14 @@ def decode_value(data: bytes) -> Any:
 
 
 def as_record(entry: Entry) -> Record:
-    """Convert an entry to a record. Raises ValueError unless its data is canonical JSON."""
+    """Convert an entry to a record for a rule. Raises ValueError unless its data is canonical JSON."""
     return Record(checksum_address(entry.author), decode_value(entry.data))
 
 
 def read_record(entry: Entry, block: int = -1) -> Record:
-    """Like `as_record`, but strip the suffix of `as_repeat`, and keep other non-canonical data as bytes.
+    """Convert an entry of block number `block` to a record for a reader of the chain. Any data is accepted.
 
-    Only a chain without a rule has such entries.
+    The suffix of `as_repeat` is dropped, and other non-canonical data stays bytes. Neither occurs with a rule.
     """
     try:
         return Record(checksum_address(entry.author), decode_value(entry.data.rstrip(_BLANKS)), block)
@@ -148,6 +155,7 @@ def read_record(entry: Entry, block: int = -1) -> Record:
 def check_rule(valid: Valid) -> None:
     """Raise ConfigError unless the rule can be called with a record and the past."""
     try:
+        # `bind` tries two arguments without a call. Of a decorated rule, it is the wrapper that must take them.
         signature(valid, follow_wrapped=False).bind(None, None)
     except TypeError as error:
         accepted = "a function of two arguments, such as `def data_crit(record, past)`; `record.value` is the data"
@@ -161,7 +169,7 @@ def raw_rule(valid: Valid) -> RawRule:
     check_rule(valid)
     has_warned = False
 
-    def warn_of(result: object) -> None:
+    def warn_if_mistakable(result: object) -> None:
         """Warn once if a truthy result may have been meant as a rejection. 1 counts as True."""
         nonlocal has_warned
         with suppress(Exception):  # a failure of the log must not change the verdict
@@ -171,16 +179,19 @@ def raw_rule(valid: Valid) -> RawRule:
 
     def rule(entry: Entry, past: Past) -> bool:
         record = as_record(entry)
-        # A large integer can make a single line slow. If the value has one, a trial run of the rule charges for such
-        # work, and raises OutOfSteps if it is too much. The lambda builds the rule's arguments for the trial.
+        # One line, such as `2 ** record.value`, can be very slow. So if the value has a large integer, first run the
+        # rule on a copy whose integers charge steps for such work; too much raises OutOfSteps. The lambda gets that
+        # copy and returns the rule's arguments. The trial's verdict is ignored.
         probe_sizes(valid, record.value, lambda value: (Record(record.author, value), History(past)))
         result: object = valid(record, History(past))
         if not result:
             return False
-        # `RUNNING` holds the step counter of the rule that this thread is executing.
+        # Any truthy result accepts. `RUNNING` holds this call's step counter, or None outside a counted call.
         if result is not True and (steps := RUNNING.get()) is not None:
-            steps.untraced(warn_of, result)  # the warning does not count as the rule's steps
+            # The warning must cost no steps: it is logged only once, so peers would count differently.
+            steps.untraced(warn_if_mistakable, result)
         return True
 
-    vars(rule)["steps_max"] = getattr(valid, "steps_max", STEPS_MAX)  # pass on the rule's own limit, if it has one
+    # The ledger reads the step limit from this attribute of the function. A program may set it on its rule.
+    vars(rule)["steps_max"] = getattr(valid, "steps_max", STEPS_MAX)
     return rule

@@ -1,9 +1,13 @@
 """Command `raclette console`: an interactive prompt over the command line's commands.
 
-A line is split as in a shell, and runs as that command with the console's node and wallet.
+The console saves repeating options and passphrases. Each line is split as in a shell and runs in this process, with the
+console's options added: `use bob` runs as `raclette wallet use --wallet=FOLDER bob`.
 
-A *path* is the tuple of words that names a command, such as `("wallet", "new")`. `find` splits a line's words into a
-path and the rest, `below` lists a path's subcommands, and `load` returns its Click command; `load(())` is the root.
+Commands form a tree, whose inner nodes are *groups*. A *path* (`Words`) names a node, such as `("wallet", "new")`.
+
+- `ENTRIES` has each path's name and summary; `SECTIONS` has the same entries under the headings of `raclette --help`.
+- `find` splits words into the longest known path and the rest, and `below` lists a path's subcommands.
+- `load` returns a path's Click command. The empty path is `raclette` itself.
 """
 
 import re
@@ -45,9 +49,9 @@ HISTORY_LINES_MAX = 1_000
 
 # Words that only the console has, with the commands that they stand for.
 SHORTCUTS = {"accounts": "wallet list", "new": "wallet new", "use": "wallet use"}
-# Aliases that `help` does not list. They are the commands of "design A" in docs/project/five-designs.md.
+# Other spellings that the console accepts but `help` does not list (from "design A" in docs/project/five-designs.md).
 _HIDDEN_ALIASES: dict[Words, str] = {("get", "balance"): "balance", ("transfer",): "send"}
-# Besides the commands of accounts and applications, `help` lists these, which need only a running node.
+# `help` takes the sections Accounts and Applications, and the commands whose names start with one of these prefixes.
 _LISTED = ("status", "chain", "node enroll", "help")
 # The capability of a ledger without which `help` omits a command.
 _REQUIRED_CAPABILITY = {
@@ -72,17 +76,18 @@ def split_line(line: str) -> list[str]:
 
     Raises ValueError for an unclosed quote.
     """
-    words = shlex.split(_PART.sub(_unescaped, _without_comment(line)))
+    words = shlex.split(_PART.sub(_unescape_expansion_signs, _without_comment(line)))
     return [word.replace(_PATH_BACKSLASH, "\\") for word in words] if IS_WINDOWS else words
 
 
 def _without_comment(line: str) -> str:
+    """Cut off the comment, turn pasted typographic quotes and dashes into ASCII, and mask backslashes on Windows."""
     line = with_plain_signs(line.replace("\\", _PATH_BACKSLASH) if IS_WINDOWS else line)
-    comment = next((word.start() for word in _WORD.finditer(line) if word[0].startswith("#")), None)
-    return line[:comment]
+    comment_start = next((word.start() for word in _WORD.finditer(line) if word[0].startswith("#")), None)
+    return line[:comment_start]
 
 
-def _unescaped(part: re.Match[str]) -> str:
+def _unescape_expansion_signs(part: re.Match[str]) -> str:
     """Remove the backslash before a dollar sign or backtick in double quotes, which `shlex` would keep."""
     # The first alternative keeps an escaped backslash, so that it is not taken to escape the next character.
     return re.sub(r"(\\\\)|\\([$`])", r"\1\2", part[0]) if part[0].startswith('"') else part[0]
@@ -93,7 +98,9 @@ def joined_lines(lines: Iterable[str]) -> Iterator[str]:
     unfinished = ""
     for line in lines:
         whole = unfinished.removesuffix("\\") + line.removesuffix("\n")
-        unfinished = whole if _PART.findall(_without_comment(whole))[-1:] == ["\\"] else ""
+        # A backslash is a part on its own only if it is unquoted, unescaped and has nothing after it.
+        is_continued = _PART.findall(_without_comment(whole))[-1:] == ["\\"]
+        unfinished = whole if is_continued else ""
         if not unfinished:
             yield whole
     if unfinished:
@@ -101,7 +108,7 @@ def joined_lines(lines: Iterable[str]) -> Iterator[str]:
 
 
 def has_message(line: str) -> bool:
-    """Return whether a line, even a mistyped one, may hold a message that only its recipient should read."""
+    """Return whether a line may have a `--message`, even a mistyped one. That private text stays out of the history."""
     return any(word.startswith(("-m", "--mes")) for word in with_plain_signs(line).split())
 
 
@@ -109,7 +116,8 @@ class Prompt:
     """Interpreter of console lines. `code` is the exit code of the last failed line, or 0."""
 
     def __init__(self, rpc: str, wallet: Path | None, json: bool) -> None:
-        self._options, self._json = {"--rpc": rpc, "--wallet": wallet}, json
+        self._options = {"--rpc": rpc, "--wallet": wallet}
+        self._json = json
         self._rpc = rpc
         self.code = OK
 
@@ -136,39 +144,40 @@ class Prompt:
         """Run a command and return its exit code."""
         if words[0] == "raclette":
             words = words[1:] or ["help"]
-        if words[0] == "help" and set(words[1:]) <= set(_QUIT):
+        if words[0] == "help" and set(words[1:]) <= set(_QUIT):  # `help` alone, or about `quit` or `exit`
             return self._help()
-        path, rest = find(["help", *_expanded(words[1:])] if words[0] == "help" else _expanded(words))
+        expanded = ["help", *_expanded(words[1:])] if words[0] == "help" else _expanded(words)
+        path, rest = find(expanded)
         if path == ("console",):
             return self._report_error("the console is already open; `quit` leaves it")
         if " ".join(path) in _SERVERS and not {"-h", "--help"} & set(rest):
             return self._report_error(
                 f"`raclette {' '.join(path)}` cannot run in the console; start it in another terminal"
             )
-        if path in GROUPS_THAT_LIST and not rest:
+        if path in GROUPS_THAT_LIST and not rest:  # typed alone, such a group means its `list`, whose options apply
             path = (*path, "list")
         try:
-            return (
-                load(()).main([*path, *self._inherited_options(path, rest), *rest], "raclette", standalone_mode=False)
-                or OK
-            )
+            root = load(())
+            arguments = [*path, *self._inherited_options(path, rest), *rest]
+            # Outside standalone mode, Click returns the exit code instead of exiting; None if the command just returns.
+            return root.main(arguments, "raclette", standalone_mode=False) or OK
         except (typer.Abort, KeyboardInterrupt):
             self._report_error("interrupted")
             return INTERRUPTED
 
     def _inherited_options(self, path: Words, rest: list[str]) -> list[str]:
         """Return the console's options that a command takes; those on the line come later and take precedence."""
-        # The line names no command, or an unknown subcommand of a group.
+        # Add nothing if the line names no command, or an unknown subcommand of a group.
         if not path or (below(path) and rest and not rest[0].startswith("-")):
             return []
-        supported = {one.opts[0] for one in load(path).params}
+        supported = {parameter.opts[0] for parameter in load(path).params}  # each one's first spelling, as in "--rpc"
         options = [f"{option}={value}" for option, value in self._options.items() if value and option in supported]
         return [*options, "--json"] if self._json and "--json" in supported else options
 
     def _help(self) -> int:
         entries = [*SECTIONS["Accounts"], *SECTIONS["Applications"]]
         entries += [entry for entry in ENTRIES.values() if entry.name.startswith(_LISTED)]
-        # Programs get every command. A screen has room only for the groups.
+        # JSON lists every runnable entry; a mere group has no `function`. The table has room only for the top level.
         if self._json:
             listed = [one for one in entries if one.function]
         else:
@@ -197,7 +206,7 @@ class Prompt:
     def _report_error(message: str) -> int:
         """Print an error without leaving the console, and return the exit code of a usage error."""
         with suppress(typer.Exit):
-            fail(message.replace("\n", " "))
+            fail(message.replace("\n", " "))  # prints, then raises Exit
         return USAGE
 
 
@@ -211,12 +220,14 @@ def _expanded(words: list[str]) -> list[str]:
         if tuple(words[: len(alias)]) == alias:
             return [command, *words[len(alias) :]]
     path, rest = find(words)
-    if words[0] not in SHORTCUTS or (len(path) > 1 and rest and not rest[0].startswith("-")):
+    is_subcommand_with_argument = len(path) > 1 and rest and not rest[0].startswith("-")
+    if words[0] not in SHORTCUTS or is_subcommand_with_argument:
         return words
     return [*SHORTCUTS[words[0]].split(), *words[1:]]
 
 
 def _arguments(name: str) -> str:
+    """Return the positional arguments of a command, for its usage text."""
     path = tuple(name.split())
     return " ".join(describe(path, load(path))["arguments"])
 
@@ -246,9 +257,10 @@ def console_command(rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = 
 
 
 def _piped_lines(stream: TextIO) -> Iterator[str]:
-    """Yield lines as they arrive, decoded as in `primitives.text`. Invalid UTF-8 affects only its own line."""
+    """Yield lines as they arrive, in the encoding that the first bytes indicate (a byte order mark, if any)."""
     if isinstance(stream, TextIOWrapper):
         encoding = encoding_of(_beginning(stream.buffer))
+        # Invalid UTF-8 becomes surrogates, for which `check_typed` later refuses only that line.
         errors = "surrogateescape" if encoding.startswith("utf-8") else "replace"
         stream.reconfigure(encoding=encoding, errors=errors, newline=None)
     for line in stream:
@@ -309,10 +321,12 @@ def _history(file: Path) -> Iterator[Callable[[str], None]]:
 
 
 def completion(line: str, index: int) -> str | None:
-    """Return the completion of the last word of `line` with this index, or None after the last one."""
+    """Return match number `index` for the last word of `line`. Readline counts up from 0 until it gets None."""
     *before, prefix = line.split(" ")
     path, rest = find([word for word in before if word not in ("", "help")])
     # Only command names are completed, not arguments. The console's own words exist only at the top level.
-    names = () if rest else below(path) if path else {*below(path), *SHORTCUTS, "quit"}
+    if rest:
+        return None
+    names = below(path) if path else {*below(path), *SHORTCUTS, "quit"}
     matches = sorted(f"{name} " for name in names if name.startswith(prefix))
     return matches[index] if index < len(matches) else None

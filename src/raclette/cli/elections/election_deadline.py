@@ -1,9 +1,14 @@
 """Computes the deadlines of a new election, and the time left in a running one, for the commands in `polls`.
 
-An election has a voting phase and, if its votes are sealed (hidden until each voter reveals them), a revealing phase.
-In a *timed* election the phases end at clock times; otherwise they end at block heights. Timed elections need version 3
-of the poll ledger's `rules`. The *pace* is the number of seconds between blocks, by which times and block counts are
-converted. A chain without mining has a pace only if it makes *idle* blocks, which have no transactions.
+An election has a voting phase and, if votes stay hidden until each voter reveals them, a revealing phase. The organiser
+gives each length in blocks or as a time. The ledger takes all ends as block heights or, in a *timed* election, all as
+clock times. Only chains whose `rules` (the version of the poll ledger's behaviour) are 3 or more have timed elections.
+
+Times and block counts are converted by the *pace*, the seconds between blocks: at a pace of 10, "5min" is 30 blocks.
+
+- A mined chain makes blocks at its mining pace, with or without transactions.
+- Other chains make blocks when transactions arrive. If they also make empty (*idle*) blocks on a timer, that interval
+  is their pace, and traffic makes them faster. Otherwise they have no pace.
 """
 
 import math
@@ -20,9 +25,11 @@ from raclette.store.times import format_time
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError
 
-# The pace of a mined chain is the median over PACE_SPANS runs of PACE_BLOCKS blocks, so a pause does not count.
-PACE_SPANS, PACE_BLOCKS = 5, 4
-# A timed phase shorter than this many block intervals gets a warning: one mined block in 150 takes longer.
+# The recent mining pace is a median, so that a pause does not distort it.
+PACE_SPANS = 5  # the number of samples
+PACE_BLOCKS = 4  # the block intervals that each sample spans
+# A timed phase shorter than this many paces gets a warning, since it may pass without a block. Mining times are
+# exponentially distributed, so the chance of that at this length is e**-5, about 1 in 150.
 INTERVALS_MIN = 5
 VOTING_CLOSES = "voting closes"
 # For each phase: the field of the election's JSON that holds its end, and the text that announces that end.
@@ -34,17 +41,13 @@ _ENDS = {
 
 
 class Deadline(NamedTuple):
-    """End of a phase after `blocks` more blocks, or about `seconds` (None if blocks come only for transactions).
+    """The time left in a phase, for display."""
 
-    `what` announces the end, as in "voting closes". With `at_most`, `seconds` is an upper bound, since the chain is
-    faster when busy. A timed election has `at`, in seconds since 1970, and `blocks` is an estimate.
-    """
-
-    what: str
-    blocks: int
-    seconds: int | None
-    at_most: bool
-    at: int | None = None
+    what: str  # the event, such as "voting closes"
+    blocks: int  # blocks left; an estimate in a timed election
+    seconds: int | None  # time left; an estimate unless the election is timed; None without a pace
+    at_most: bool  # `seconds` is an upper bound, since it assumes that only idle blocks come
+    at: int | None = None  # the end as a Unix time; None unless the election is timed
 
     def __str__(self) -> str:
         if self.at is not None:
@@ -64,7 +67,7 @@ ENDLESS = {"ends_in_blocks": None, "ends_in_seconds": None, "ends_at": None}
 
 
 class Duration(NamedTuple):
-    """Length of a phase: `number` seconds if it `is_time`, else blocks. 0 means that there is no such end."""
+    """Length of a phase: `number` seconds if it `is_time`, else blocks. 0 means endless voting, or no revealing."""
 
     number: int
     is_time: bool
@@ -77,13 +80,12 @@ class Duration(NamedTuple):
 class Schedule(NamedTuple):
     """The fields of a new `Election` that delimit its phases, and warnings for the organiser.
 
-    The numbers are Unix times if `is_timed`, and otherwise block heights. `opens` 0 starts voting at once, `closes` is
-    the end of voting, and `reveals` is the end of revealing.
+    The numbers are Unix times if `is_timed`, and otherwise block heights.
     """
 
-    opens: int
-    closes: int
-    reveals: int
+    opens: int  # the start of voting; 0 for at once
+    closes: int  # the end of voting; `NEVER`, a huge number, for no end
+    reveals: int  # the end of revealing; 0 if there is no such phase
     is_timed: bool = False
     notes: tuple[str, ...] = ()
 
@@ -100,12 +102,14 @@ def parse_duration(text: str, option: str) -> Duration:
 async def schedule_of(client: RpcClient, voting: Duration, revealing: Duration, voters: int) -> Schedule:
     """Return the schedule of an election that opens now. Raises ConfigError, Refused.
 
-    It is timed if a duration is a time and the chain has `rules` 3. On older chains times become block counts.
+    It is timed if either duration is a time and the chain allows that. Otherwise times become block counts, which may
+    depend on the number of `voters`.
     """
     head = await client.call("eth_getBlockByNumber", "latest", False)
     next_height = int(head["number"], 16) + 1
     if not voting.is_time and not revealing.is_time:
-        return Schedule(0, *_phase_ends(next_height, voting.number, revealing.number))
+        closes, reveals = _phase_ends(next_height, voting.number, revealing.number)
+        return Schedule(opens=0, closes=closes, reveals=reveals)
     mining_pace = await _mining_pace(client)
     pace = mining_pace or await _idle_pace(client)
     if pace is None:
@@ -117,19 +121,22 @@ async def schedule_of(client: RpcClient, voting: Duration, revealing: Duration, 
         return _timed_schedule(voting.seconds(pace), revealing.seconds(pace), pace)
     # Without mining, each ballot can cause a block of its own, so a phase gets one more block for each voter.
     ballot_blocks = 0 if mining_pace else voters
-    blocks = (
+    voting_blocks, revealing_blocks = (
         math.ceil(phase.number / pace) + ballot_blocks if phase.is_time else phase.number
         for phase in (voting, revealing)
     )
     note = f"this chain closes elections at a height (rules below 3), so times are estimates: a block per {pace:.3g} s"
     if ballot_blocks:
         note += ", and one more for each voter. Other transactions shorten a phase, and absent voters lengthen it"
-    return Schedule(0, *_phase_ends(next_height, *blocks), notes=(note,))
+    closes, reveals = _phase_ends(next_height, voting_blocks, revealing_blocks)
+    return Schedule(opens=0, closes=closes, reveals=reveals, notes=(note,))
 
 
 def _phase_ends(start: int, voting: int, revealing: int) -> tuple[int, int]:
-    """Return `Schedule.closes` and `Schedule.reveals` for phases of these lengths; 0 stands for no revealing."""
-    return start + voting if voting else NEVER, start + voting + revealing if revealing else 0
+    """Return `Schedule.closes` and `Schedule.reveals` for these phase lengths, all in blocks or all in seconds."""
+    closes = start + voting if voting else NEVER
+    reveals = start + voting + revealing if revealing else 0
+    return closes, reveals
 
 
 def _timed_schedule(voting: int, revealing: int, pace: float) -> Schedule:
@@ -149,23 +156,28 @@ def _timed_schedule(voting: int, revealing: int, pace: float) -> Schedule:
 
 
 async def ending_of(client: RpcClient, election: dict[str, Any], phase: str | None = None) -> Deadline | None:
-    """Return the end of a phase of the election, by default the current one; None if it never ends."""
-    end_field, what = _ENDS.get(phase or election["phase"], ("", ""))
+    """Return the end of a phase of the election, by default the current one; None if it never ends.
+
+    `election` is the node's JSON. Its "height" and "time" are the chain's current ones. An end such as "closes" is a
+    height; a timed election also has the Unix time, as "closes_at".
+    """
+    end_field, what = _ENDS.get(phase or election["phase"], ("", ""))  # a closed election has no end to look up
     end_height = election.get(end_field)
     if end_height is None:
         return None
-    # The phase's last block is the one before `end_height`. The field "height" is the chain's current height.
+    # The phase's last block is the one before `end_height`.
     blocks = end_height - 1 - election["height"]
     if (at := election.get(f"{end_field}_at")) is not None:
         # The election is timed. Count from the chain's time or the local clock, whichever is later.
-        return Deadline(what, blocks, max(0, at - max(election["time"], int(time.time()))), at_most=False, at=at)
+        now = max(election["time"], int(time.time()))
+        return Deadline(what, blocks, seconds=max(0, at - now), at_most=False, at=at)
     mining_pace = await _mining_pace(client)
     pace = mining_pace or election.get("idle_seconds")
     return Deadline(what, blocks, round(blocks * pace) if pace else None, at_most=mining_pace is None)
 
 
 async def _has_timed_elections(client: RpcClient) -> bool:
-    """Return whether the chain has `rules` 3. Nodes that lack the query cannot run such a chain."""
+    """Return whether the chain has `rules` 3 or later. Nodes that lack the query cannot run such a chain."""
     try:
         return bool(await client.call("raclette_query", "rules", []) >= 3)
     except RpcError as error:
@@ -175,12 +187,13 @@ async def _has_timed_elections(client: RpcClient) -> bool:
 
 
 async def _idle_pace(client: RpcClient) -> float | None:
-    """Return the seconds between idle blocks while an election is open. Older nodes report it per election only."""
+    """Return the seconds between idle blocks while an election is open; None if there are none, or if unknown."""
     try:
         seconds: float | None = await client.call("raclette_query", "idle_seconds", [])
     except RpcError as error:
         if not error.is_unknown_query:
             raise
+        # An older node reports the chain's interval only as a field of an election, so read the last one listed.
         names = await client.call("raclette_query", "elections", [])
         seconds = (await client.call("raclette_query", "election", names[-1:])).get("idle_seconds") if names else None
     return seconds
@@ -201,6 +214,7 @@ async def _mining_pace(client: RpcClient) -> float | None:
     heights = range(number - step, 0, -step)[:PACE_SPANS]
     blocks = [last, *[await client.call("eth_getBlockByNumber", hex(height), False) for height in heights]]
     spans = [later - earlier for later, earlier in pairwise(int(block["timestamp"], 16) for block in blocks)]
+    # Timestamps are whole seconds, so a span can be 0, which must not become the pace.
     recent = max(1, statistics.median_low(spans)) / step if spans else None
     target = await _target_interval(client)
     if target is None or recent is None:

@@ -1,10 +1,11 @@
 """Command `raclette lab compare`: all protocols on one workload and network, with and without faults.
 
-This module parses the options and prints the tables; `lab.compare` runs the simulations. A `Row` is the result of one
-protocol with one seed in one *case*, such as a crashed leader. With --which, `recommendations` takes over.
+This module turns the options into a `Comparison` and prints the results; `lab.compare` does the simulating. One *run*
+simulates one protocol with one seed in one *case* (no fault, a crashed leader, ...), and yields one `Row`. With
+--which, `recommend` runs and prints its own experiments instead.
 
-`jobs` is a number of processes, whereas `jobs_of` lists the simulations to run. `given(context)` is the set of
-parameters that the user has set on the command line.
+A protocol makes blocks final either by votes or *by depth*: once --depth further blocks are on top, as in Bitcoin.
+The laboratory is imported inside the functions, so that showing the help does not load it.
 """
 
 from collections.abc import Sequence
@@ -83,11 +84,13 @@ def compare(
     Also measures the effect of a crashed leader, an equivocator and a partition. The findings do not affect the exit
     code.
     """
-    from raclette.lab.compare import Comparison, is_by_depth, jobs_of, run_comparison
+    from raclette.lab.compare import Comparison, is_by_depth, jobs_of
     from raclette.lab.compare.page import to_json, write_numbers, write_page
     from raclette.protocols import PROTOCOLS
 
-    folder = report_for(out)  # only checks the folder, so that a bad one fails before the runs
+    overrides = put or []  # the values of --set
+    explicit_options = given(context)  # the names of the parameters that are on the command line
+    folder = report_for(out)  # None without --out; writes no report yet, but refuses a bad folder before the runs
     if folder is not None:
         need(*DRAWING)  # raises unless the plotting libraries are installed
     comparison = Comparison(
@@ -99,7 +102,7 @@ def compare(
         seconds=seconds,
         rate=rate,
         depth=depth,
-        parameters=_parse_parameters(put or []),
+        parameters=_parse_parameters(overrides),
         ledger=ledger,
         warm_up=warm_up,
     )
@@ -108,23 +111,24 @@ def compare(
             raise ConfigError("--warm-up has no effect with --which, which extends each run until latency is steady")
         recommend(
             comparison,
-            network_settings(given(context), nodes, distance, uplink, full=full),
+            network_settings(explicit_options, nodes, distance, uplink, full=full),
             folder,
             command=typed(context),  # the user's command line
-            rate=rate if "rate" in given(context) else 0,  # the required throughput; 0 for none
+            rate=rate if "rate" in explicit_options else 0,  # the required throughput; 0 for none
             jobs=jobs or usable_cores(),
             json=json,
         )
         return
-    refuse_which_options(given(context))  # those that need --which
-    if "depth" in given(context) and not is_by_depth(comparison):
+    # Both `refuse` functions raise ConfigError, so that an option without effect is not silently ignored.
+    refuse_which_options(explicit_options)  # those that need --which
+    if "depth" in explicit_options and not is_by_depth(comparison):
         refuse({"depth"}, "has no effect here: these protocols finalise blocks by votes, not by depth; remove it")
-    rows, all_finished = _run(comparison, run_comparison, jobs or usable_cores())
-    write_error = ""
+    rows, all_finished = _run(comparison, processes=jobs or usable_cores())
+    write_error = ""  # why saving the report failed; reported last, so that the results are still printed
     if folder is not None and rows:
-        has_depth = any("depth" in row.finality for row in rows)
-        command = _command(comparison, put or [], has_depth=has_depth)
-        # After Ctrl-C, save the numbers of the finished runs, without a page.
+        has_depth = any("depth" in row.finality for row in rows)  # a text such as "certificate" or "depth 6"
+        command = _command(comparison, overrides, has_depth=has_depth)
+        # After Ctrl-C, save the numbers of the finished runs, without the report's page.
         write = partial(write_page, command=command) if all_finished else write_numbers
         write_error = write_report(folder, lambda: write(comparison, rows, folder))
         if all_finished and not write_error and not json:
@@ -134,16 +138,17 @@ def compare(
     elif rows:
         _show(comparison, rows)
     if write_error:
-        fail(write_error, USAGE)
+        fail(write_error, USAGE)  # exits with the code of a usage error
     if not all_finished:
         interrupted(f"{len(rows)} of {len(list(jobs_of(comparison)))} runs had ended")  # exits
 
 
-def _run(comparison: "Comparison", run_comparison: Any, jobs: int) -> tuple[list["Row"], bool]:
+def _run(comparison: "Comparison", processes: int) -> tuple[list["Row"], bool]:
     """Run with a progress bar. Return the finished rows, and whether all runs finished (False after Ctrl-C)."""
-    from raclette.lab.compare import jobs_of
+    from raclette.lab.compare import jobs_of, run_comparison
 
-    planned, finished = list(jobs_of(comparison)), list["Row"]()
+    planned = list(jobs_of(comparison))  # one `Job` for each run; unrelated to --jobs, the number of processes
+    finished: list[Row] = []
     with progress_bar() as progress:
         bar = progress.add_task("runs", total=len(planned))
 
@@ -152,7 +157,7 @@ def _run(comparison: "Comparison", run_comparison: Any, jobs: int) -> tuple[list
             progress.advance(bar)
 
         try:
-            return run_comparison(comparison, jobs=jobs, progress=on_row), True
+            return run_comparison(comparison, jobs=processes, progress=on_row), True
         except KeyboardInterrupt:
             # Runs finish in any order, so restore the planned one.
             positions = {(job.protocol, job.case, job.seed): position for position, job in enumerate(planned)}
@@ -164,16 +169,18 @@ def _show(comparison: "Comparison", rows: Sequence["Row"]) -> None:
     from raclette.lab.compare import summarise
     from raclette.lab.compare.page import COSTS_HEAD, TROUBLE_HEAD, answer, caveats, costs, method, trouble
 
-    summaries = summarise(rows)
-    # `numbers` selects the numeric columns, which are right-aligned.
+    summaries = summarise(rows)  # one for each protocol and case, over all seeds
+    # A `_HEAD` has a table's column titles; `costs` and `trouble` give its cells. `numbers` names the right-aligned
+    # columns: the slices leave out the labels, such as protocol and case, and the closing remarks.
     print_table("while nothing goes wrong", COSTS_HEAD, costs(summaries), numbers=COSTS_HEAD[2:])
     print_table("in trouble", TROUBLE_HEAD, trouble(summaries), numbers=TROUBLE_HEAD[3:-1])
+    # The protocols' rankings, warnings about unreliable numbers, and how the numbers were measured.
     for line in (*answer(summaries), *caveats(rows), method(comparison)):
         console.print(line, markup=False)
 
 
 def _parse_parameters(overrides: Sequence[str]) -> dict[str, dict[str, Any]]:
-    """Parse `PROTOCOL.KEY=VALUE` pairs. Raises ConfigError."""
+    """Parse `PROTOCOL.KEY=VALUE` texts into {protocol: {key: value}}. Raises ConfigError."""
     by_protocol: dict[str, dict[str, Any]] = {}
     for text in overrides:
         path, equals, value = text.partition("=")
@@ -188,19 +195,12 @@ def _parse_parameters(overrides: Sequence[str]) -> dict[str, dict[str, Any]]:
 
 def _command(comparison: "Comparison", overrides: Sequence[str], *, has_depth: bool) -> str:
     """Return the command that reproduces the rows. `has_depth`: some protocol's finality depends on --depth."""
-    words = [
-        "raclette",
-        "lab",
-        "compare",
-        "--protocols",
-        ",".join(comparison.protocols),
-        "--nodes",
-        str(comparison.nodes),
-    ]
+    words = ["raclette", "lab", "compare"]
+    words += ["--protocols", ",".join(comparison.protocols), "--nodes", str(comparison.nodes)]
     words += ["--network", str(comparison.network)]
     words += ["--seeds", str(comparison.seeds), "--seed", str(comparison.first_seed)]
     words += ["--seconds", str(comparison.seconds), "--rate", str(comparison.rate)]
-    words += ["--warm-up", str(comparison.warm_up_s)]
+    words += ["--warm-up", str(comparison.warm_up_s)]  # `warm_up`, or its default if that is None
     words += ["--ledger", comparison.ledger] if comparison.ledger != DEFAULT_LEDGER else []
     words += ["--depth", str(comparison.depth)] if has_depth else []
     for text in overrides:

@@ -1,12 +1,16 @@
 """Commands `raclette db backup`, `raclette db restore` and `raclette db snapshot`.
 
-A *backup* has a node's blocks and state. A *snapshot* has only a recent state and its proof, for new nodes. A restore
-does not trust the file: it verifies the chain, and warns of whatever cannot be proven.
+A *backup* has a node's blocks and state. A *snapshot* has only a recent state and its proof, for new nodes. Each is a
+file with a *manifest*, which describes it, and *rows*, the database's key-value pairs.
 
-A *term* is the period of one validator set, and a `Border` is the change to the next. A *reset* is a border that the
-operators ordered without a vote; a node keeps each as a file in its data folder. *Grants* are the payments of a node's
-faucet, which it remembers to enforce its limits. A *certificate* is the validators' proof that a block is final.
-Both files consist of a *manifest*, which describes the content, and of *rows*, the database's key-value pairs.
+A backup may come from another operator, so a restore does not trust it. It loads the rows into a temporary database,
+checks that against the operator's own genesis file, and warns of whatever cannot be proven.
+
+Protocols that run in a `TermsEngine` prove a block final by a *certificate*, signed by the validators of its time:
+
+- A *term* is the period of one validator set, and a `Border` is the change to the next term.
+- A *reset* is a border that the operators ordered without a vote, so no certificate proves it. A node keeps each reset
+  in its database and as a file in its data folder. A backup has only the database, so a restore rewrites the files.
 """
 
 from collections.abc import Mapping
@@ -58,6 +62,7 @@ LOST_VOTES_WARNING = (
     "so it does not sign. When it runs, `raclette status` names the command that gives it its vote back. "
     "See `raclette docs backup-and-upgrade`."
 )
+# A faucet gives out coins on request. To enforce its limits, it records each payment (*grant*) in the `GrantBook`.
 _FAUCET_WARNING = "A faucet of this node would pay earlier requests again, and its limits begin anew."
 
 
@@ -84,7 +89,7 @@ def backup(
         print_json(result | {"file": str(file), "bytes": size})
     else:
         console.print(f"wrote {file} ({format_size(size)}): {_summary(result)}", markup=False, soft_wrap=True)
-    if result["kept"]:  # the new path of an earlier backup; "first" is the lowest block that is not pruned
+    if result["kept"]:  # the new path of the file's earlier backup, if that was renamed instead of replaced
         message = (
             f"the earlier backup has blocks below {result['first']:,}, which this node lacks: kept as {result['kept']}"
         )
@@ -109,12 +114,16 @@ def restore(
         print_json(result)
         return
     console.print(f"restored {data_dir}: {_summary(result)}", markup=False, soft_wrap=True)
+    # `restored_lines` lists what the old state brings back, such as administrators and open elections.
     for line in (*restored_lines(result), *result["warnings"]):
         errors.print(line, markup=False, soft_wrap=True)
 
 
 def restore_database(file: Path, data_dir: Path, genesis: Path | None, jobs: int | None = None) -> dict[str, Any]:
-    """Do the work of `raclette db restore`, and return its JSON. Raises ConfigError, StoreRefused."""
+    """Do the work of `raclette db restore`, and return the JSON of `_describe`. Raises ConfigError, StoreRefused.
+
+    Without `genesis`, that file is sought in and beside `data_dir`. `jobs` is --jobs: the processes that verify.
+    """
     with file.open("rb") as source, progress_bar() as progress:
         reader = RowReader(source, str(file), KIND)  # KIND marks the file as a backup
         if (format_version := reader.manifest.get("database_format")) not in range(1, FORMAT_VERSION + 1):
@@ -138,6 +147,7 @@ def restore_database(file: Path, data_dir: Path, genesis: Path | None, jobs: int
                 )
             elif settings.faucet.key_file is not None and not len(GrantBook(store)):
                 result["warnings"].append(f"This node has a faucet, but the backup has no grants. {_FAUCET_WARNING}")
+    # Write these files only once the database is in place, so that a refused backup leaves none behind.
     for reset in resets:
         written = write_reset(data_dir, restored.chain.genesis.hash, reset)
         result["warnings"].append(f"No certificate proves the validators' reset {written}: compare it with a peer's.")
@@ -162,17 +172,18 @@ def snapshot(
         progress.add_task("writing the snapshot", total=None)
         if store.get(Table.META, GENESIS_KEY) is None:
             raise StoreRefused(f"{folder}: has no chain, so it may be a tracker's database; name a node's database")
-        definition = matching_genesis(folder, genesis, store, identity)
-        opened = open_chain_with_engine(store, definition)
+        chain_genesis = matching_genesis(folder, genesis, store, identity)
+        opened = open_chain_with_engine(store, chain_genesis)
         chain, engine = opened.chain, opened.engine
         if not isinstance(engine, TermsEngine):
             raise ConfigError(
-                f"protocol {definition.protocol} has no snapshots, since its blocks cannot be proven without the "
+                f"protocol {chain_genesis.protocol} has no snapshots, since its blocks cannot be proven without the "
                 "history; use `raclette db backup`"
             )
         frozen_chain = Moment(chain, store, engine.terms)  # a view at the last certified block
         write_row_file(file, store, frozen_chain.manifest, frozen_chain.rows())
-    size, block = file.stat().st_size, frozen_chain.header
+    size = file.stat().st_size
+    block = frozen_chain.header
     if json:
         print_json(frozen_chain.manifest | {"file": str(file), "bytes": size})
     else:
@@ -183,6 +194,7 @@ def snapshot(
 
 
 def _summary(result: Mapping[str, Any]) -> str:
+    """Summarise a backup's or restore's JSON in one line. `_describe` explains the keys."""
     blocks = f"{result['head']:,} blocks of chain {result['chain_id']}"
     pruned = f" (pruned below block {result['first']:,})" if result["first"] else ""
     return f"{blocks}{pruned}, final {result['final']}:{result['final_hash']}"
@@ -190,7 +202,7 @@ def _summary(result: Mapping[str, Any]) -> str:
 
 def _genesis_of(file: Path, store: RocksStore, genesis_file: Path | None) -> Genesis:
     """Return the genesis of the backup's chain, from `genesis_file` or a file near the store."""
-    identity = read_identity(store, file)
+    identity = read_identity(store, file)  # which chain the database says it holds
     if identity is None:
         raise StoreDamaged("it has no records")
     try:
@@ -210,7 +222,10 @@ def _verify_restored(
     jobs: int | None,
     progress: "Progress",
 ) -> CheckedChain:
-    """Check the store against the operator's genesis, up to the first problem. Raises ConfigError, StoreRefused."""
+    """Check the store against the operator's genesis, up to the first problem. Raises ConfigError, StoreRefused.
+
+    Returns the store with the chain and the consensus engine opened on it. `file` is used only in messages.
+    """
     try:
         open_chain = partial(open_chain_with_engine, genesis=_genesis_of(file, store, genesis_file))
         plan = plan_check(store, open_chain, row_counts, jobs, progress)  # spreads the check over `jobs` processes
@@ -230,11 +245,11 @@ def _verify_restored(
 
 
 def _refuse_later_rules(file: Path, restored: CheckedChain) -> None:
-    """Raise StoreRefused if the store has blocks of a term that this release cannot follow."""
+    """Raise StoreRefused if the store has blocks of a term that this release cannot follow, lest they seem forged."""
     terms = restored.engine.terms.all if isinstance(restored.engine, TermsEngine) else ()
     # A term's `base` is the last block of the term before. Its `problem` says why this release cannot follow it.
     last_blocks = [*(later.base for later in terms[1:]), restored.chain.head]
-    for term, last in zip(terms, last_blocks, strict=False):
+    for term, last in zip(terms, last_blocks, strict=False):  # the lengths differ only if there are no terms
         if term.problem and last.number > term.base.number:
             raise StoreRefused(
                 f"{file}: this release cannot verify its blocks above {term.base.number:,}: {term.problem}"
@@ -249,34 +264,39 @@ def _new_resets(file: Path, restored: CheckedChain, data_dir: Path) -> list[Bord
     if not isinstance(restored.engine, TermsEngine):
         return []
     resets = [border for border in restored.engine.terms.borders if border.is_reset]
-    known = stored_resets(data_dir, restored.chain.genesis.hash)
-    for (path, own), reset in product(known.items(), resets):
+    reset_by_file = stored_resets(data_dir, restored.chain.genesis.hash)
+    for (path, own), reset in product(reset_by_file.items(), resets):
         # `record.number` is the number of the term that the reset begins.
         if own.record.number == reset.record.number and own != reset:
             raise StoreRefused(f"{file}: has another reset of term {own.record.number} than {path}")
-    return [reset for reset in resets if reset not in known.values()]
+    return [reset for reset in resets if reset not in reset_by_file.values()]
 
 
 def _omitted_reset_warnings(restored: CheckedChain, data_dir: Path) -> list[str]:
     """Return a warning for each reset in the backup whose term has not begun and whose file the folder lacks.
 
-    Such a reset is not restored, because the operators may have withdrawn it since (TERM-43).
+    Such a reset is not restored, because the operators may have withdrawn it since (rule TERM-43 in spec/).
     """
     if not isinstance(restored.engine, TermsEngine):
         return []
-    kept = (*restored.engine.terms.borders, *stored_resets(data_dir, restored.chain.genesis.hash).values())
-    # The database has its resets under the key prefix RESETS.
+    begun = restored.engine.terms.borders
+    begun_or_on_file = (*begun, *stored_resets(data_dir, restored.chain.genesis.hash).values())
+    # The database has its resets, begun or not, under the key prefix RESETS; `end_of` is the end of that key range.
     resets = (Border.decode(value) for _, value in restored.store.scan(Table.CONSENSUS, RESETS, end_of(RESETS)))
     return [
         f"The backup's reset to term {reset.record.number} at block {reset.header.number} had not begun, and is not "
         "restored. If the other nodes have its file, apply that with `raclette validators reset --file FILE`."
         for reset in resets
-        if reset not in kept
+        if reset not in begun_or_on_file
     ]
 
 
 def _describe(restored: CheckedChain) -> dict[str, Any]:
-    """Return the JSON result of a restore, with warnings about the data that could not be verified."""
+    """Return the JSON result of a restore, with warnings about the data that could not be verified.
+
+    Four values are block numbers: "first" is the oldest that is not pruned, "head" the newest, "final" the newest that
+    the backup calls final, and "proven" the newest final one with a certificate, or else the genesis block.
+    """
     chain, warnings = restored.chain, [LOST_VOTES_WARNING]
     genesis_block, final, head = chain.genesis, chain.finalized, chain.head
     proven = genesis_block

@@ -4,11 +4,16 @@ The source is a copy of the server's folder `backup`, or a *snapshot* in a repos
 command builds and verifies the node in a staging folder, asks the operator, moves the folder into place, and starts the
 node with its public pages.
 
-The repository may have *later* snapshots, with blocks that the restored one lacks. Continuing *gives them up*: they are
-marked, so that no future restore chooses them by default.
+A restore forgets all that happened after the backup. Three dangers follow, which are settled before the node starts:
 
-A *recovery* is a pending move of a member's account to a new key. The member may have refused it after the backup was
-made, so the command offers to cancel it.
+- The node could contradict votes that it has forgotten, so it may sign at once only if it is the sole validator.
+- The repository may have *later* snapshots, with blocks that the restored one lacks. Continuing *gives them up*: they
+  are marked, so that no future restore chooses them by default.
+- A *recovery*, the pending move of a community member's account to a new key, is open again even if the member has
+  refused it since. The command offers to cancel it.
+
+The node's folder has its settings and genesis, and the subfolder `DATA` with the database and the node's `KEY` file.
+Throughout, `result` is the JSON that --json prints: that of `restore_database`, to which `restore` adds its decisions.
 """
 
 import asyncio
@@ -118,17 +123,21 @@ def restore(
     Exit code 1 if you decline, 3 if the backup cannot be fetched or is damaged, if the folder is in use, or if the
     former node still runs.
     """
-    if (repository is None) == (copy is None) or (copy and (snapshot or only_list or env)):
+    has_one_source = (repository is None) != (copy is None)
+    has_repository_options = snapshot or only_list or env
+    if not has_one_source or (copy and has_repository_options):
         raise ConfigError(
             "give either --copy or --repository; --snapshot, --list and --env work only with --repository"
         )
     folder = folder.resolve()
+    # Without `copy`, `repository` is set; `or ""` is only for the type checker.
     source = copy.resolve() if copy else _repository_from_options(repository or "", env)
     if only_list and isinstance(source, Repository):
         _print_list(source, json=json)
         return
     source_label = str(source) if isinstance(source, Path) else f"{source.name} {snapshot or 'newest'}"
     if _is_restored(folder, source_label):
+        # Only `publish` is repeated, which may have failed last time. This status overrides "restored" below.
         result: dict[str, Any] = {"status": "already"}
         advice = "To restore again, stop its node and move it away."
         say(f"{folder} is restored already, and keeps its chain. {advice}", to=errors)
@@ -145,11 +154,12 @@ def restore(
             renew_scripts(staging, folder)  # adapts the service and scripts to this release and the final path
             if later_snapshots:
                 say(f"Later backups that you give up, listed above: {len(later_snapshots):,}.", to=errors)
-            result["signs"] = _confirm_and_allow_signing(staging, yes=yes)
+            is_sole_validator = _confirm_and_allow_signing(staging, yes=yes)
+            result["signs"] = is_sole_validator
             # Raise if the old node still runs. This follows the prompt, so that a restore can be rehearsed up to there.
             refuse_former_node(staging)
-            # Recoveries are cancelled only if this node is the sole validator.
-            result["cancelled"] = result["signs"] and _decide_recoveries(
+            # Cancelling needs a new final block, which only a sole validator can make offline.
+            result["cancelled"] = is_sole_validator and _decide_recoveries(
                 staging, result, cancel, administrator, yes=yes
             )
             if Repository.of(staging):  # the restored folder is configured to upload backups
@@ -164,19 +174,20 @@ def restore(
 
 
 def _repository_from_options(address: str, variable_names: list[str] | None) -> Repository:
+    """Build the repository's login. `variable_names` (--env) are the environment variables to pass to restic."""
     address, variables = address_of(address), variables_of(variable_names)
     password = os.environ.get(PASSWORD_VARIABLE) or prompts.ask("Password of the repository", is_hidden=True)
     return Repository(address, password, variables)
 
 
 def _print_list(repository: Repository, *, json: bool) -> None:
-    snapshots, unreadable = repository.listing()
+    snapshots, unreadable = repository.listing()  # `unreadable` has the ids of damaged snapshots
     warn_of_unreadable(unreadable)
     if json:
         eligible = set(not_given_up(snapshots))
         print_json([_snapshot_json(one) | {"given_up": one not in eligible} for one in snapshots])
     else:
-        say(*listed(snapshots) or [f"The repository has no {'readable ' if unreadable else ''}backup."])
+        say(*(listed(snapshots) or [f"The repository has no {'readable ' if unreadable else ''}backup."]))
 
 
 def _snapshot_json(snapshot: Snapshot) -> dict[str, Any]:
@@ -185,7 +196,7 @@ def _snapshot_json(snapshot: Snapshot) -> dict[str, Any]:
 
 
 def _is_restored(folder: Path, source_label: str) -> bool:
-    """Return whether the same command has made the folder. Raises StoreRefused if it has other files."""
+    """Return True if `folder` was restored from this source, False if it is unused. Else raise StoreRefused."""
     if not folder.is_file() and not visible(folder):  # missing, or empty except for hidden files
         return False
     source_file = folder / DATA / SOURCE_FILE
@@ -201,6 +212,7 @@ def _restore_copy(copy: Path, staging: Path) -> tuple[dict[str, Any], list[Snaps
     result = _restore_and_verify(staging)
     store, _ = open_existing(staging / DATA / "db")
     with closing(store):
+        # The copy's settings may name a repository. If they do not, or it is unreadable, nothing is given up.
         return result, fetch_later_backups(staging, store, time.time()) or []
 
 
@@ -241,6 +253,7 @@ def _restore_snapshot(
     with closing(store):
         node_id = key_in(staging / DATA / KEY)
         decision = decide_restore(chosen, snapshots, store, node_id, is_named=snapshot_id is not None)
+    # Even empty blocks are given up only on the operator's explicit choice, but here the error can recommend one.
     if decision.lacks_only_empty_blocks:
         raise ConfigError(
             f"the repository has {decision.doubt}. Backup {chosen.id} has every transaction, and lacks only empty "
@@ -263,6 +276,7 @@ def _command_for(snapshot: Snapshot, source: Repository, folder: Path) -> str:
 def _restore_and_verify(staging: Path) -> dict[str, Any]:
     """Create and verify the database of the backup in `staging`. Return the JSON result of `db restore`."""
     (staging / DATA / KEY).chmod(0o600)  # a copy may have passed a file system without modes
+    # CHAIN_FILE is the part of a server's backup that `raclette db restore` reads.
     genesis = server_settings(staging).node.genesis
     result = restore_database(staging / CHAIN_FILE, staging / DATA, genesis)
     del result["warnings"]  # they are meant for backups that come from another operator
@@ -281,7 +295,8 @@ def _confirm_and_allow_signing(folder: Path, *, yes: bool) -> bool:
     node_id = Ed25519Signer(load_or_create_key(folder / DATA / KEY)).public_key
     store, identity = open_existing(folder / DATA / "db", read_only=False)
     with closing(store):
-        chain, _, engine, _ = open_chain_with_engine(store, read_genesis(folder / "genesis.json"))
+        opened = open_chain_with_engine(store, read_genesis(folder / "genesis.json"))
+        chain, engine = opened.chain, opened.engine  # the consensus engine knows the validators' node ids
         validators = () if engine is None else tuple(engine.validators())
         is_alone = validators == (node_id,)
         if not is_alone:
@@ -289,8 +304,9 @@ def _confirm_and_allow_signing(folder: Path, *, yes: bool) -> bool:
         if not yes:
             prompts.confirm(QUESTION if is_alone else "Continue?")  # exits if the operator declines
         if is_alone:
-            # Lift both guards: against signing without the record of past votes, and against an outdated database.
+            # Let the node sign without the record of its past votes. `terms` is the history of validator sets.
             waive(store, engine.terms if isinstance(engine, TermsEngine) else None)
+            # Accept this height as current, so that the node does not take its database for an outdated one.
             accept_database(folder / DATA, identity.genesis_hash, chain.finalized.number)
     return is_alone
 
@@ -298,8 +314,12 @@ def _confirm_and_allow_signing(folder: Path, *, yes: bool) -> bool:
 def _decide_recoveries(
     folder: Path, result: Mapping[str, Any], cancel: bool | None, administrator: str | None, *, yes: bool
 ) -> bool:
-    """Cancel the open recoveries if the operator wants that; return whether any was cancelled."""
-    if not (accounts := [parse_address(one["old"]) for one in result.get("recoveries", ())]):
+    """Cancel the open recoveries if the operator wants that; return whether any was cancelled.
+
+    `cancel` None means to ask. The wallet account `administrator` signs; by default `OWNER`, the chain's founder.
+    """
+    accounts = [parse_address(recovery["old"]) for recovery in result.get("recoveries", ())]  # those being moved
+    if not accounts:
         return False
     if cancel is None and yes:
         raise ConfigError("the backup has open recoveries; add --cancel-recoveries or --keep-recoveries")

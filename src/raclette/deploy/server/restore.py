@@ -1,9 +1,15 @@
 """The steps of `raclette node restore`, which replaces a lost server from a snapshot (a backup uploaded with restic).
 
-`choose_snapshot` picks a candidate by its tags. The command downloads it into a `staged` folder, and `decide_restore`
-checks that no other snapshot has more blocks. Restoring an older snapshot *gives up* the later ones: from then on, they
-are ignored. A snapshot's tags include `key` (the node's id), `final` (the number of its last final block) and `series`,
-which a server's backups share until its next restore. Backups of older releases lack some tags.
+The newest snapshot need not be the best: clocks can be wrong, and a cloned or rolled-back server may have uploaded a
+fork. So `choose_snapshot` picks a candidate by its metadata, the command downloads it into a `staged` folder, and
+`decide_restore` compares its blocks with the others' metadata. In doubt, the operator must choose. Restoring *gives up*
+the snapshots that may have further blocks: they stay in the repository, but are no longer chosen automatically.
+
+A `Snapshot` is that metadata. Older releases, and chains without finality, leave some fields None.
+
+- `chain` is the genesis hash, and `key` the node's id. A server's backups share a `series` until its next restore.
+- `height` is the number of the newest block, and `final` that of the newest final block.
+- `last_transaction` is the newest final block with a transaction, or block 0 if there is none.
 
 A *recovery* is unrelated to backups: it moves a community member's account to a new key, unless they refuse in time. A
 backup may lack such a refusal, so `cancel_recoveries` can end open recoveries before any client connects.
@@ -36,7 +42,8 @@ from raclette.store.locks import folder_locked
 from raclette.store.times import format_time
 
 _REQUIRED_FILES = (CHAIN_FILE, "node.toml", "genesis.json", "Caddyfile", f"{DATA}/{KEY}")
-_BLOCK_TIMEOUT_SECONDS, _POLL_SECONDS = 120, 0.05
+_BLOCK_TIMEOUT_SECONDS = 120  # how long each cancellation of a recovery may take to become final
+_POLL_SECONDS = 0.05
 
 
 class RestoreDecision(NamedTuple):
@@ -44,12 +51,13 @@ class RestoreDecision(NamedTuple):
 
     later: list[Snapshot]  # the snapshots that the restore would give up
     doubt: str = ""  # why the operator must choose a snapshot; empty if the restore may go ahead
-    lacks_only_empty_blocks: bool = False  # no transaction would be lost, so the error can recommend this snapshot
+    lacks_only_empty_blocks: bool = False  # there is a `doubt`, but restoring this snapshot would lose no transaction
 
 
 def listed(snapshots: Sequence[Snapshot]) -> list[str]:
-    """Return a line for each snapshot."""
-    candidates, lines = set(not_given_up(snapshots)), []
+    """Return a line for each snapshot, for --list."""
+    candidates = set(not_given_up(snapshots))
+    lines = []
     for snapshot in snapshots:
         parts = [snapshot.id, format_time(snapshot.time), f"chain 0x{snapshot.chain[:8]}", f"series {snapshot.series}"]
         parts.append("height unknown" if snapshot.height is None else f"height {snapshot.height:,}")
@@ -74,7 +82,7 @@ def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapsh
     if not snapshots:
         raise StoreRefused("the repository has no backup of `raclette node backup`; check its address")
     if wanted is not None:
-        if chosen := [one for one in snapshots if wanted.startswith(one.id)]:  # `id` is restic's short id
+        if chosen := [one for one in snapshots if wanted.startswith(one.id)]:  # `id` is short; `wanted` may be full
             return chosen[0]
         raise needs_choice(f"no readable backup {wanted!r}")
     candidates = not_given_up(snapshots)
@@ -88,30 +96,32 @@ def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapsh
     ranked = sorted(comparable, key=lambda one: (one.final, one.height, not is_dated_ahead(one)), reverse=True)
     if ranked[0].last_transaction is None:  # unknown, as in a backup of an older release
         return ranked[0]
-    # Prefer the highest block with a transaction: if the backups have forked, the longer branch may have only empty
-    # blocks. Without a fork, this is the first of `ranked` anyway.
+    # If the backups have forked, the longer branch may have only empty blocks, so the highest transaction decides.
+    # `max` returns the first among equals, so `ranked` breaks ties.
     return max(ranked, key=lambda one: one.last_transaction.number if one.last_transaction else 0)
 
 
 def decide_restore(
     chosen: Snapshot, snapshots: Sequence[Snapshot], store: Store, key: str, *, is_named: bool
 ) -> RestoreDecision:
-    """Judge the `chosen` snapshot by its database `store` and node id `key`.
+    """Decide whether to restore `chosen`, given its downloaded database `store` and its node id `key`, in hex.
 
     `is_named` means that the operator chose this snapshot, which is then never in doubt.
     """
     candidates = not_given_up(snapshots)
+    # This groups the snapshots by whether `store` has their newest final block: `contained`, `lacking` or `unknown`.
     compared = compare(candidates, store, key)
     later = later_snapshots(compared, chosen.time)
     if is_named:
         return RestoreDecision(later)
     if any(one.key not in (key, None) for one in candidates):
         return RestoreDecision(later, "backups of several nodes' keys")
-    # `lacking` lists the snapshots with final blocks that `store` lacks. First ignore those whose extra blocks are
-    # known to be empty. If a doubt arises only from them, the restore would lose no transaction.
-    with_transactions = [one for one in compared.lacking if not has_transactions_of(one, store)]
-    if doubt := doubt_about(chosen, compared._replace(lacking=with_transactions)):
+    # `doubt_about` objects to any `lacking` snapshot, and to suspicious dates and series; else it returns "". Ask it
+    # first without the snapshots whose extra blocks are known to be empty, to tell the harmless doubt from the rest.
+    with_other_transactions = [one for one in compared.lacking if not has_transactions_of(one, store)]
+    if doubt := doubt_about(chosen, compared._replace(lacking=with_other_transactions)):
         return RestoreDecision(later, doubt)
+    # Whatever is still lacking is empty blocks. If nothing is, there is no doubt either.
     return RestoreDecision(later, doubt_about(chosen, compared), lacks_only_empty_blocks=bool(compared.lacking))
 
 
@@ -131,14 +141,14 @@ def staged(folder: Path) -> Iterator[Path]:
                 shutil.rmtree(staging)  # left over from a restore that was killed
             make_folder(staging)
             yield staging
-            staging.chmod(0o700)
+            staging.chmod(0o700)  # it holds the node's private key
             move_folder(staging, folder)
         finally:
             shutil.rmtree(staging, ignore_errors=True)
 
 
 def check_complete(copy: Path) -> None:
-    """Raise StoreRefused unless the folder has the files of a server's backup."""
+    """Raise StoreRefused unless the folder has all files of a server's backup, none of them empty."""
     if missing := [name for name in _REQUIRED_FILES if not (copy / name).is_file() or not (copy / name).stat().st_size]:
         raise StoreRefused(
             f"the copy lacks {', '.join(missing)}: it is incomplete, or is not a node's `backup` folder; "
@@ -148,7 +158,7 @@ def check_complete(copy: Path) -> None:
 
 def refuse_former_node(folder: Path) -> None:
     """Raise StoreRefused while the node that this restored folder replaces still runs on this machine."""
-    name = node_name(folder)
+    name = node_name(folder)  # also the name of its systemd service
     if systemctl := shutil.which("systemctl"):
         status = subprocess.run([systemctl, "--user", "is-active", name], capture_output=True, text=True, check=False)
         if status.stdout.strip() in ("active", "activating"):
@@ -160,23 +170,25 @@ def refuse_former_node(folder: Path) -> None:
 
 
 async def cancel_recoveries(folder: Path, key: AccountKey, accounts: Sequence[bytes]) -> None:
-    """Run the sole validator without clients or peers until these accounts have no recovery. Raises Refused."""
+    """Run the sole validator in isolation, and cancel these recoveries as the administrator `key`. Raises Refused."""
     settings = server_settings(folder)
-    # Replace these two sections by their defaults, and listen on a random loopback port that no peer knows.
+    # `type(section)()` is a section of the settings with its defaults. Listen on a random port that no peer knows.
     isolated = {"network": type(settings.network)(listen="127.0.0.1:0"), "metrics": type(settings.metrics)()}
     async with open_process(settings.model_copy(update=isolated)) as process:
         chain = process.node.chain
 
         def is_open(account: bytes) -> bool:
             state = chain.state(chain.finalized.hash)
-            # Any later transaction of the account changes its nonce, and thereby refuses the recovery.
-            return (recovery := recovery_of(account, state)) is not None and recovery.nonce == nonce_of(account, state)
+            # A recovery records the account's nonce. The owner refuses it by any transaction, which changes the nonce.
+            recovery = recovery_of(account, state)
+            return recovery is not None and recovery.nonce == nonce_of(account, state)
 
         for account in filter(is_open, accounts):
             # A cancellation is a transaction from the administrator's `key` to the treasury's address, `RESERVE`.
-            data = encode_action(*words_of(Cancel(account)))  # the call data
+            data = encode_action(*words_of(Cancel(account)))  # the action's fields, encoded as call data
             nonce = nonce_of(key.address, chain.state(chain.head.hash))
-            gas, deadline = intrinsic_gas(data), time.monotonic() + _BLOCK_TIMEOUT_SECONDS
+            gas = intrinsic_gas(data)
+            deadline = time.monotonic() + _BLOCK_TIMEOUT_SECONDS
             await process.host.submit(
                 sign_transaction(key, chain_id=chain.chain_id, nonce=nonce, to=RESERVE, data=data, gas=gas)
             )

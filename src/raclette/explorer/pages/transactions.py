@@ -1,7 +1,10 @@
 """The transaction list, and the transaction page: summary, finality, fields, events and trace.
 
-A trace re-executes the block up to the transaction. The page includes one if that is cheap, or if the visitor
-requests it with the query parameter `inside`.
+`show_many` and `show_one` each return a template's name, a title and the template's variables. Their `Reader` serves
+one request: `visit` is that request, `view` the node's chain, and `context` gives access to the RPC layer.
+
+The node stores receipts, but no *trace*: the calls and state changes inside a transaction. Getting one means executing
+the block again up to that transaction. The page does so if that is cheap, or if the URL has the parameter `inside`.
 """
 
 from collections.abc import Sequence
@@ -77,26 +80,28 @@ class TraceDetails(NamedTuple):
 async def show_many(reader: Reader) -> PageContent:
     """List the chain's transactions, newest first, from the query parameter `before` on."""
     cursor = read_cursor(reader, "before")
-    # A `Place` is a position in the chain. `older` is the cursor of the next page, if there is one.
-    rows, older = await latest_rows(reader, ROWS_A_PAGE, BLOCKS_SEEN_MAX, Place.decode(cursor) if cursor else END)
+    start = Place.decode(cursor) if cursor else END  # a `Place` is a position in the chain; END is after all others
+    rows, older = await latest_rows(reader, ROWS_A_PAGE, BLOCKS_SEEN_MAX, start)  # `older` starts the next page, if any
     values = {"rows": rows, "older": older and f"0x{older.encode().hex()}", "blocks_seen": BLOCKS_SEEN_MAX}
     return PageContent("transactions.html", "Transactions", values)
 
 
 async def show_one(reader: Reader, name: str) -> PageContent:
-    """Show an included, pending or removed transaction. `name` is its hash, as written in the URL."""
-    digest = as_bytes(name, size=32)
-    found = None if digest is None else find_transaction(reader, digest)
+    """Show a transaction that is in a block, pending, or removed from the mempool. `name` is its hash in the URL."""
+    transaction_hash = as_bytes(name, size=32)  # None if malformed
+    found = None if transaction_hash is None else find_transaction(reader, transaction_hash)
     if found is None:
         # The note says if the node has pruned old blocks; `view.first` is the oldest that it has.
         raise NotFound(f"This node knows no transaction {name[:80]}{pruning_note(reader.view.first)}.")
-    transaction, location = found.transaction, found.where  # the location is None unless it is in a block
+    transaction = found.transaction
+    location = found.where  # its block's header and its index there; None unless it is in a block
     # `detail` is the ledger's decoded form. Call data and the gas price are shown only for Ethereum's format.
     detail = transaction.detail if isinstance(transaction.detail, EthereumTransaction) else None
     receipt_values = None if location is None else await _read_receipt(reader, location, transaction)
-    call = None if detail is None else await decode_call(reader, detail)
+    call = None if detail is None else await decode_call(reader, detail)  # None if the function is unknown
     outcome = None if receipt_values is None else receipt_values["ran"]
-    # Only re-executing the block shows which authorizations (EIP-7702) were applied.
+    # Only re-executing the block shows which authorizations (EIP-7702) were applied. Unlike for a trace, only the
+    # cost of the earlier transactions decides whether that is cheap.
     may_replay = receipt_values is not None and (receipt_values["is_early"] or "inside" in reader.visit.query)
     values = {
         "transaction": transaction,
@@ -104,15 +109,17 @@ async def show_one(reader: Reader, name: str) -> PageContent:
         "pieces": _inputs_and_outputs(transaction),
         "data": b"" if detail is None else detail.data,
         "data_shown": DATA_BYTES_SHOWN,
+        # The summary, as in the list of transactions.
         "row": await make_row(reader, transaction, location.header if location else None, outcome),
+        # The contract function that the sender called; `entry` is its ABI entry.
         "asked": None if call is None else CalledFunction(call.entry.name, values_of(call)),
-        # Of an encrypted memo, only the length can be shown.
+        # The length of an encrypted message to the recipient, whose text cannot be shown.
         "letter": memo_length(transaction) if has_encrypted_memo(transaction) else None,
         "where": location,
         "known": found,  # what the node knows of the transaction's status
         "unrecorded": UNRECORDED,  # the text for a failure whose reason is unknown
         "is_final": location is not None and location.header.number <= reader.view.finalized.number,
-        "outcome": receipt_values,
+        "outcome": receipt_values,  # all of `_read_receipt`, not just the `Outcome`
         "authorizations": await read_authorizations(reader, transaction, replay=may_replay),
         "inside": await _trace(reader, transaction, receipt_values),
     }
@@ -124,7 +131,8 @@ def _inputs_and_outputs(transaction: Transaction) -> dict[str, list[tuple[bytes,
     spend = transaction.detail
     if not isinstance(spend, Spend):
         return {}
-    spent, created = [coin.output for coin in spend.coins], [output for output in spend.outputs if output.amount]
+    spent = [coin.output for coin in spend.coins]  # an input is an earlier transaction's output
+    created = [output for output in spend.outputs if output.amount]
     # An output's `lock` is the script that says who may spend it.
     return {
         "Inputs": [(owner_of(output.lock), output.amount) for output in spent],
@@ -133,18 +141,20 @@ def _inputs_and_outputs(transaction: Transaction) -> dict[str, list[tuple[bytes,
 
 
 async def _read_receipt(reader: Reader, location: Located, transaction: Transaction) -> dict[str, Any]:
-    """Return the template's values from the receipt: the `Outcome` (as "ran"), gas, gas price, transfers and events."""
+    """Return what the receipt tells about the execution, for the template and for deciding whether to trace."""
     receipts = await reader.context.lookup.receipts(reader.view, reader.block(location.header))
-    receipt, gas = receipts[location.index], gas_used(receipts, location.index)
+    receipt = receipts[location.index]
+    gas = gas_used(receipts, location.index)  # its own; `cumulative_gas` includes the block's earlier transactions
     detail = transaction.detail
     price = detail.price(location.header.base_fee) if isinstance(detail, EthereumTransaction) else 0
     events = [await read_event(reader, log) for log in receipt.logs[:EVENTS_SHOWN]]
     return {
-        "ran": Outcome.at(receipts, location.index),
+        "ran": Outcome.at(receipts, location.index),  # success, gas and amounts moved, for the summary
         "gas": gas,
         # Whether the earlier transactions of the block are cheap to re-execute.
         "is_early": receipt.cumulative_gas - gas <= QUICK_GAS_BEFORE,
-        "price": price,
+        "price": price,  # wei per gas
+        # Those of the shown events that are token transfers.
         "transfers": [one for log in receipt.logs[:EVENTS_SHOWN] if (one := await read_transfer(reader, log))],
         "events": events,
         "more_events": len(receipt.logs) - len(events),
@@ -162,16 +172,18 @@ async def _trace(
         return TraceDetails(is_long=True)
     try:
         reader.context.require("debug_traceTransaction")  # raises if the operator has disabled this method
+        # Two of geth's tracers, each giving JSON text: the call tree, and the state before and after.
         traces = [
             (await trace_transaction(reader.context, transaction.hash, read_tracer(options))).text
             for options in ({"tracer": "callTracer"}, {"tracer": "prestateTracer", "tracerConfig": {"diffMode": True}})
         ]
         if sum(map(len, traces)) > TRACE_BYTES_MAX:
             return TraceDetails(missing="it is too large for a page; use `debug_traceTransaction`")
-        tree, changes = map(orjson.loads, traces)
+        call_tree, state_diff = map(orjson.loads, traces)
     except (RpcError, ValueError) as error:
         return TraceDetails(missing=str(error))
-    calls, more = await read_calls(reader, tree)
-    kind, _, revert_reason = calls[0].error.partition(": ")  # of the outermost call
+    calls, omitted_count = await read_calls(reader, call_tree)
+    # The first call is the transaction itself. Its error is "" on success, else "KIND" or "KIND: REASON".
+    kind, _, revert_reason = calls[0].error.partition(": ")
     why = _ERROR_TEXTS.get(kind, f"the EVM stopped it ({kind})") if kind else ""
-    return TraceDetails(why=why, words=revert_reason, calls=calls, more=more, changes=read_changes(changes))
+    return TraceDetails(why=why, words=revert_reason, calls=calls, more=omitted_count, changes=read_changes(state_diff))

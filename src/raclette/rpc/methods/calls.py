@@ -1,14 +1,19 @@
 """RPC methods for read-only calls, gas estimates, access lists and simulations.
 
-The handlers share their parameters: `fields` is the request's transaction object, `ref` names the block on whose state
-it runs, `accounts` overrides parts of that state, and `block` overrides block fields such as the timestamp. The ref
-`NEXT`, the default for estimates, means the block that is yet to be made.
+These methods try a transaction and discard its effects. A ledger without contracts has nothing to execute, so there the
+transaction is only validated. The handlers share their parameters:
 
-`rpc.read_only_calls` executes the calls (`ReadOnlyCall.ask`) and searches for the least gas (`estimate`). A ledger
-without contracts has nothing to execute, so its calls are only validated.
+- `fields`: the request's transaction object, decoded, under its JSON-RPC keys.
+- `ref`: the block on whose state it runs. For the tag "pending", `ref.made` is the *pending block*, a preview built
+  from the mempool. Only a development chain knows that the next block will match it (`view.pending_is_exact`).
+- `accounts` and `block`: overrides of that state, and of block fields such as the timestamp. Empty for none.
 
-The *pending block* is a preview of the next block, built from the mempool. On a development chain it is always up to
-date (`view.pending_is_exact`); on a network it may be stale.
+An estimate must still suffice when the transaction is mined, with real fees and perhaps after pending transactions. So
+it may be made under several such conditions, and the largest wins. An estimate that names no block has the ref `NEXT`,
+which means "anywhere in the next block"; see `_estimate_next`.
+
+`prepare_call` binds a message to a state and a block, and the result's `ask` executes it. `estimate` searches for the
+least gas up to a cap. `suffices` only checks that a given amount does the same work as the cap.
 """
 
 from collections.abc import Mapping
@@ -57,7 +62,8 @@ async def call(context: Context, fields: Fields, ref: BlockRef, accounts: Accoun
 
 async def estimate_gas(context: Context, fields: Fields, ref: BlockRef, accounts: Accounts, block: Fields) -> str:
     """Return the least gas with which the transaction does all its work, up to 1.5 % more. Fails as `eth_call` does."""
-    view, ledger = context.view, context.view.ledger
+    view = context.view
+    ledger = view.ledger
     await _check_permitted(context, fields, ref)
     if not has_contracts(ledger):
         return hex(await _gas_without_contracts(context, fields, ref, accounts, block))
@@ -83,7 +89,7 @@ async def _check_permitted(context: Context, fields: Fields, ref: BlockRef) -> N
 
     The permission to deploy contracts is checked by the EVM, not here.
     """
-    rules = permissions_of(context.view.ledger)
+    rules = permissions_of(context.view.ledger)  # None on a chain that is open to all
     if rules is None or "from" not in fields:
         return
     _, state = await context.lookup.require_state(context.view, LATEST if ref == NEXT else ref)
@@ -101,12 +107,14 @@ async def _estimate_with_fees(context: Context, fields: Fields, prepared: ReadOn
 
     In a call without fees, the opcodes BASEFEE and GASPRICE return 0, so a contract may take a different path.
     """
-    gas, message = await estimate(prepared, gas_cap), prepared.message
-    if gas == GAS_TRANSACTION or "gasPrice" in fields or {"maxFeePerGas", "maxPriorityFeePerGas"} <= fields.keys():
-        return gas  # a plain transfer, or the request has all its fee fields already
+    gas = await estimate(prepared, gas_cap)
+    is_plain_transfer = gas == GAS_TRANSACTION
+    has_fees = "gasPrice" in fields or {"maxFeePerGas", "maxPriorityFeePerGas"} <= fields.keys()
+    if is_plain_transfer or has_fees:
+        return gas
     tip, max_fee = fees_with_defaults(context.view, fields)
-    max_fee = max(max_fee, prepared.context.base_fee)  # the base fee of the call's block
-    priced = replace(prepared, message=message._replace(max_priority_fee=tip, max_fee=max_fee))
+    max_fee = max(max_fee, prepared.context.base_fee)  # this `context` is the call's block, not the request's
+    priced = replace(prepared, message=prepared.message._replace(max_priority_fee=tip, max_fee=max_fee))
     try:
         return gas if await suffices(priced, gas, gas_cap) else max(gas, await estimate(priced, gas_cap))
     except RpcError:  # for example, the sender cannot pay the fees that were added here
@@ -121,8 +129,9 @@ async def _prepare_first_in_next_block(
     next_block = view.next_context()  # read before the first await, during which the head can change
     snapshot = await context.lookup.snapshot(view, head)
     names = ("number", "timestamp", "beneficiary", "base_fee", "gas_limit", "parent_hash")
-    block_fields = {name: getattr(next_block, name) for name in names} | dict(block)
-    # Without transactions, `advance` runs only the block's opening system calls. They write to a throwaway overlay.
+    block_fields = {name: getattr(next_block, name) for name in names} | dict(block)  # the request's overrides win
+    # A block begins with system calls, such as storing its parent's hash (EIP-2935). `advance` without transactions
+    # runs just those, here on a throwaway overlay. `require_contracts` returns the ledger as one that has an EVM.
     state = overlay_with_overrides(snapshot.state, {})
     require_contracts(view).advance((), next_block, state)
     # The lambda serves BLOCKHASH, for which the head is now an ancestor too.
@@ -140,7 +149,8 @@ async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, b
     try:
         gas = await _estimate_with_fees(context, fields, without_pending, gas_cap)
     except RpcError:
-        gas = 0  # the call fails alone, but may succeed after the pending transactions
+        gas = 0  # no estimate yet: the call fails alone, but may succeed after the pending transactions
+    # `client` identifies the caller, whose quota this work counts against.
     pending = await context.lookup.pending(context.view, context.client)
     after_pending = await prepare_call(context, fields, pending.block.header, accounts, block, pending.snapshot)
     try:
@@ -197,7 +207,7 @@ async def simulate(context: Context, plan: Plan, ref: BlockRef) -> list[Any]:
 async def _check_without_contracts(
     context: Context, fields: Fields, ref: BlockRef, accounts: Accounts, block: Fields
 ) -> None:
-    """Raise RpcError if the call is invalid."""
+    """Raise RpcError if the call has overrides, or is not a transfer that the sender can afford at `ref`."""
     name = context.view.ledger.name
     if accounts or block:
         raise server_error(f"the {name} ledger has no contracts, so it does not support overrides; leave them out")
@@ -226,7 +236,8 @@ def _check_transfer(context: Context, fields: Fields, state: StateReader) -> Non
     """Raise RpcError if the call creates a contract, or sends more than the sender's balance."""
     if fields.get("to") is None:
         raise server_error("contract creation refused: this ledger has no contracts")
-    sender, value = fields.get("from", bytes(20)), fields.get("value", 0)
+    sender = fields.get("from", bytes(20))  # by default the zero address
+    value = fields.get("value", 0)
     if value:
         have = ask_ledger(context, "balance", [sender], state)
         if value > have:
@@ -235,7 +246,9 @@ def _check_transfer(context: Context, fields: Fields, state: StateReader) -> Non
 
 
 def register(table: MethodTable) -> None:
-    """Add this file's methods."""
+    """Add this file's methods. `add` returns a decorator for the handler; `Reads.STATE` declares what it reads."""
+    # `Parameter(public name, type, default)`. Handlers get them by position, under other names: the public "call",
+    # "block" and "fields" are their `fields`, `ref` and `block`.
     transaction, block = Parameter("call", CALL), Parameter("block", BLOCK, LATEST)
     overrides = Parameter("accounts", ACCOUNTS, {})
     block_fields = Parameter("fields", BLOCK_FIELDS, {})

@@ -1,14 +1,23 @@
 """The actions of a *trustee*, who holds a share of a secret election's key.
 
-The trustees generate the key in the rounds of the *ceremony*. After voting, each decrypts the sum of the ballots
-partially, and `threshold` such decryptions give the result. The organiser invites each trustee with a `link`, a URL
-that holds an account's key. The trustee sends round 1 from that account, and everything later from an account derived
-from the trustee's own `secret`. The organiser can restart an unfinished ceremony, which begins a new *attempt*.
+Ballots are encrypted and added up while encrypted, as in the Belenios protocol, and only their sum is decrypted. The
+trustees communicate through transactions. A `Session` sends those to a node, and queries one election there.
 
-Trustees and rounds are numbered from 1. `ceremony.round` is the current round, or 0 when the ceremony is complete.
-`ceremony.messages[round - 1][trustee - 1]` is empty until that message is sent. A `status` is the answer to the query
-`secret_election`, at the head or in the last `FINAL` block. Its "election" is None until the key exists.
-Its "phase" goes from CEREMONY through voting to CLOSED and COUNTED; a VOID election has ended without a count.
+1. `hold_ceremony`: they generate the key together, in three rounds, or in one if all are needed to decrypt. The
+   organiser can restart an unfinished *ceremony*, which begins a new *attempt*.
+2. `review` and `decrypt`: after voting, each verifies the election and sends a partial decryption of the sum.
+3. `publish`: any `threshold` partial decryptions are combined into the result.
+
+A trustee has two accounts. The invitation `link` holds the key of the first, which the organiser knows too. It sends
+only round 1, and thereby registers the second, which is derived from the trustee's own `secret`.
+
+A `status` is the election's JSON, at the chain's head or, with `FINAL`, in the last final block:
+
+- "phase" goes from CEREMONY through voting to CLOSED and COUNTED; a VOID election has ended without a count.
+- "election" has the public parameters, including the key. It is None until the ceremony is complete.
+- "trustees" has each one's two addresses ("link", "account") and progress. Trustees and rounds are numbered from 1.
+
+SEC-24 is a rule in spec/: a trustee decrypts only one sum, since two would reveal the ballots in which they differ.
 """
 
 import asyncio
@@ -17,7 +26,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from raclette.ledgers.poll.belenios import ceremony as keys
+from raclette.ledgers.poll.belenios import ceremony as keys  # the cryptography of key generation
 from raclette.ledgers.poll.belenios import tally
 from raclette.ledgers.poll.belenios.ballots import parameters_of
 from raclette.ledgers.poll.limits import WEIGHT_MAX
@@ -43,7 +52,8 @@ async def advance(session: Session, link: Link, secret: str) -> dict[str, Any]:
 
     Raises Refused if the link was used with another secret, or if another trustee sent a false message.
     """
-    secret, status = read_secret(secret, "the trustee's secret"), await session.status(FINAL)
+    secret = read_secret(secret, "the trustee's secret")  # validates and normalises the typed text
+    status = await session.status(FINAL)
     refuse_cancelled(status)
     link_accounts = [one["link"] for one in status["trustees"]]
     if checksum_address(link.key.address) not in link_accounts:
@@ -51,7 +61,10 @@ async def advance(session: Session, link: Link, secret: str) -> dict[str, Any]:
             "no-trustee", f"this link is not a trustee's link in attempt {status['attempt']} of {session.name}"
         )
     trustee = link_accounts.index(checksum_address(link.key.address)) + 1
-    ceremony, own_key = await read_setup(session, status), account_key(secret)  # reads and verifies the messages
+    # Read and verify the messages so far. `messages` is indexed by round and trustee, and is empty where none was sent.
+    # `round` is the current round, or 0 when the ceremony is complete.
+    ceremony = await read_setup(session, status)
+    own_key = account_key(secret)
     # If round 1 was already sent for this trustee, both its message and its account must stem from `secret`. The
     # organiser knows the link, and could send a copy of the trustee's message with another account.
     has_account = status["trustees"][trustee - 1]["account"] == checksum_address(own_key.address)
@@ -73,11 +86,15 @@ async def hold_ceremony(
     """Take part in all rounds, however long the others take, and return the status with the election's key."""
     while (status := await advance(session, link, secret))["election"] is None:
         progress(status)
-        last_state = status["attempt"], status["phase"], status["trustees"]
+        seen = _ceremony_progress(status)
         # `advance` verifies all messages, so poll the status alone until something changes.
-        while last_state == ((status := await session.status(FINAL))["attempt"], status["phase"], status["trustees"]):
+        while seen == _ceremony_progress(await session.status(FINAL)):
             await asyncio.sleep(session.interval)
     return status
+
+
+def _ceremony_progress(status: dict[str, Any]) -> tuple[object, ...]:
+    return status["attempt"], status["phase"], status["trustees"]
 
 
 async def review(session: Session, progress: Callable[[int, int], None] = lambda done, count: None) -> Audit:
@@ -99,8 +116,8 @@ async def decrypt(
 ) -> dict[str, Any]:
     """Decrypt the sum that `review` has checked, publish the result if enough trustees have, and return the status.
 
-    The folder `wallet` records the sum before anything is sent; another sum of this election then raises Refused.
-    Without it, the caller must ensure that the secret decrypts only one sum (SEC-24).
+    `audit` is the result of `review`, which runs here if it is None. The sum is recorded in the folder `wallet` before
+    anything is sent; another sum of this election then raises Refused. Without `wallet`, the caller must ensure SEC-24.
     """
     secret = read_secret(secret, "the trustee's secret")
     board = (audit or await review(session)).board  # the election's verified public data
@@ -109,7 +126,8 @@ async def decrypt(
     trustee = keys.trustee_with(board.ceremony, secret)
     if trustee is None:
         raise Refused("no-trustee", f"this secret belongs to no trustee of {session.name}")
-    own_key, status = account_key(secret), await session.status()
+    own_key = account_key(secret)
+    status = await session.status()  # at the head, to see what has happened since the verified `board.status`
     refuse_cancelled(status)
     if wallet is not None:
         claim_sum(wallet, own_key.address, board)
@@ -121,16 +139,17 @@ async def decrypt(
 
 
 async def publish(session: Session, key: AccountKey) -> dict[str, Any]:
-    """Publish the result, as a trustee or the organiser, if enough trustees have decrypted. Return the final status."""
+    """Publish the result, as a trustee or the organiser, if enough trustees have decrypted. Return the FINAL status."""
     status = await session.status(FINAL)
-    ciphertexts, decryptions = await read_tally(session, status)
+    ciphertexts, decryptions = await read_tally(session, status)  # the encrypted sum; partial decryptions by trustee
     threshold = status["threshold"]
     if status["phase"] != CLOSED or len(decryptions) < threshold:
         return status
-    if status["voted_weight"] > WEIGHT_MAX:  # the weight bounds the search in `find_counts`
+    # No count exceeds the total weight of the ballots. That bounds the search below, so a node must not inflate it.
+    if status["voted_weight"] > WEIGHT_MAX:
         raise mismatch(f"the node states the weight {status['voted_weight']}; accepted: at most {WEIGHT_MAX}")
-    # Combine `threshold` partial decryptions (`factors`) into the curve points count * G, then search for each count.
-    # The key is Shamir-shared (`is_shared`) unless all trustees are needed.
+    # Combining any `threshold` partial decryptions (`factors`) gives each count only as count * G, for the curve's
+    # generator G, so the count must be searched for. The key is Shamir-shared unless all trustees are needed.
     factors = {trustee: one.factors for trustee, one in list(decryptions.items())[:threshold]}
     points = tally.plain_points(ciphertexts, factors, is_shared=threshold < len(status["trustees"]))
     counts = tally.find_counts(points, status["voted_weight"])

@@ -1,10 +1,15 @@
 """Applies a command's options to a spreadsheet of voters, and finds what the organiser must still decide.
 
-The *layout* says which line is the header, and gives each column a *role*: name, address, weight or unused. Options
-override the guessed layout. A role that ends in `?` is an uncertain guess, and leads to a `Question`. A *doubt* is a
-warning about one row, which the organiser must accept or skip. If the doubt `is_fault`, the row can only be skipped.
-Options count columns from 1, and the code from 0. An *address* is an email address, and a *weight* a number of votes.
-`same_text` and `column_name` normalise a text for comparison.
+Organisers bring member lists of any shape, and a wrong guess would give or deny someone a vote. So what is uncertain
+goes back to them. The caller adds each answer to the `Choices` and calls `apply_choices` again. That has two stages:
+
+1. Settle the sheet and its *layout*: the header's line, and each column's *role*. A role is one of the strings NAME,
+   ADDRESS (email), WEIGHT (number of votes) and UNUSED, with `?` appended if it is an uncertain guess. Two columns that
+   may hold the addresses give a `Question` with answers such as `[{"emails": "Home"}, {"emails": "Work"}]`.
+2. Read each row as an `Entry`: a voter with *doubts*, which are warnings of a kind such as "sum" or "same-name". The
+   organiser accepts or skips such rows, by line or by kind. A doubt that `is_fault` cannot be accepted.
+
+Options count columns from 1, and the code from 0. `same_text` and `column_name` normalise a text for comparison.
 """
 
 import re
@@ -37,15 +42,15 @@ _OPTIONS = {NAME: "names", ADDRESS: "emails", WEIGHT: "weights"}  # the field of
 
 
 class Choices(NamedTuple):
-    """The options as the user typed them. For None or an empty text, the guess applies."""
+    """The options as the user typed them. None leaves a choice to the guess, unlike the text `NONE`."""
 
     sheet: str | None = None
-    header: str | None = None
-    names: str | None = None
+    header: str | None = None  # a line number
+    names: str | None = None  # this and the next two: a column's title or number
     emails: str | None = None
     weights: str | None = None
-    accept_lines: str = ""
-    skip_lines: str = ""
+    accept_lines: str = ""  # lines and kinds of doubt, as in "4,9-12,same-name"
+    skip_lines: str = ""  # likewise; a line overrides a kind, and otherwise skipping overrides accepting
 
     def with_answer(self, **answer: str) -> "Choices":
         """Return a copy with these options set. `accept_lines` and `skip_lines` are extended instead of replaced."""
@@ -62,7 +67,7 @@ class Choices(NamedTuple):
 class Question(NamedTuple):
     """An open choice of sheet, header or column. Each of the `answers` has the arguments for `Choices.with_answer`."""
 
-    line: int
+    line: int  # the line that it is about; 0 for the choice of a sheet
     text: str
     answers: list[dict[str, str]]
 
@@ -79,14 +84,19 @@ class Listed(NamedTuple):
     def members(self) -> list[Member]:
         """Return the kept rows as members, with their extra columns.
 
-        Extra columns are the unused ones, and the parts of a name that spans several. They are copied to the mail-merge
-        file of voting links, after its own `COLUMNS`. An empty or duplicate title gets the column's number added.
+        Extra columns are the unused ones, and the parts of a name that spans several. They are copied to the file from
+        which the organiser mails each voter a link. A title that is empty, repeated or among that file's fixed
+        `COLUMNS` gets the column's number added.
         """
-        titles, name_columns = titles_of(self.sheet.rows, self.layout.header), self.layout.columns(NAME)
-        normalised, extra_columns = list(map(column_name, titles)), {}
-        for column in sorted(self.layout.columns(UNUSED) + (name_columns if len(name_columns) > 1 else [])):
-            is_taken = normalised[column] in ("", *COLUMNS, *normalised[:column])
-            extra_columns[f"{titles[column]} ({column + 1})".strip() if is_taken else titles[column]] = column
+        titles = titles_of(self.sheet.rows, self.layout.header)
+        name_columns = self.layout.columns(NAME)
+        name_parts = name_columns if len(name_columns) > 1 else []
+        normalised = list(map(column_name, titles))
+        extra_columns = {}
+        for column in sorted(self.layout.columns(UNUSED) + name_parts):
+            needs_number = normalised[column] in ("", *COLUMNS, *normalised[:column])
+            unique_title = f"{titles[column]} ({column + 1})".strip() if needs_number else titles[column]
+            extra_columns[unique_title] = column
         return [
             Member(
                 one.name,
@@ -109,9 +119,13 @@ def apply_choices(sheets: Sequence[Sheet], choices: Choices) -> Listed | Questio
     if isinstance(layout, Question):
         return layout
     # Turn the skipped kinds of doubt into skipped lines. Duplicates ("same-...") wait for a second pass, since a row is
-    # not a duplicate if the earlier row is skipped for another reason.
-    for kinds in ({kind for kind in skipped_kinds if not kind.startswith("same-")}, skipped_kinds):
-        for entry in read_entries(sheet.rows, layout, skipped) if kinds else ():
+    # not a duplicate if the earlier row is skipped for another reason. `read_entries` takes `skipped` only to tell
+    # that; it returns the skipped rows too.
+    kinds_without_duplicates = {kind for kind in skipped_kinds if not kind.startswith("same-")}
+    for kinds in (kinds_without_duplicates, skipped_kinds):
+        if not kinds:
+            continue
+        for entry in read_entries(sheet.rows, layout, skipped):
             if entry.row.line not in accepted and any(doubt.kind in kinds for doubt in entry.doubts):
                 skipped.add(entry.row.line)
     listed = Listed(sheet, layout, kept=[], skipped=[], undecided=[])
@@ -145,8 +159,8 @@ def _parse_lines_option(option: str, text: str, sheet: Sheet) -> tuple[set[int],
         line_range = re.fullmatch(r"([0-9]{1,9})(?:-([0-9]{1,9}))?", word)
         if word in KINDS:
             kinds.add(word)
-        elif line_range and int(line_range[1]) <= (last := int(line_range[2] or line_range[1])):
-            lines.update(range(int(line_range[1]), min(last, sheet.rows[-1].line) + 1))
+        elif line_range and (first := int(line_range[1])) <= (last := int(line_range[2] or line_range[1])):
+            lines.update(range(first, min(last, sheet.rows[-1].line) + 1))
         else:
             raise ConfigError(f"{option} {quoted(word)}: accepted: lines such as 4,9-12, or any of {', '.join(KINDS)}")
     return lines, kinds
@@ -158,8 +172,10 @@ def _choose_layout(sheet: Sheet, choices: Choices, accepted_lines: set[int]) -> 
     if choices.header is not None:
         if choices.header not in (NONE, *(str(row.line) for row in sheet.rows)):
             raise ConfigError(f"--header {quoted(choices.header)}: accepted: the number of a line with values, or none")
-        header, is_sure = 0 if choices.header == NONE else int(choices.header), True
-    titles, top_line = titles_of(sheet.rows, header), header or sheet.rows[0].line
+        header = 0 if choices.header == NONE else int(choices.header)
+        is_sure = True
+    titles = titles_of(sheet.rows, header)
+    top_line = header or sheet.rows[0].line  # questions about columns are reported at this line
     if not is_sure and header not in accepted_lines:  # accepting the guessed line confirms it as the header
         prompt = f"{quoted(' '.join(titles).strip())} may be the header, or a voter"
         return Question(header, prompt, [{"header": str(header)}, {"header": NONE}])
@@ -180,6 +196,7 @@ def _choose_layout(sheet: Sheet, choices: Choices, accepted_lines: set[int]) -> 
             prompt = f"column {' or '.join(map(quoted, answers))} could hold the {role}"
             if role == WEIGHT and any(re.match(r"[0-9]+ ?/", row.at(one)) for row in sheet.rows for one in columns):
                 prompt += " (to weigh by shares such as 120/10000, write only the 120 in the list)"
+            # Offer "no such column" for weights, and for names unless the titles show that there are names.
             if role == NAME and not repeats_names(layout, titles):
                 if len(columns) > 1:  # they may be a first and a last name
                     answers.append(",".join(str(column + 1) for column in columns[:2]))
@@ -187,17 +204,21 @@ def _choose_layout(sheet: Sheet, choices: Choices, accepted_lines: set[int]) -> 
             if role == WEIGHT:
                 answers.append(NONE)
             return Question(top_line, prompt, [{option: one} for one in answers])
+    # Only the weight columns that were ruled out can still be uncertain.
     return layout._replace(roles=tuple(UNUSED if role.endswith("?") else role for role in layout.roles))
 
 
 def _side_by_side_lists(layout: Layout) -> list[dict[str, str]]:
     """Return one answer for each of the lists that stand side by side, assuming one address column per list."""
+    # The titles Name, Mail, Name, Mail give [{"names": "1", "emails": "2"}, {"names": "3", "emails": "4"}].
     list_count = len(layout.columns(f"{ADDRESS}?"))
     lists: list[dict[str, str]] = [{} for _ in range(list_count)]
     for role, option in _OPTIONS.items():
         numbers = [str(column + 1) for column in layout.columns(f"{role}?")]
-        # Each list needs exactly one column of this role, or for names the same number of columns.
-        if list_count and numbers and (len(numbers) == list_count or (role == NAME and not len(numbers) % list_count)):
+        if not list_count or not numbers:
+            continue
+        # Deal the columns out from left to right, if each list gets one, or for names equally many.
+        if len(numbers) == list_count or (role == NAME and len(numbers) % list_count == 0):
             per_list = len(numbers) // list_count
             for index, answer in enumerate(lists):
                 answer[option] = ",".join(numbers[index * per_list : (index + 1) * per_list])
@@ -209,11 +230,11 @@ def _with_columns(guessed: Layout, titles: Sequence[str], choices: Choices) -> L
     typed = {role: text for role, option in _OPTIONS.items() if (text := getattr(choices, option)) is not None}
     roles = [UNUSED if role.removesuffix("?") in typed else role for role in guessed.roles]
     for role, text in typed.items():
-        # Only the name can span several columns, which the option separates by commas.
+        # Only the name can span several columns, which the option separates by commas. A title may have a comma too.
         words = text.split(",") if role == NAME and text not in titles else [text]
         for word in [] if text == NONE else words:
             column = _find_column(f"--{_OPTIONS[role]}", word.strip(), titles)
-            if roles[column] in typed:
+            if roles[column] in typed:  # guesses of these roles were cleared above, so an option has set it
                 raise ConfigError(f"column {quoted(word)} is chosen twice; use it only for names, emails or weights")
             roles[column] = role
     return guessed._replace(roles=tuple(roles))
@@ -233,5 +254,6 @@ def _find_column(option: str, word: str, titles: Sequence[str]) -> int:
 def label_of(titles: Sequence[str], column: int) -> str:
     """Return the word by which an option names a column: its title if that is unambiguous, else its number."""
     name = column_name(titles[column])
+    # The title must not be mistakable for a column number, for `NONE`, or for another title.
     is_clear = name[:1].isalpha() and name != NONE and list(map(column_name, titles)).count(name) == 1
     return titles[column] if is_clear and titles[column].isprintable() else str(column + 1)
