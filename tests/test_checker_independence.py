@@ -31,7 +31,7 @@ IMPORTED = {
     "TermsEngine": "finds the protocol's own engine inside it",
     "entry_digest": SIGNS,
     **dict.fromkeys(("FinalBlock", "History"), "is an abstract interface that lemmas see"),
-    "told": "lists the fields of a word for the text of a violation",
+    "encoded_field_names": "lists the fields of a word for the text of a violation",
 }
 # Methods that checkers call on an engine or its parts, with the reasons.
 CALLED = {

@@ -9,7 +9,8 @@ An engine opts in with `ballot(message)`, which may depend only on the message a
 - only an author's first statement at a place is counted; others are delivered at once after it, to show equivocation;
 - a node's own votes count from the moment it sends them;
 - when the count of equal statements reaches a number in `acts_at`, all held votes are delivered at once;
-- held votes are delivered before the next `TimerFired`, so a timeout never overlooks a received vote;
+- held votes are delivered before the next `TimerFired`, so a timeout does not overlook them (a whole node excepts
+  statements whose first vote is less than 100 ms old, which to the engine is a network delay);
 - only votes that can no longer change anything are dropped (`useless_from`, `spent_from`).
 
 A host may also deliver every vote singly. The engine must be correct either way.
