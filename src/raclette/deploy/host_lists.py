@@ -1,8 +1,14 @@
 """Parsing of host lists: one host per line, a table with a header, /etc/hosts or an Ansible inventory.
 
-`raclette new network --hosts FILE` calls `hosts_in`. Its result, a `Reading`, holds the hosts, their line numbers and a
-summary for the user. `primitives.tables` splits the text into rows and finds the columns. The *peer port* is the port
-on which a host's node listens for other nodes.
+`raclette new network --hosts FILE` takes whatever list of machines the user has, so `hosts_in` must guess the format.
+Each row becomes one or more `ListedHost`s. This table gives "ann@10.0.0.1:9000" and "ann@10.0.0.2:9000":
+
+    ip,user,peer port
+    10.0.0.1-2,ann,9000
+
+The *peer port* is where a host's node listens for other nodes. `primitives.tables` does the generic work: `ItemColumn`
+splits the text and finds the column of hosts. `collect` merges repeated hosts, rejects conflicting ones, and returns a
+`Reading`: the hosts, their line numbers, and a summary that tells the user how the file was understood.
 """
 
 import re
@@ -16,6 +22,7 @@ from raclette.primitives.spelling import quoted
 from raclette.primitives.tables import ItemColumn, Reading, Row, Table, at_line, collect, listing
 from raclette.primitives.text import TextError
 
+# Accepted headers, in the normalised spelling of `Table.names`. For the column of hosts, earlier ones are preferred.
 _IP_COLUMNS = ("ip", "ip address", "ansible host", "address")
 _NAME_COLUMNS = ("host", "hostname", "host name", "server", "machine")
 _USER_COLUMNS = ("user", "username", "user name", "login", "ssh user", "ansible user")
@@ -28,7 +35,8 @@ _OTHER_FORMATS = (
         "an SSH configuration",
     ),
 )
-# 10.0.0.1-4 as people write it, node[01:12] as Ansible does, node{1..4} as shells do.
+# 10.0.0.1-4 as people write it, node[01:12] as Ansible does, node{1..4} as shells do. The numbers from `low` to `high`
+# go between `before` and `after`. The first form also matches 10.0.0.1-10.0.0.4, where `end_network` is "10.0.0.".
 _RANGES = (
     re.compile(
         r"(?P<before>(?:.*@)?(?P<network>(?:\d+\.){3}))(?P<low>\d+)"
@@ -64,24 +72,25 @@ def hosts_in(text: str) -> Reading[ListedHost]:
         hosts, notes = parse_inventory(text, expand_range)
         entries = (entry for host in hosts for entry in _entries(host.line, host.address, host.user, host.ssh_port))
         return collect("host", entries, lambda: notes)
-    # The rules that find the column of hosts. A vague header counts only if no column has addresses.
+    # The header "hosts" counts only if no column has addresses or one of the other headers.
     column = ItemColumn("host", names=(*_IP_COLUMNS, *_NAME_COLUMNS), vague_names=("hosts",), is_item=_is_address)
-    # Lines that begin with "; " are comments.
+    # Lines that begin with "; " are comments. Turn them into the parser's "#" comments, which keeps line numbers.
     table = column.parse(re.sub(r"^[ ]*;[ ].*", "#", text, flags=re.MULTILINE))
     if table.header is None and table.delimiter in " \t":  # this may be /etc/hosts
         _drop_system_entries(table)
-    # `collect` builds the `Reading`. It takes the noun for messages, and a function that returns the summary's notes.
+    # `table.remarks` reports which columns were read, so `collect` calls it only after it has exhausted the generator.
     return collect("host", _from_table(table, column), table.remarks)
 
 
 def _from_table(table: Table, column: ItemColumn) -> Iterator[_Entry]:
-    """Yield the hosts of all rows. `table.names` has the headers, and `table.used` the columns read so far."""
+    """Yield the hosts of all rows, with the user and ports from their other columns. Raises TextError."""
     if "port" in table.names:
         raise table.error("column 'port' is ambiguous; accepted: 'ssh port' or 'peer port'")
     cells = column.cells(table)  # (row, text) in the column of hosts
-    # In a column of IP addresses, a bare word such as "tbd" is a mistake, unless the header announces host names.
+    # In a column of IP addresses, a word without a dot, such as "tbd", is a mistake, unless the header announces host
+    # names. `table.used` has the indexes of the columns read so far, which is at most the column of hosts.
     needs_address = (
-        table.width > 1
+        table.width > 1  # a plain list may mix names and addresses
         and any(_is_address(cell) for _, cell in cells)
         and not any(table.names[index] in _NAME_COLUMNS for index in table.used if table.header)
     )
@@ -98,7 +107,7 @@ def _from_table(table: Table, column: ItemColumn) -> Iterator[_Entry]:
 
 
 def _entries(line: int, host: str, user: str, ssh_port: str) -> list[_Entry]:
-    """Return the machines of one row: several for a range."""
+    """Return the machines of one row: several for a range. `user` and `ssh_port` are "" if the row has none."""
     if ssh_port and not (re.fullmatch(r"[0-9]{1,5}", ssh_port) and 0 < int(ssh_port) < 2**16):
         raise TextError(f"{quoted(ssh_port)} is not an SSH port; accepted: 1 to 65535", line)
     if user and "@" in host and not host.startswith(f"{user}@"):
@@ -106,7 +115,7 @@ def _entries(line: int, host: str, user: str, ssh_port: str) -> list[_Entry]:
     login = f"{user}@{host}" if user and "@" not in host else host
     with at_line(line):  # adds the line number to errors
         words = list(expand_range(login))
-    if re.search(r"[\s,;{}#]", words[0]):
+    if re.search(r"[\s,;{}#]", words[0]):  # the other words differ only in their numbers
         raise TextError(f"{quoted(login)} is not one host; accepted: an address or user@address", line)
     # Duplicates are detected regardless of user and letter case.
     return [(line, word.rpartition("@")[2].lower(), ListedHost(word, int(ssh_port or 0))) for word in words]
@@ -121,14 +130,19 @@ def _drop_system_entries(table: Table) -> None:
     # Drop the loopback lines too, unless no host would remain: then they are the hosts that the user means.
     loopback = {row.line for row, address in ip_rows if address.is_loopback}
     has_other_hosts = len(dropped | loopback) < len(table.rows)
-    dropped = dropped | loopback if has_other_hosts else dropped - loopback  # ::1 also counts as reserved
+    if has_other_hosts:
+        dropped |= loopback
+    else:
+        dropped -= loopback  # ::1 is in `dropped`, since `ipaddress` also counts it as reserved
     if dropped:
         table.rows = [row for row in table.rows if row.line not in dropped]
         table.notes.append(f"loopback and reserved addresses are not read: lines {listing(sorted(dropped))}")
     # One name with both an IPv4 and an IPv6 line would make one machine count as two hosts.
     seen: dict[str, tuple[Row, int]] = {}  # host name -> (its first row, IP version)
     for row, address in ip_rows:
-        for name in " ".join(row.cells[1:]).split() if row.line not in dropped else ():
+        if row.line in dropped:
+            continue
+        for name in " ".join(row.cells[1:]).split():  # one cell may hold several aliases
             first, version = seen.setdefault(name, (row, address.version))
             if version != address.version:
                 raise TextError(f"{quoted(name)} has an address in line {first.line} too; keep one per host", row.line)
@@ -157,18 +171,17 @@ def expand_range(word: str, hosts_max: int = _RANGE_MAX) -> Iterator[str]:
         )
     width = len(match["low"]) if match["low"].startswith("0") else 0  # keeps leading zeros
     for number in range(low, high + 1):
-        # The word may contain further ranges, whose sizes multiply.
+        # The word may contain further ranges, whose sizes multiply. So each number gets its share of `hosts_max`.
         yield from expand_range(f"{match['before']}{number:0{width}}{match['after']}", hosts_max // (high - low + 1))
 
 
 def is_malformed_ip(host: str) -> bool:
-    """Return whether this is a malformed IP address; no host name ends in a numeric label (RFC 3696)."""
+    """Return whether this is a mistyped IPv4 address, like 10.0.1. No host name ends in a numeric label (RFC 3696)."""
     is_range = any(form.fullmatch(host) for form in _RANGES)
-    return (
-        not (_parse_ip(host) or is_range)
-        and re.fullmatch(r"[\d-]+", host.rpartition(".")[2]) is not None
-        and ":" not in host
-    )
+    if _parse_ip(host) or is_range or ":" in host:  # IPv6 addresses and ports are not judged here
+        return False
+    last_label = host.rpartition(".")[2]
+    return re.fullmatch(r"[\d-]+", last_label) is not None
 
 
 def has_inventory(text: str) -> bool:

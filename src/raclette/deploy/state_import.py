@@ -7,6 +7,7 @@ The input is parsed JSON in one of these forms:
 - a state of `raclette dev`, with "accounts" and "format";
 - a state of the development chain Anvil, with "accounts" and perhaps "blocks".
 
+A partial state must be refused. A *fork* (a development chain on top of a remote one) saves only a part of its state.
 geth silently omits accounts and storage slots of which it knows only the hash. So if the input has a state root, the
 root is recomputed to show that nothing is missing. `PREIMAGES` is the advice on how to get a complete dump from geth.
 """
@@ -32,12 +33,13 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import parse_hex, quoted
 from raclette.primitives.tables import listing
 
+# An `alloc`: address, as the file spells it -> optional fields such as "balance", "nonce", "code" and "storage".
 Accounts = dict[str, dict[str, Any]]
 
 # Keys that are dropped from each account. Every node gets the genesis file, so it must not contain the private keys
 # that the sample files of the Ethereum node Besu have.
 _IGNORED_KEYS = ("node", "comment", "privateKey", "secretKey")
-_STATE_KEYS = ("nonce", "code", "storage")
+_STATE_KEYS = ("nonce", "code", "storage")  # what the state root covers of an account, besides its balance
 _UNKNOWN_FORMAT = (
     'unknown format; accepted: {ADDRESS: {"balance": …}}, a genesis, a state of geth, Anvil or Raclette, or a table'
 )
@@ -57,7 +59,8 @@ def imported(document: Any, cap: int | None = None) -> tuple[Accounts, list[str]
         raw_accounts = document  # an `alloc` that is empty or has a wrong address, which the ledger will report
     if raw_accounts is None or not all(isinstance(entry, dict) for entry in raw_accounts.values()):
         raise ConfigError(_UNKNOWN_FORMAT)
-    file_kind, root = _kind_and_root(document) if raw_accounts is not document else ("", None)
+    is_bare_alloc = raw_accounts is document
+    format_note, root = ("", None) if is_bare_alloc else _kind_and_root(document)
     # A contract's default nonce is 0 in a genesis of geth or Besu, but 1 in Raclette's, which has `config.ledger`.
     is_foreign_genesis = (
         "alloc" in document and isinstance(config := document.get("config"), dict) and "ledger" not in config
@@ -65,10 +68,11 @@ def imported(document: Any, cap: int | None = None) -> tuple[Accounts, list[str]
     all_accounts = {
         address: _clean_account(address, entry, is_foreign_genesis) for address, entry in raw_accounts.items()
     }
-    # Drop the source chain's block hashes. Its state root covers them, so `all_accounts` is verified below.
+    # Drop the system contract that stores the source chain's block hashes. The source's state root covers it, so
+    # `all_accounts` is what is verified. Both dicts share their entries, so verify before any of these is edited.
     accounts = without_history(all_accounts)
     omitted = "; the history of block hashes (EIP-2935) is omitted" if len(accounts) < len(all_accounts) else ""
-    notes = [file_kind] if file_kind else []
+    notes = [format_note] if format_note else []
     contracts = sum("code" in entry for entry in accounts.values())
     slots = sum(len(entry.get("storage", ())) for entry in accounts.values())
     if contracts or slots or omitted:
@@ -101,7 +105,7 @@ def dump_of(state: Mapping[bytes, bytes]) -> dict[str, Any]:
             storage = accounts.setdefault(key[1:-HASH_BYTES], {}).setdefault("storage", {})
             storage["0x" + key[-HASH_BYTES:].hex()] = hex(decode_word(value))
             continue
-        account = decode_account(value)
+        account = decode_account(value)  # here the key is the address
         entry = accounts.setdefault(key, {})
         entry |= {"balance": str(account.balance), "nonce": account.nonce}
         if code := read_code(reader, account.code_hash):
@@ -116,24 +120,27 @@ def dump_of(state: Mapping[bytes, bytes]) -> dict[str, Any]:
 
 
 def _kind_and_root(document: Mapping[str, Any]) -> tuple[str, bytes | None]:
-    """Return a file's kind, and the state root that it states. Raises ConfigError if it holds only part of a state."""
+    """Return the summary's line on the file's format, and the state root to verify, or None if there is none.
+
+    Raises ConfigError if the file holds only part of a state.
+    """
     if "accounts" not in document:
         return "only the key 'alloc' is read", None
     if "root" in document:
-        if document.get("next"):
+        if document.get("next"):  # geth's cursor to further accounts
             raise ConfigError(
                 "the dump is partial: it has 'next' (debug_dumpBlock ends after 256 accounts); use the output "
                 "of `geth dump` without --limit"
             )
         return "a state dump", _parse_hash(document["root"], "the dump's root")
-    if document.get("format", 1) != 1:
+    if document.get("format", 1) != 1:  # `raclette dev` writes 1 for a complete state; Anvil has no such key
         raise ConfigError(
             f"this state has format {quoted(str(document['format']))}; only format 1 can be imported, "
             "since the state of a fork has only its changes"
         )
     if "format" in document:
         return "a state of `raclette dev`", None
-    if document.get("blocks") is None or not document.get("best_block_number"):
+    if document.get("blocks") is None or not document.get("best_block_number"):  # no block above block 0 is saved
         return "a state of Anvil", None
     try:
         headers = sorted(
@@ -143,7 +150,8 @@ def _kind_and_root(document: Mapping[str, Any]) -> tuple[str, bytes | None]:
         if not headers or any(_parse_hash(headers[0]["parentHash"], "parentHash")):
             raise ConfigError("Anvil's state lacks the first block: a fork has only the accounts that it has fetched")
         # Anvil's first block states the root of an empty state, so only a later block's root can be verified.
-        return "a state of Anvil", _parse_hash(headers[-1]["stateRoot"], "stateRoot") if len(headers) > 1 else None
+        root = _parse_hash(headers[-1]["stateRoot"], "stateRoot") if len(headers) > 1 else None
+        return "a state of Anvil", root
     except (TypeError, KeyError):
         raise ConfigError("'blocks' is malformed; accepted: Anvil's list of blocks with headers") from None
 
@@ -168,7 +176,8 @@ def _clean_account(address: str, entry: Mapping[str, Any], is_foreign_genesis: b
     storage = account.get("storage", {})
     if not isinstance(storage, dict):
         raise ConfigError(f"the storage of {quoted(address)} is not a JSON object; accepted: {{SLOT: VALUE}}")
-    if len({slot.lower().removeprefix("0x").lstrip("0") for slot in storage}) < len(storage):
+    distinct_slots = {slot.lower().removeprefix("0x").lstrip("0") for slot in storage}  # "0x0A" and "a" are one slot
+    if len(distinct_slots) < len(storage):
         raise ConfigError(f"the storage of {quoted(address)} has one slot in two spellings; remove one of them")
     return account
 
@@ -182,17 +191,17 @@ def _verify_root(accounts: Accounts, root: bytes, document: Mapping[str, Any]) -
     }
     # The ledger refuses storage without code and nonce, so such accounts have a nonce until the loop below.
     unreachable = set(_with_unreachable_storage(accounts))
-    state = make_ledger(CHAIN_ID_DEFAULT).genesis(
-        unfunded | {address: unfunded[address] | {"nonce": 1} for address in unreachable}
-    )
+    acceptable = unfunded | {address: unfunded[address] | {"nonce": 1} for address in unreachable}
+    state = make_ledger(CHAIN_ID_DEFAULT).genesis(acceptable)  # state key -> encoded value
     # `address` is the text in the file. `owner` is its 20 bytes, which are the account's state key.
     for owner, (address, entry) in zip(owners_of(accounts), accounts.items(), strict=True):
         if "balance" in entry or address in unreachable:
             record = state.get(owner) or encode_account(0, 0)
             nonce = 0 if address in unreachable else decode_account(record).nonce
             balance = quantity(entry.get("balance", 0), f"{address}.balance")
-            # Keep the record's last two RLP fields: the storage root and the code hash.
-            state[owner] = encode_account(nonce, balance, record[-2 * (1 + HASH_BYTES) :])
+            # A record is the RLP list [nonce, balance, storage root, code hash], and each hash has one length byte.
+            encoded_hashes = record[-2 * (1 + HASH_BYTES) :]
+            state[owner] = encode_account(nonce, balance, encoded_hashes)
     if (actual := root_of_state(state)) == root:
         return
     # The roots differ. Look for the most specific cause to report.
@@ -200,7 +209,7 @@ def _verify_root(accounts: Accounts, root: bytes, document: Mapping[str, Any]) -
     if "root" not in document:  # the root came from Anvil's last block, which does not cover later edits
         raise ConfigError(f"{differs}; after anvil_setBalance or another edit, call anvil_mine and dump again")
     for address, entry in accounts.items():
-        stated = document["accounts"][address]
+        stated = document["accounts"][address]  # geth's own entry, whose "root" is that of the account's storage
         code = parse_hex(entry.get("code", ""))
         if "codeHash" in stated and _parse_hash(stated["codeHash"], "codeHash") != keccak256(code):
             raise ConfigError(f"the code of {address} differs from its codeHash; dump again without --nocode")
@@ -220,7 +229,7 @@ def _with_unreachable_storage(accounts: Accounts) -> list[str]:
 
 
 def _drop_unreachable_storage(accounts: Accounts) -> list[str]:
-    """Remove the storage that no code can read, and return a note on it."""
+    """Remove, in place, the storage that no code can read. Return the summary's line on it, if any."""
     addresses = _with_unreachable_storage(accounts)
     for address in addresses:
         del accounts[address]["storage"]
@@ -229,7 +238,7 @@ def _drop_unreachable_storage(accounts: Accounts) -> list[str]:
 
 
 def _limit_balances(accounts: Accounts, cap: int | None) -> list[str]:
-    """Lower the balances above `cap` wei, and return a note on them. Raises ConfigError if the sum is too large."""
+    """Cap the balances at `cap` wei in place; return a note, if any. Raises ConfigError if the sum is too large."""
     balances = {
         address: quantity(entry.get("balance", 0), f"alloc.{address}.balance") for address, entry in accounts.items()
     }

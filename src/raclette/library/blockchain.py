@@ -1,9 +1,15 @@
 """`Blockchain`: the ordinary node without a network, driven by method calls in the caller's thread. Thread-safe.
 
 The node is a state machine that takes events and returns *effects*, such as "set a timer" or "search for a nonce"
-(`Seal`). This class is its host: it records the effects, and performs them only inside `mine_block`. The *engine* is
-the node's consensus protocol, and the *rule* is the program's validation function `valid`. The *ledger* defines the
-transactions and the state; if its `model` is "entries", each transaction (an *entry*) is a signed value.
+(`Seal`). This class is its host: `_carry` records the effects, and only `mine_block()` performs them, so nothing
+happens in the background. Every change of the node takes place inside `with self._turn()`. Blocks are made in two ways:
+
+- `add_data(value)`, then `mine_block()`: the *engine* (the consensus protocol) makes and adds a block from the mempool.
+- `mine_block(value)`, then `add_block(block)`: the module `miner` builds the block, and the caller decides on its use.
+
+The *rule* is the program's validation function `valid`. The *ledger* defines the transactions and the state; if its
+`model` is "entries", each transaction (an *entry*) is a signed value. A block's *certificate* is the proof that the
+validators voted for it, and is empty with proof of work.
 
 The base class `WithoutDataCrit` only tells programs that use the attribute `data_crit` to pass `valid` instead.
 """
@@ -43,7 +49,7 @@ from raclette.store.memory import MemoryStore
 TURNS_MAX = 64
 # The default of `mine_block(data)`, since None is a valid value.
 _NO_DATA = object()
-_ENGINE_TIMER_PREFIX = "engine/"
+_ENGINE_TIMER_PREFIX = "engine/"  # tells the engine's timers from the node's others, which never fire here
 
 
 class Blockchain(WithoutDataCrit):
@@ -74,11 +80,13 @@ class Blockchain(WithoutDataCrit):
             members = (self.identity.node_id,)  # the validators' node ids: by default only this node
         self.genesis = genesis or make_genesis(valid, protocol, parameters, members)
         if genesis is None and store is not None:
-            # The store may hold a chain of an earlier release, whose genesis left out recommended parameters. Choose
-            # the variant of the genesis that has the hash of the stored block 0.
-            former = make_genesis(valid, protocol, parameters, members, written_out=False)
+            # A new genesis spells out the recommended parameters (`written_out`), but a stored chain of an earlier
+            # release lacks them, and so has another hash. Choose the variant that matches the stored block 0.
+            without_recommended = make_genesis(valid, protocol, parameters, members, written_out=False)
             stored_hash = store.get(Table.CANONICAL, number_key(0))
-            self.genesis = find_genesis(stored_hash, self.genesis, former, make_ledger(self.genesis, valid))
+            self.genesis = find_genesis(
+                stored_hash, self.genesis, without_recommended, make_ledger(self.genesis, valid)
+            )
         config = node_config(
             self.genesis,
             self.identity.signer,
@@ -86,20 +94,20 @@ class Blockchain(WithoutDataCrit):
             Ed25519Verifier(),
             has_peers=False,
             ledger=make_ledger(self.genesis, valid),
-            # Do not wait to batch transactions, and let an engine's error reach the caller.
-            gather=0,
-            restarts_engine=False,
+            gather=0,  # the time to wait for more transactions to batch
+            restarts_engine=False,  # an engine's error must reach the caller
         )
         # Guards the node. `mine_block(data)` releases it during the nonce search.
         self._lock = RLock()
-        # Hashes of the blocks that `mine_block(data)` has returned and that were not added yet.
+        # Hashes of the blocks that `mine_block(data)` has returned and that were not added yet. `_claim` uses them to
+        # return no block twice, and `verify_block` to recognise this object's own blocks.
         self._mined: set[bytes] = set()
         self._now = 0  # the last result of `_clock`
         self._is_interrupted = False  # true during a change, and after one that did not finish; see `_turn`
         self._open(config, store or MemoryStore())
 
     def _open(self, config: NodeConfig, store: Store) -> None:
-        """Create the node on `store`, and start it."""
+        """Create and start `_node` on `store`, forgetting the effects that an earlier node has requested."""
         self._seal: Seal | None = None  # the nonce search that the engine has requested
         # Each timer's due time in nanoseconds, by name.
         self._timers: dict[str, int] = {}
@@ -179,7 +187,7 @@ class Blockchain(WithoutDataCrit):
             return miner.difficulty_after(self._node, self.genesis, self.head)
 
     def _known(self, block: chain_block.Block) -> Block:
-        """Wrap a node's block in the library's `Block`."""
+        """Convert a node's block, whose transactions are bytes, to the library's `Block`, which can decode them."""
         return Block.of(block, self._node.decode)
 
     def get_data(self, number: int | None = None) -> list[Record]:
@@ -246,13 +254,15 @@ class Blockchain(WithoutDataCrit):
                 draft = self._draft(encoded, parent_hash)
             except Refused as refusal:
                 parent = self._node.chain.header(parent_hash)
-                if refusal.reason != "duplicate" or parent is None or "rule" in self.genesis.ledger_parameters:
+                has_rule = "rule" in self.genesis.ledger_parameters
+                if refusal.reason != "duplicate" or parent is None or has_rule:
                     raise
-                # A chain without a rule allows repeats, so pad the value to make it a distinct transaction.
+                # A chain without a rule allows repeats, but equal transactions are refused. So pad the value in a way
+                # that depends on the new block's height.
                 draft = self._draft(as_repeat(encoded, parent.number + 1), parent_hash)
         block = miner.seal(draft)  # the nonce search, which runs without the lock
         while not self._claim(block.hash):
-            block = miner.seal(block)
+            block = miner.seal(block)  # continues above the block's present nonce
         return self._known(block)
 
     def _claim(self, block_hash: bytes) -> bool:
@@ -311,7 +321,8 @@ class Blockchain(WithoutDataCrit):
         plain = chain_block.Block(block.header, block.transactions)
         with self._turn():
             answer = validation.verify(self._node, plain, certificate, self._clock())
-            if answer and plain.hash in self._mined and not miner.would_lead(self._node, self.genesis, plain.header):
+            is_own_valid_block = bool(answer) and plain.hash in self._mined
+            if is_own_valid_block and not miner.would_lead(self._node, self.genesis, plain.header):
                 return Answer(Status.RETRY, "stale: the chain has moved on; mine again on its last hash", plain.hash)
             return answer
 
@@ -319,7 +330,7 @@ class Blockchain(WithoutDataCrit):
         """Check the store's consistency, then replay all blocks on a new node."""
         with self._lock:
             head = self.head.hash
-            for problem in self._node.chain.verify():
+            for problem in self._node.chain.verify():  # the first one is enough
                 return Answer(Status.INVALID, problem, head)
             text = self.to_json()
         try:
@@ -377,7 +388,7 @@ class Blockchain(WithoutDataCrit):
                     self._timers.pop(name, None)
 
     def _fire_next_timer(self) -> bool:
-        """Fire the engine's next timer at once; return False if there is none."""
+        """Fire the engine's earliest timer without waiting until it is due; return False if there is none."""
         due = [(at, name) for name, at in self._timers.items() if name.startswith(_ENGINE_TIMER_PREFIX)]
         if not due:
             return False

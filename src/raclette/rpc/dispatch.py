@@ -1,10 +1,14 @@
 """JSON-RPC 2.0 dispatcher: parses a request body, calls the handlers in order and encodes the response.
 
-Consecutive `eth_sendRawTransaction` calls of a batch (*sends*) are the hot path: the *host*, which runs the node, gets
-them together and decodes them in threads. Invalid requests get error responses and never stop the server.
+`http.app` and `http.session` pass each *body* (one call or a batch) to `Dispatcher.respond`. Invalid requests get error
+responses and never stop the server. RPC shares its process and event loop with consensus, so three things limit it:
 
-`http.app` and `http.session` pass each *body* (one call or a batch) to `Dispatcher.respond`. The dispatcher shares the
-event loop with consensus; `await asyncio.sleep(0)` lets `http.loop_time_budget` interrupt a long batch.
+- `Admission` has a fixed number of *slots*. A body holds one while it is processed, and other bodies queue.
+- A `Reservation` charges a response to its client's share of memory, until the client has read it.
+- At each `await asyncio.sleep(0)`, `http.loop_time_budget` may pause the request in favour of other work.
+
+Consecutive `eth_sendRawTransaction` calls of a batch (*sends*) are the hot path. They bypass the method's handler and
+go together to `context.backend`, the *host* that runs the node, which decodes them in threads.
 """
 
 import asyncio
@@ -47,11 +51,11 @@ ID_LENGTH_MAX = 256
 # Largest body that `_with_exact_ids` parses a second time. At this size the slower parser takes a millisecond.
 EXACT_IDS_BYTES_MAX = 64 * KIBIBYTE
 
-# A response in pieces. A block's JSON is shared between responses and never copied.
+# A response as byte strings to concatenate, so that responses can share large JSON, such as a block's. () is none.
 Pieces: TypeAlias = tuple[bytes, ...]
-Id: TypeAlias = str | int | float | orjson.Fragment | None
+Id: TypeAlias = str | int | float | orjson.Fragment | None  # a `Fragment` is a number's literal JSON text
 _PREFIX = b'{"jsonrpc":"2.0","id":'
-# First bytes of byte-order marks, which no JSON begins with.
+# First bytes of byte-order marks, which no JSON begins with. `decode` handles such a body, since orjson cannot.
 _BOM_STARTS = (b"\xef", b"\xfe", b"\xff")
 
 
@@ -73,10 +77,11 @@ class _Draft:
         self.answers: list[Pieces] = []
         # The number of calls processed. Unlike `answers`, it includes notifications.
         self.answered = 0
-        self.size = 0
+        self.size = 0  # bytes in `answers`, for the limits on a response
         self._is_batch = False
 
     def read(self, parsed: Any) -> None:
+        """Take the result of `_parse`. That rejects empty batches, so `items` is never empty afterwards."""
         self._is_batch = isinstance(parsed, list)
         self.items = parsed if self._is_batch else [parsed]
 
@@ -88,8 +93,10 @@ class _Draft:
 
     def pieces(self) -> Pieces:
         """Return the response to the whole body."""
-        if not self._is_batch or not self.answers:
-            return self.answers[0] if self.answers else ()
+        if not self.answers:
+            return ()
+        if not self._is_batch:
+            return self.answers[0]
         joined = [b"["]
         for answer in self.answers:
             joined += answer
@@ -133,7 +140,7 @@ class Dispatcher:
         draft = _Draft()
         try:
             async with asyncio.timeout(self._limits.request_s):
-                while not draft.items:  # until the body has been parsed and answered
+                while not draft.items:  # repeats only if the slot was given back unused
                     if reservation is not None:
                         await reservation.wait_for_room()
                     async with self._admission.slot(context.client, len(body)):
@@ -160,7 +167,7 @@ class Dispatcher:
             try:
                 draft.read(self._parse(body))
             except RpcError as unreadable:
-                draft.answers.append((failure(None, unreadable),))
+                draft.answers.append((failure(None, unreadable),))  # the whole response, since `items` stays empty
         for item in draft.items[draft.answered :]:
             request = read_request(item)
             if isinstance(request, RpcError) or not request.is_notification:
@@ -168,6 +175,7 @@ class Dispatcher:
 
     def _parse(self, body: bytes | bytearray) -> Any:
         """Parse a body after cheap checks of its complexity. Raises RpcError."""
+        # The counts bound the parser's work. They may be too high, since they include characters inside strings.
         containers = body.count(b"{") + body.count(b"[")
         if containers > self._limits.nodes_max:  # nodes of the JSON tree
             raise RpcError(
@@ -191,16 +199,16 @@ class Dispatcher:
         """Answer the draft's calls in order. Raises TooManyUnread if `reservation` has no room for the responses."""
         items = draft.items
         while draft.answered < len(items):
-            position, sends = draft.answered, []
+            position = draft.answered
+            sends: list[bytes] = []
             if len(items) > 1:
                 await asyncio.sleep(0)  # yield if the time slice is used up
                 sends = _consecutive_sends(items, position) if SEND in self._methods else []
             if len(sends) > 1:
                 answers = await self._send_many(items[position : position + len(sends)], sends, context)
             else:
-                answers = [
-                    await self._answer_one(items[position], context, self._limits.response_bytes_max - draft.size)
-                ]
+                bytes_left = self._limits.response_bytes_max - draft.size
+                answers = [await self._answer_one(items[position], context, bytes_left)]
             size = sum(map(size_of, answers))
             # Short responses are not counted. `count` grows the reservation, and returns False if there is no room.
             is_long = draft.size + size > UNCOUNTED_BYTES_MAX
@@ -209,7 +217,7 @@ class Dispatcher:
             draft.add(answers, size)
 
     async def _answer_one(self, item: Any, context: Context, bytes_left: int) -> Pieces:
-        """Answer one call within `bytes_left` bytes."""
+        """Answer one call. A response above `bytes_left` becomes an error; with no bytes left, the call is not run."""
         request = read_request(item)
         if isinstance(request, RpcError):
             return (failure(_id_of(item), request),)
@@ -229,7 +237,7 @@ class Dispatcher:
             arguments = method.read(request.params)
             # `blocks` lists the block parameters. If one is "pending", `begin` builds that block before the call.
             result = await method.begin(context, arguments) if method.blocks else method.handler(context, *arguments)
-            if isawaitable(result):
+            if isawaitable(result):  # a handler may be async, and `begin` does not await it
                 result = await result
             answer = success(request.id, result)
         except RpcError as error:
@@ -242,7 +250,7 @@ class Dispatcher:
         return () if request.is_notification else answer
 
     async def _send_many(self, items: list[dict[str, Any]], raws: list[bytes], context: Context) -> list[Pieces]:
-        """Submit well-formed sends in one host call and return their responses."""
+        """Submit `raws`, the transactions of the calls `items`, in one host call; return a response for each."""
         try:
             outcomes = await context.backend.submit_many(raws)  # for each, its hash or the refusal
         except Exception:
@@ -290,16 +298,17 @@ def _with_exact_ids(parsed: Any, body: bytes | bytearray) -> Any:
     calls = parsed if isinstance(parsed, list) else [parsed]
     inexact = [index for index, call in enumerate(calls) if isinstance(call, dict) and type(call.get("id")) is float]
     if inexact and len(body) <= EXACT_IDS_BYTES_MAX:
-        with suppress(RecursionError):
+        with suppress(RecursionError):  # if it is nested too deeply for `json`, the ids stay floats
             exact = json.loads(body, parse_float=_verbatim, parse_int=_verbatim)
+            exact_calls = exact if isinstance(exact, list) else [exact]
             for index in inexact:
-                calls[index]["id"] = (exact if isinstance(exact, list) else [exact])[index]["id"]
+                calls[index]["id"] = exact_calls[index]["id"]  # changes `parsed` in place
     return parsed
 
 
 def _verbatim(digits: str) -> orjson.Fragment | bool:
     """Return a number's text for output as it is. An overlong one gives False, which `_is_id` rejects."""
-    return len(digits) <= ID_LENGTH_MAX and orjson.Fragment(digits)
+    return orjson.Fragment(digits) if len(digits) <= ID_LENGTH_MAX else False
 
 
 def _is_id(value: Any) -> bool:
@@ -309,7 +318,7 @@ def _is_id(value: Any) -> bool:
 
 
 def _id_of(item: Any) -> Id:
-    """Return the id of an invalid request, or None if the id is invalid too."""
+    """Return the id of a call that may be malformed; None if its id is missing or invalid."""
     request_id: Id = item["id"] if isinstance(item, dict) and _is_id(item.get("id")) and "id" in item else None
     return request_id
 

@@ -5,10 +5,16 @@ Source: go-ethereum's internal/ethapi and eth/gasestimator (error messages and s
 `prepare_call` prepares a `ReadOnlyCall` from a request. Handlers execute it once (`eth_call`), or pass it to
 `estimate` or `find_accesses`, which execute it repeatedly.
 
-Calls normally run in the ledger's fast EVM. With a `watcher` (an observer of the execution) they run in the slower
-Python EVM, in the thread of `lookup.trace`. The watcher `Bounded` enforces a `Budget`, the time and step limits of a
-trace. Such calls use `call_and_write` on a temporary overlay from `overlay_with_overrides`, so the real state never
-changes. There, `strict=False` waives the fee and the nonce check.
+The ledger has two EVMs, and neither changes the real state here:
+
+- The fast one is the default. `call_if_brief` tries it on the event loop, and returns None for a long call, which
+  `call` then runs in a worker thread.
+- The Python one runs if `call_and_write` gets a `watcher`, an observer of the execution. The watcher `Bounded` enforces
+  the time and step limits of a `Budget`. Writes go to `overlay_with_overrides(state, {})`, a throwaway layer over the
+  state, and `strict=False` waives the fee and the nonce check.
+
+An *invalid* call cannot start, for example for lack of funds: the ledger raises Refused. A *failed* call has run, and
+its `Result` has an `error`, such as a revert.
 """
 
 import asyncio
@@ -54,8 +60,8 @@ if TYPE_CHECKING:  # the Python EVM is imported only for tracing
 ESTIMATE_ERROR = 0.015
 # Most executions in `find_accesses`. It repeats a call because the accesses may depend on the access list itself.
 ACCESS_ROUNDS_MAX = 4
-# Address prefix of precompiles, which are always warm.
-_PRECOMPILES = bytes(18)
+# Precompiles (built-in contracts) are always *warm*: cheap to access (EIP-2929), even without an access list.
+_PRECOMPILE_ADDRESS_PREFIX = bytes(18)
 # EVM error code -> message, where the message is not just the code with spaces.
 _FAILURES = {
     "call-depth": "max call depth exceeded",
@@ -74,13 +80,13 @@ _FAILURES = {
 
 @dataclass(frozen=True, slots=True)
 class ReadOnlyCall:
-    """A read-only call with its block context and a state snapshot. `caller` is the RPC client, for fair queueing."""
+    """A prepared call, which can be executed any number of times on the same state."""
 
-    caller: str
-    lookup: Lookup
+    caller: str  # the RPC client, for fair queueing; the sending account is `message.sender`
+    lookup: Lookup  # provides the threads: `run_contract_work` for the fast EVM, `trace` for the Python one
     ledger: ContractLedger
-    message: Message
-    context: SimulatedContext
+    message: Message  # the transaction, as the EVM takes it
+    context: SimulatedContext  # the block that the contract sees; unrelated to the RPC request's `Context`
     state: StateReader
     limits: RpcLimits
 
@@ -92,7 +98,7 @@ class ReadOnlyCall:
             raise self._invalid_call_error(refused) from None
 
     async def attempt(self, gas: int) -> Result | None:
-        """Execute the call with `gas`; return None if that is below the intrinsic gas."""
+        """Execute the call with `gas`; return None if that is below the intrinsic gas, the cost before any code."""
         try:
             return await self._execute({"gas": gas})
         except Refused as refused:
@@ -102,7 +108,7 @@ class ReadOnlyCall:
 
     def _invalid_call_error(self, refused: Refused) -> RpcError:
         """Return the error for an invalid call, with a hint if it offers a gas price on a chain where gas is free."""
-        unaffordable_price = self.message.max_fee if refused.reason == "insufficient-funds" else 0
+        unaffordable_price = self.message.max_fee if refused.reason == "insufficient-funds" else 0  # 0 gives no hint
         return server_error(f"{refused}{free_gas_advice(self.ledger, unaffordable_price)}")
 
     async def failure(self, result: Result, **changes: Any) -> RpcError:
@@ -119,7 +125,7 @@ class ReadOnlyCall:
 
         try:
             number = await self.lookup.trace(self.caller, last_opcode)
-        except (RpcError, Refused):
+        except (RpcError, Refused):  # the rerun only improves the message
             return failure_of(result)
         return server_error(_unknown_opcode(number, self.ledger.fork_of(self.context, self.state)))
 
@@ -183,7 +189,10 @@ async def prepare_call(
 def call_in_python(
     ledger: ContractLedger, fields: Mapping[str, Any], header: Header, snapshot: StateSnapshot, limits: RpcLimits
 ) -> Result:
-    """Execute a call within the limits of a trace, with the same reads on every machine. Raises Refused, RpcError."""
+    """Execute a call in the Python EVM, in this thread. Raises Refused, RpcError.
+
+    It reads the same state keys on every machine, so a wallet can repeat the call on the keys that a node has proven.
+    """
     sender = fields.get("from", bytes(ADDRESS_BYTES))
     gas = min(fields.get("gas", limits.call_gas_max), limits.call_gas_max)
     message = ledger.message(sender, unsigned_transaction(fields, read_account(snapshot.state, sender).nonce, gas))
@@ -251,6 +260,7 @@ class _LastOpcode(Bounded):
     number = 0
 
     def leave(self, frame: "Frame", ending: "CallResult") -> None:
+        """Record a call frame's last opcode when it ends. The outermost frame ends last, so its opcode remains."""
         self.number = frame.code.padded[frame.pc - 1]  # `pc` has already moved past the opcode
 
 
@@ -279,7 +289,8 @@ async def estimate(call: ReadOnlyCall, high: int) -> int:
     2. Execute the call with `high` as the reference. Raise RpcError if that fails.
     3. Try two likely values, then bisect between `low` (too little) and `high` (enough).
     """
-    message, state, requested = call.message, call.state, high
+    message, state = call.message, call.state
+    requested = high
     high = _affordable_gas(call, high)
     is_transfer = message.to is not None and not message.data and not call.ledger.code(message.to, state)
     if is_transfer and high > GAS_TRANSACTION and _has_succeeded(await call.attempt(GAS_TRANSACTION)):
@@ -291,7 +302,8 @@ async def estimate(call: ReadOnlyCall, high: int) -> int:
         raise server_error(f"gas required exceeds allowance ({high}){advice}")
     if result.error is not None:
         raise await call.failure(result, gas=high)
-    low, reference = result.gas_used - 1, _ReferenceRun(call, high, result)
+    low = result.gas_used - 1
+    reference = _ReferenceRun(call, high, result)
     # Most calls need exactly the gas that they used. Nested calls need a margin: a contract can pass on only 63/64 of
     # its gas (EIP-150), and a call with value adds a stipend.
     for guess in (result.gas_used, (result.gas_used + STIPEND) * 64 // 63):
@@ -322,7 +334,8 @@ def _affordable_gas(call: ReadOnlyCall, gas: int) -> int:
     message = call.message
     if not message.max_fee:
         return gas
-    return min(gas, max(0, read_account(call.state, message.sender).balance - message.value) // message.max_fee)
+    wei_for_gas = max(0, read_account(call.state, message.sender).balance - message.value)
+    return min(gas, wei_for_gas // message.max_fee)
 
 
 @dataclass(slots=True)
@@ -334,13 +347,13 @@ class _ReferenceRun:
 
     question: ReadOnlyCall
     gas: int
-    result: Result | None
+    result: Result | None  # None if even `gas` is below the intrinsic gas
     # Whether the work already differs with slightly less gas, for example because a nested call burns all that it gets.
     # Then no comparison is possible, and any success counts. None until it has been tested.
     depends_on_gas: bool | None = None
 
     async def same_work_with(self, gas: int) -> bool:
-        """Return whether the call succeeds with `gas`, and does the same work."""
+        """Return whether the call succeeds with `gas`, and either does the same work or `depends_on_gas`."""
         if not _has_succeeded(result := await self.question.attempt(gas)):
             return False
         if _work_of(result) == _work_of(self.result):
@@ -360,14 +373,20 @@ def _work_of(result: Result | None) -> object:
 
     Output and log data are left out, since they may contain the remaining gas.
     """
-    return result and (result.gas_used, result.gas_most, [log.topics[:1] for log in result.logs], len(result.moves))
+    if result is None:
+        return None
+    event_types = [log.topics[:1] for log in result.logs]
+    return result.gas_used, result.gas_most, event_types, len(result.moves)
 
 
 # Access lists
 
 
 async def find_accesses(call: ReadOnlyCall) -> tuple[AccessList, Result]:
-    """Return the access list that saves the call gas, and the call's result with it."""
+    """Return the accounts and slots that the call reads, as an access list (EIP-2930), and the call's result with it.
+
+    If the list still changes in the last round, the result is that of the list before it.
+    """
     access_list: AccessList = call.message.access_list
     for _ in range(ACCESS_ROUNDS_MAX):
         witness = Witness(overlay_with_overrides(call.state, {}))  # records every read in `seen`
@@ -391,6 +410,11 @@ def _accesses(call: ReadOnlyCall, seen: Mapping[bytes, bytes | None]) -> AccessL
         slots.setdefault(key[1:21], []).append(key[21:])
     always_warm = (message.sender, message.to, call.context.beneficiary)
     for key, value in seen.items():
-        if len(key) == ADDRESS_BYTES and value and key not in always_warm and not key.startswith(_PRECOMPILES):
+        if (
+            len(key) == ADDRESS_BYTES
+            and value
+            and key not in always_warm
+            and not key.startswith(_PRECOMPILE_ADDRESS_PREFIX)
+        ):
             slots.setdefault(key, [])
     return tuple((address, tuple(slots[address])) for address in sorted(slots))

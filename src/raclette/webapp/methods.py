@@ -1,10 +1,15 @@
 """The RPC methods on the wallet page's port: those that its scripts and links need, and no others.
 
-This port is public, so no answer may identify the node or its peers. `server` serves the table of `page_methods`: some
-of the node's ordinary methods, a few of them with other handlers, and the `page_*` methods that exist only here.
+The *wallet page* is a web app for payments and elections, which a node serves on a port of its own. That port is
+public, so no answer may identify the node or its peers. `page_methods` builds its table of methods from:
 
-Handlers read the chain through `context.view`. The *host* is the process that runs the node, and a *term* is the period
-of one validator set. `Reads` and `Finds` say whether a method reads one thing or searches the history.
+- the node's ordinary methods in ALLOWED, FOR_LINKS and FOR_OLDER_PAGES, which are all treated alike;
+- a reduced `raclette_terms` (a *term* is the period of one validator set);
+- the `page_*` methods, which exist only here. Each handler's docstring documents its method.
+
+A handler gets a `Context`, and then its parameters by position. `context.view` reads the chain, and
+`context.backend.host_info()` describes the node's process. `Reads.NODE` marks a plain read, and `Finds.OWN` a search of
+the history. They matter only to a development chain on top of a remote one, which answers both kinds locally.
 """
 
 import time
@@ -50,8 +55,8 @@ ALLOWED = (
     "eth_getTransactionReceipt",
     "eth_maxPriorityFeePerGas",
     "eth_sendRawTransaction",
-    "raclette_books",
-    "raclette_borders",
+    "raclette_books",  # the bookkeeping of a community's currency
+    "raclette_borders",  # the proofs of changes of the validator set
     "raclette_faucet",
     "raclette_genesis",
     "raclette_proveQuery",
@@ -62,7 +67,9 @@ ALLOWED = (
 FOR_LINKS = ("eth_chainId", "eth_getRawTransactionByHash")
 # Needed by browser tabs that still run an earlier release's page, and by `wallet history` at this port.
 FOR_OLDER_PAGES = ("raclette_history",)
+# The keys of "proof" in the answer of `raclette_terms` that this port passes on.
 _PROOF_FIELDS = ("genesis", "genesisHeader", "head", "recentHeader", "recentCertificate")
+# A parameter type: its name, description, parser and example. `PAGE` is the number of rows in a page of results.
 _ADDRESSES = Kind("addresses", f"At most {PAGE} addresses.", read_list(ADDRESS.read, PAGE), [ADDRESS.example])
 
 
@@ -87,8 +94,11 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
 
     def chain(context: Context, number: int, seen: bytes | None) -> dict[str, Any]:
         """Describe the chain. `hasBlock` tells whether block `number` has the hash `seen`; null if unknown."""
-        view, faucet, ready = context.view, context.backend.host_info().get("faucet"), is_ready(context)
-        permissions, header = permissions_of(view.ledger), header_at(context, number)
+        view = context.view
+        faucet = context.backend.host_info().get("faucet")  # None unless the node hands out test money
+        ready = is_ready(context)
+        permissions = permissions_of(view.ledger)  # its `names` are the restricted actions
+        header = header_at(context, number)  # None if it is pruned or above the head
         # A missing header proves the block's absence only if it is above the head of a node that has caught up.
         is_known = header is not None or (ready and number > view.head.number)
         return {
@@ -109,7 +119,7 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
             "first": view.first,  # the blocks below it are pruned
             "head": hex_data(view.head.hash),
             "finalized": {"number": view.finalized.number, "hash": hex_data(view.finalized.hash)},
-            "safe": view.safe.number,
+            "safe": view.safe.number,  # Ethereum's block tag: unlikely to be reverted, but perhaps not final
             "hasBlock": (header is not None and header.hash == seen) if seen and is_known else None,
         }
 
@@ -124,13 +134,15 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
         status = ask_ledger(context, "secret_election", [name], state)
         return None if status is None else await electorates.read(context.view, status, state)
 
-    table, node_methods = MethodTable(), method_table().methods
+    table = MethodTable()
+    node_methods = method_table().methods
     table.methods = {name: node_methods[name] for name in (*ALLOWED, *FOR_LINKS, *FOR_OLDER_PAGES)}
     address = Parameter("address", ADDRESS)
-    # A block that the page has seen earlier. The third argument of `Parameter` is the default.
-    known_block = Parameter("number", COUNT, 0), Parameter("hash", HASH, None)
-    changes, cursor = PageChanges(genesis_hash), Parameter("cursor", CURSOR, None)
-    # `add` returns a decorator that registers the handler.
+    # The page names a block that it has cached, to learn whether the chain still has it. Handlers call the hash `seen`.
+    known_block = (Parameter("number", COUNT, default=0), Parameter("hash", HASH, default=None))
+    changes = PageChanges(genesis_hash)  # its `digest` changes whenever the page has something new to load
+    cursor = Parameter("cursor", CURSOR, default=None)  # the "next" of the previous page of results
+    # `add` returns a decorator that registers the handler. `returns` only documents the result's type.
     table.add("raclette_terms", Reads.NODE, returns="object")(_proof_of_terms)
     table.add("page_chain", Reads.NODE, *known_block, returns="object")(chain)
     table.add("page_backup", Reads.NODE, returns="object")(_backup)
@@ -140,7 +152,8 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     table.add("page_names", Reads.NODE, Parameter("addresses", _ADDRESSES), returns="array")(names_of)
     table.add("page_ballots", Reads.NODE, address, returns="array")(changes.ballots)
     table.add("page_digest", Finds.OWN, address, Parameter("tallies", BOOLEAN, False), returns="text")(changes.digest)
-    election, start = Parameter("election", TEXT), Parameter("start", COUNT, 0)
+    election = Parameter("election", TEXT)
+    start = Parameter("start", COUNT, default=0)
     table.add("page_electionTransactions", Finds.OWN, election, start, returns="array")(election_transactions)
     table.add("page_electorate", Finds.OWN, election, Parameter("block", BLOCK), returns="object")(electorate)
     # Two ordinary methods get other handlers: submissions are batched, and queries about elections are cached.
@@ -151,6 +164,6 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     table.methods["raclette_query"] = replace(node_methods["raclette_query"], handler=cached_queries.query)
     table.add("page_weights", Reads.NODE, election, returns="array")(cached_queries.weights)
     table.add("page_ballotTimes", Reads.NODE, election, address, returns="array")(BallotTimes().read)
-    # Hide the details of why the node may be out of date, which can name peers.
+    # Hide the details of why the node may be out of date, which can name peers. Keep this last, to cover all methods.
     table.methods = {name: with_public_horizon(method) for name, method in table.methods.items()}
     return table

@@ -1,11 +1,17 @@
 """Command `raclette wallet history`: an account's payments, fees and token transfers.
 
-An *entry* is a row of the RPC method `raclette_history`; lists of entries are newest first. An entry of the kind "note"
-carries a remark instead of a payment. On a chain with a community's own currency, a *recovery* moves the account of a
-lost key to a new key, and *retires* the old address.
+The command pages through the RPC method `raclette_history`, newest first, and prints or exports the rows oldest first.
+A row is an *entry*, a dict that `rpc.account_history` builds. Its less obvious keys are:
 
-An entry's "direction" is "in", "out" or "self", or None if the account is neither sender nor receiver. Its "amount" is
-decimal text, in wei or in the smallest unit of the contract "token". "transaction" is a hash.
+- "kind": such as "fee", "reward", "internal" (money moved within a transaction) or "note" (only a text, under "note").
+- "direction": "in", "out" or "self"; None if the account is neither sender nor receiver.
+- "amount": decimal text, in wei or, if "token" is a contract's address, in that token's smallest unit.
+- "transaction", "succeeded": the hash and the outcome. Both are None in a note.
+- "depth", added here: the number of blocks on top of the entry's block; None if that is final or has been removed.
+- "removed", added here, only to the note about a transaction that a fork removed: its hash.
+
+On a chain with a community's own currency, a *recovery* moves the account of a lost key to a new key, and *retires* the
+old address. The node lists each address separately, so this module joins their histories.
 """
 
 import time
@@ -39,7 +45,8 @@ from raclette.wallet.folder import Wallet
 from raclette.wallet.rpc_errors import FalseAnswer
 from raclette.wallet.token_units import TokenUnit, show_tokens, unit_of
 
-_METHOD, _PAGE = "raclette_history", 100  # entries per call
+_METHOD = "raclette_history"
+_PAGE = 100  # entries per call
 # About as many rows as a spreadsheet holds. The limit also stops a malicious node from sending pages for ever.
 ROWS_MAX = 1_000_000
 # The symbol and decimals are fetched for at most this many tokens, since anyone can add tokens to a history.
@@ -74,18 +81,20 @@ def history(
         period = Period(first=None, last=None, zone=UTC)  # the machine's zone is unknown, but no date needs it
 
     async def fetch_history(client: RpcClient) -> list[dict[str, Any]]:
+        """Return the period's entries, newest first, followed by notes on transactions that a fork removed."""
         address = (await names_at(client, Wallet(wallet)).resolve(name)).address
         entries = await read_entries(client, address)
         if await currency_of(client) is not None:  # only chains with their own currency have recoveries
             await _warn_if_retired(client, address)
             entries = await _across_recoveries(client, entries)
         await _add_depths(client, entries)
-        # Notes about the account's transactions that a fork has removed.
-        removed = [_removal_entry(one) for one in reversed(await notices_of(client, Wallet(wallet), address))]
+        notices = await notices_of(client, Wallet(wallet), address)
+        removed = [_removal_entry(notice) for notice in reversed(notices)]
         if not (period.first or period.last):  # no first or last day was given
             return entries + removed
         print_notes([str(period)])
         seconds = period.seconds  # a range of Unix times
+        # The node's notes say what the history lacks, such as pruned blocks, so they stay whatever their time.
         entries = [entry for entry in entries if seconds.start <= entry["time"] < seconds.stop or "note" in entry]
         return entries + [entry for entry in removed if seconds.start <= entry["time"] < seconds.stop]
 
@@ -93,7 +102,8 @@ def history(
     entries = at_node(rpc, fetch_history, Wallet(wallet).folder)
     currency = at_node(rpc, currency_of)
     notes = [entry["note"] for entry in entries if entry.get("note")]
-    # If the node may be behind the chain, the warning becomes the newest entry, so that exports contain it.
+    # `warned` is set if this command has warned that the node may lack blocks above the height `head`. The warning
+    # also becomes the newest entry, so that exports contain it.
     if (horizon := command_horizon().warned) is not None:
         entries.insert(0, note_entry(horizon.note, horizon.head, int(time.time())) | {"depth": None})
     csv_content = history_csv(entries, currency, period.zone, ";" if decimal_comma else ",")
@@ -110,6 +120,7 @@ def history(
         units = at_node(rpc, lambda client: _units_in(client, entries))
         # Hide fees of zero, unless there is nothing else.
         shown = [entry for entry in entries if entry["kind"] != "fee" or int(entry["amount"])] or entries
+        # Merge the removal notes in. The sort is stable, so reversing it puts each block's entries oldest first too.
         newest_first = sorted(shown, key=lambda entry: -entry["block"])
         rows = [_row(entry, currency, units, period.zone) for entry in reversed(newest_first)]
         columns = ("block", f"time ({period.zone})", "kind", "", "account", "amount", "depth")  # "" heads the direction
@@ -137,6 +148,7 @@ def _removal_entry(notice: Notice) -> dict[str, Any]:
 
 
 async def _warn_if_retired(client: RpcClient, address: bytes) -> None:
+    """If a recovery has retired `address`, print a note that names the account's current address."""
     from raclette.wallet.treasury import successors_of
 
     if successors := await successors_of(client, address):
@@ -156,7 +168,8 @@ async def _across_recoveries(client: RpcClient, entries: list[dict[str, Any]]) -
         if (old := await predecessor_in(client, earlier)) is None:
             break
         print_notes([f"The account was recovered from {checksum_address(old)}, whose history is included."])
-        earlier, known_hashes = await read_entries(client, old), {entry["transaction"] for entry in entries}
+        earlier = await read_entries(client, old)
+        known_hashes = {entry["transaction"] for entry in entries}
         entries = [
             entry | {"kind": "recovery", "direction": "self"} if _is_recovery(entry, old) else entry
             for entry in entries
@@ -177,13 +190,13 @@ async def read_entries(
 ) -> list[dict[str, Any]]:
     """Fetch pages, newest entry first, to the end or until the entries so far are enough."""
     entries: list[dict[str, Any]] = []
-    cursor = None
+    cursor = None  # the last page's "next", a position in the chain; None asks for the newest page
     with progress_bar(elapsed=True) as progress:
         bar = progress.add_task("reading entries", total=None)
         while True:
             page = await client.call(_METHOD, f"0x{address.hex()}", cursor, _PAGE)
-            # Skip the node's own note that it is behind. The command adds that warning itself, since the node's note
-            # describes only the last page, and older nodes send none.
+            # The key "horizon" marks the node's own note that it is behind. Skip it: `history` adds that warning
+            # itself, since the node's note describes only the last page, and older nodes send none.
             entries += [entry for entry in page["entries"] if "horizon" not in entry]
             progress.update(bar, completed=len(entries))
             if page["next"] is None or is_enough(entries):
@@ -199,11 +212,14 @@ async def read_entries(
 def _row(
     entry: dict[str, Any], currency: Currency | None, units: dict[str, TokenUnit | None], zone: tzinfo
 ) -> tuple[object, ...]:
+    """Return an entry's cells, in the order of `columns` in `history`."""
     value, token = int(entry["amount"]), entry["token"]
     amount = show_tokens(value, token, entry["tokenId"], units.get(token)) if token else show_money(value, currency)
     kind = f"{entry['kind']} (failed)" if entry["succeeded"] is False else entry["kind"]
     if entry["kind"] == "note":
-        kind, amount = "removed by a fork" if "removed" in entry else kind, ""
+        amount = ""
+        if "removed" in entry:
+            kind = "removed by a fork"
     counterparty = entry["to"] if entry["direction"] == "out" else entry["from"]
     time_text = format_time(entry["time"], WITHOUT_ZONE, zone)
     depth = "" if entry["depth"] is None else f"{entry['depth']:,}"

@@ -8,9 +8,12 @@ The ledgers `poll` and `community` have three kinds of election:
 - Secret ballots: voters get personal invitation URLs (*links*), and trustees decrypt only the sum of the ballots.
   The commands pass this kind on to the subpackage `secret`.
 
-`Sender` sends transactions, one per *step*, and records them in the wallet. A repeated command with the same `contents`
-resumes from that record. The result has the key "waits" if a transaction is still unconfirmed. `@signs` makes a command
-wait until its node has caught up. `Reader` runs queries, and with --verify proves them at one block.
+Most commands define a coroutine `work`, which talks to the node. `Reader` runs it for queries, and with --verify proves
+the answers at one block. `Sender` runs it for transactions; `@signs` first waits until the node has caught up.
+
+`Sender.send(client, key, contents, *steps)` sends at most one transaction per step, and records it in the wallet.
+`contents` identifies the request: a repeated command with equal `contents` resumes from the record, and does not call
+`make_action` again. The result is a dict, with "hash" if something was sent, and "waits" if it is still unconfirmed.
 
 `given(context)` is the set of parameters on the command line, and `refuse(names, why)` raises unless `names` is empty.
 The module `terms` has the options of a secret election; it is unrelated to the terms of validators.
@@ -94,7 +97,7 @@ async def _query(client: RpcClient, path: str, *arguments: Any) -> Any:
 
 
 async def _query_secret(client: RpcClient, path: str, *arguments: Any) -> Any:
-    """Run a query of secret ballots; None if the chain or the node has none."""
+    """Run the query `secret_PATH`. Return None if it finds no such election, or if the node lacks that query."""
     try:
         return await _query(client, f"secret_{path}", *arguments)
     except RpcError as error:
@@ -142,6 +145,7 @@ async def _fetch_deadline(client: RpcClient, name: str) -> Deadline | None:
 
 
 def _deadline_json(deadline: Deadline | None) -> dict[str, Any]:
+    """Return the "ends_*" fields of the JSON output. In `ENDLESS` they are all null."""
     return ENDLESS if deadline is None else deadline.to_json()
 
 
@@ -159,7 +163,7 @@ def _choice_index(choice: str, election: dict[str, Any]) -> int:
 def _run_with_key(
     sending: Sender, account: str | None, rpc: str, work: Callable[[RpcClient, AccountKey], Awaitable[dict[str, Any]]]
 ) -> dict[str, Any]:
-    """Unlock the account's key and run `work` with it. In the node's errors, replace the address with the name."""
+    """Unlock the account's key and run `work` with it. The node's errors then show its name, not its address."""
     user_wallet = Wallet(sending.wallet)
     key = signing_key(user_wallet, account, rpc)
     try:
@@ -214,20 +218,23 @@ def vote(
         _refuse_sending_options(context)
         if "sender" in given(context):
             raise ConfigError("--from is not for a link, which has an account of its own")
-        vote_secret(*read_link(context, election, VOTER, rpc), choice or (), credential, wallet, json)
+        node_url, link = read_link(context, election, VOTER, rpc)
+        vote_secret(node_url, link, choice or (), credential, wallet, json)
         return
     refuse(given(context) & {"credential"}, "needs a link in place of the election's name")
     if choice is None or len(choice) != 1:
         raise ConfigError(f"{len(choice or ())} choices were given; give an election and one choice, or a link")
     typed_choice = choice[0]
     sending = Sender("vote", wallet, wait, again, payment_id)
-    sealed, choice_label = False, typed_choice
+    sealed, choice_label = False, typed_choice  # placeholders until `work` has read the election
 
     async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
         nonlocal sealed, choice_label
         details = await _fetch_election(client, election)
-        number, name = _choice_index(typed_choice, details), election.encode()
-        sealed, choice_label = details["secret"], details["choices"][number]
+        number = _choice_index(typed_choice, details)
+        name = election.encode()
+        sealed = details["secret"]
+        choice_label = details["choices"][number]
         chain_id = await operations.chain_id(client)
 
         async def make_action(_: StepRecorder) -> Action:
@@ -235,7 +242,7 @@ def vote(
                 return Vote(name, number)
             seed = new_seed()
             vote_commitment = commitment(chain_id, name, key.address, number, make_salt(key, chain_id, name, seed))
-            keep_seed(Wallet(wallet).folder, vote_commitment, seed)
+            keep_seed(Wallet(wallet).folder, vote_commitment, seed)  # before sending: `reveal` cannot do without it
             return Commit(name, vote_commitment)
 
         # The wallet names its record of this command by a hash of `contents`. The choice enters through a keyed hash,
@@ -245,15 +252,14 @@ def vote(
 
     result = _run_with_key(sending, sender, rpc, work)
     deadline = at_node(rpc, lambda client: _fetch_deadline(client, election))
-    notes = [note] if (note := _note_after_voting(election, sealed, deadline)) else []
-    report_outcome(
-        result | _deadline_json(deadline), f"{'sealed vote' if sealed else choice_label} in {election}", json, notes
-    )
+    note = _note_after_voting(election, sealed, deadline)
+    what = f"{'sealed vote' if sealed else choice_label} in {election}"
+    report_outcome(result | _deadline_json(deadline), what, json, [note] if note else [])
 
 
 def _note_after_voting(election: str, sealed: bool, deadline: Deadline | None) -> str:
     """Return the hint on what comes next, or "". Voting may have closed since the vote was sent."""
-    if sealed and (deadline is None or deadline.what != VOTING_CLOSES):
+    if sealed and (deadline is None or deadline.what != VOTING_CLOSES):  # the current phase is no longer voting
         return f"voting has closed; now: raclette election reveal {election}"
     then = f"; then: raclette election reveal {election}" if sealed else ""
     return "" if deadline is None else f"{deadline}{then}"
@@ -292,7 +298,8 @@ def reveal(
             raise Refused("election-open", f"voting in {election} goes on{until}: {deadline}")
         chain_id, name = await operations.chain_id(client), election.encode()
         folder = Wallet(wallet).folder
-        # The wallet does not store the choice, so try each choice until the commitment matches.
+        # The wallet does not store the choice, so try each choice until the commitment matches. The salts to try are
+        # that of the stored seed, and the one without a seed that older releases use.
         for salt in read_salts(folder, key, chain_id, name, bytes.fromhex(commitment_hex[2:])):
             for number in range(len(details["choices"])):
                 if "0x" + commitment(chain_id, name, key.address, number, salt).hex() == commitment_hex:
@@ -334,7 +341,8 @@ def tally(
 
     reader = Reader(rpc, wallet, verify, fingerprint)
     counts, deadline = reader.run(work)
-    counts, has_trustees = with_results(counts), "trustees" in counts  # only secret ballots have trustees
+    has_trustees = "trustees" in counts  # only secret ballots have trustees
+    counts = with_results(counts)  # adds "results"; "winners" then includes tied choices
     if csv is not None:
         # `lag_notes` puts a warning into the file if the node may be behind.
         write_file(csv, (secret_tally_csv if has_trustees else tally_csv)(counts, lag_notes()))
@@ -348,7 +356,7 @@ def tally(
     (result,) = results_of(counts)  # open and sealed elections have one question
     results.print_result(result)
     keys = ("phase", "height", "enrolled", "cast", "unrevealed")
-    winners = ", ".join(counts["winners"]) + " (tie)" * bool(result.tied)
+    winners = ", ".join(counts["winners"]) + (" (tie)" if result.tied else "")
     print_pairs("", {key: counts[key] for key in keys} | {"voting over": counts["final"], "winners": winners or None})
     if deadline is not None:
         console.print(str(deadline), markup=False, soft_wrap=True)
@@ -370,7 +378,7 @@ def elections(
         """Return the elections as JSON, and as rows of the table."""
         all_details = [await _fetch_election(client, name) for name in await _query(client, "elections")]
         rows: list[tuple[str, ...]] = []
-        for details in () if json else all_details:
+        for details in () if json else all_details:  # only the table shows deadlines
             deadline = _deadline_text(details, await ending_of(client, details))
             rows.append((details["id"], details["question"], ", ".join(details["choices"]), details["phase"], deadline))
         for name in await _secret_names(client):
@@ -378,15 +386,8 @@ def elections(
             choices = [answer for question in details["questions"] for answer in question["answers"]]
             all_details.append(details | {"question": details["title"], "choices": choices, "secret_ballots": True})
             summary = ", ".join(choices) if len(details["questions"]) == 1 else f"{len(details['questions'])} questions"
-            rows.append(
-                (
-                    name,
-                    details["title"],
-                    f"{summary} (secret ballots)",
-                    details["phase"],
-                    results.describe_next_step(details),
-                )
-            )
+            next_step = results.describe_next_step(details)
+            rows.append((name, details["title"], f"{summary} (secret ballots)", details["phase"], next_step))
         return all_details, rows
 
     reader = Reader(rpc, wallet, verify, fingerprint)
@@ -402,7 +403,9 @@ def elections(
 
 
 def _deadline_text(election: dict[str, Any], deadline: Deadline | None) -> str:
-    return str(deadline) if deadline is not None else "" if election["phase"] == "closed" else "it never closes"
+    if deadline is not None:
+        return str(deadline)
+    return "" if election["phase"] == "closed" else "it never closes"
 
 
 @examples(
@@ -546,10 +549,11 @@ def open_election(
         return await _await_enrolment(client, election, addresses, sending.send(client, key, contents, *steps))
 
     result = _run_with_key(sending, sender, rpc, work)
-    deadline_json, deadlines = (
-        (ENDLESS, []) if "waits" in result else at_node(rpc, lambda client: _new_deadlines(client, election))
-    )
-    what = f"election {election} with {result['voters']} voter{'s' * (result['voters'] > 1)}"
+    deadline_json: dict[str, Any] = ENDLESS
+    deadlines: list[str] = []
+    if "waits" not in result:
+        deadline_json, deadlines = at_node(rpc, lambda client: _new_deadlines(client, election))
+    what = f"election {election} with {result['voters']} voter{'s' if result['voters'] > 1 else ''}"
     # Tell the organiser which choices count as abstentions. The dict describes a question that takes one answer.
     abstentions = abstention_note({"answers": [*map(same_text, choices)], "max": 1})
     report_outcome(result | deadline_json, what, json, [*deadlines, abstentions, *result.get("warnings", ())])
@@ -607,8 +611,10 @@ def add_voters(
         return result | {"new": new}
 
     result = _run_with_key(sending, sender, rpc, work)
-    new, known = result["new"], result["voters"] - result["new"]
-    what = f"{new} more voter{'s' * (new != 1)} in {election}" + f" ({known} enrolled already)" * bool(known)
+    new = result["new"]
+    what = f"{new} more voter{'' if new == 1 else 's'} in {election}"
+    if already_enrolled := result["voters"] - new:
+        what += f" ({already_enrolled} enrolled already)"
     if "hash" in result or json:  # there is a hash only if a transaction was sent
         report_outcome(result, what, json)
     else:
@@ -618,7 +624,10 @@ def add_voters(
 async def _await_enrolment(
     client: RpcClient, election: str, voters: Sequence[bytes], sending: Awaitable[dict[str, Any]]
 ) -> dict[str, Any]:
-    """Await `sending` and add the number of listed `voters`. If it does not finish, print how many are enrolled."""
+    """Await a call of `Sender.send`, and add "voters", the length of the list, to its result.
+
+    If a transaction has failed or is unconfirmed, also add "enrolled": how many of them the chain has so far.
+    """
 
     async def report_enrolled() -> dict[str, int]:
         with suppress(RpcError, Unreachable):  # the outcome is still worth printing
@@ -628,7 +637,7 @@ async def _await_enrolment(
         return {}
 
     try:
-        result = await sending | {"voters": len(voters)}
+        result = (await sending) | {"voters": len(voters)}
     except (RpcError, Refused):
         if len(voters) > VOTERS_PER_ACTION_MAX:  # several transactions, of which some may have succeeded
             await report_enrolled()
@@ -638,7 +647,7 @@ async def _await_enrolment(
 
 
 async def _new_deadlines(client: RpcClient, name: str) -> tuple[dict[str, Any], list[str]]:
-    """Return the end of a new election's voting as JSON, and a line for each end."""
+    """Return the end of a new election's voting as JSON, and a sentence each on when voting and revealing end."""
     found = await _query(client, "election", name)
     if found is None:
         return ENDLESS, [f"once it is in a block, this shows its end: raclette election tally {name}"]
@@ -650,7 +659,7 @@ async def _new_deadlines(client: RpcClient, name: str) -> tuple[dict[str, Any], 
 def _open_action(
     name: str, question: str, choices: Sequence[str], schedule: Schedule, key: AccountKey, voters: Sequence[bytes]
 ) -> Open:
-    opens, closes, reveals, is_timed, _ = schedule
+    opens, closes, reveals, is_timed, _ = schedule  # Unix times if `is_timed`, else heights; `reveals` ends revealing
     # Normalise the texts, so that choices that look the same are equal.
     question_text, *choice_texts = (same_text(text).encode() for text in (question, *choices))
     return Open(

@@ -1,13 +1,20 @@
 """Command `raclette exam`: conformance tests of a built-in or custom protocol or ledger.
 
-An exam is a generator of `Question`s. It yields a question to announce a check, and runs that check when it is resumed.
-So an exception belongs to the question yielded last, and the next question means that the check has passed. A
-question's `asks` describes the check, and its `helps` is the hint for a failure.
+The package `exams` has the checks. This module selects them (`_parts`), runs them (`_run_part`) and prints the results.
+Checks come as a generator, which announces each one before it runs it:
 
-A protocol's `own` is set if it is the user's custom module. Such a protocol gets further checks: determinism across
-processes, progress with slow messages and, if it uses Raclette's base classes (the *kit*), attempts to cause a fork.
-A *mining rule* is a protocol that only varies rules of Bitcoin, such as fork choice or rewards, on a built-in engine.
-A *lemma* is a step of a protocol's safety proof, written as a run-time check.
+    yield Question(asks="what is checked", helps="the hint for a failure")
+    ...  # the check, which raises InvariantBroken if it fails
+    yield Skipped(asks="another check", helps="why it is left out")
+
+So an exception belongs to the last announced check, and reaching the next one means that it has passed.
+
+A *custom* protocol is a user's module; `protocol.own` is None for built-in ones. It gets further checks:
+
+- Determinism across processes (`portability_checks.questions`).
+- If it uses Raclette's base classes (the *kit*): attempts to cause a fork.
+- Unless it is a *mining rule*, which only varies Bitcoin's rules on a built-in engine: progress with slow messages,
+  and a report on its *lemmas*, the steps of its safety proof that are written as run-time checks.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -39,17 +46,18 @@ if TYPE_CHECKING:
 
 
 # The latency of a custom protocol is measured at each of these message delays, with this many payments.
-PROGRESS_DELAYS_MS, PROGRESS_PAYMENTS = (5, 300, 1_000), 6
+PROGRESS_DELAYS_MS = (5, 300, 1_000)
+PROGRESS_PAYMENTS = 6
 FORK_SEEDS = 30  # runs that try to cause a fork
 
 
 class Part(NamedTuple):
-    """The exam for one set of parameters. `kind` is "protocol" or "ledger", and `home` is the examined module."""
+    """The checks for one set of parameters. An exam has a part for each set that it tries."""
 
-    kind: str
+    kind: str  # "protocol" or "ledger"
     parameters: Mapping[str, Any]
     questions: Iterator[Question]
-    home: ModuleType | None
+    home: ModuleType | None  # the examined module, in which errors are located; None for a built-in ledger
     # Whether a failure skips the remaining parts. Set for mining rules: one that hangs would hang in every part.
     is_decisive: bool = False
 
@@ -96,11 +104,10 @@ def exam(
             )
         # Collect the simulated events for a failure's transcript, and the names of the lemmas that were checked.
         with recording() as events, recording_lemmas() as ran_in_part:
-            part_results.append(
-                {"kind": part.kind, "parameters": part.parameters, **_run_part(name, part, events, quiet=json)}
-            )
+            outcome = _run_part(name, part, events, quiet=json)
+            part_results.append({"kind": part.kind, "parameters": part.parameters, **outcome})
         lemmas_run |= ran_in_part
-        if part_results[-1]["wrong"] and part.is_decisive:  # "wrong" holds the failure, if any
+        if outcome["wrong"] and part.is_decisive:  # "wrong" holds the failure, if any
             break
     passed = all(result["wrong"] is None for result in part_results)
     # A latency's `median_ms` is None if a payment did not become final.
@@ -110,7 +117,9 @@ def exam(
         document = {"name": name, "seed": seed, "passed": passed, "exams": part_results}
         if _is_own_protocol(name):
             document.update(lemmas_to_json(name, without or (), lemmas_run))
-        print_json(document | {"progress": [latency.to_json() for latency in latencies]} if latencies else document)
+        if latencies:
+            document["progress"] = [latency.to_json() for latency in latencies]
+        print_json(document)
     elif latencies:
         _print_progress(name, latencies)
     if not passed:
@@ -134,11 +143,12 @@ def _measure_progress(name: str, overrides: Mapping[str, Any]) -> list["Latency"
     from raclette.sim.harness.slots import slots_of
 
     delays_ms: Sequence[int] = PROGRESS_DELAYS_MS
-    # If a protocol's rounds follow the clock, it tolerates only a limited message delay.
+    # A protocol has `slots` if its rounds follow the clock. It then tolerates message delays only up to `hop_ms_max`.
     if (slots := slots_of(name)) is not None:
         delays_ms = sorted({min(delay_ms, slots.hop_ms_max) for delay_ms in delays_ms})
         errors.print(f"skipped: progress with messages slower than {delays_ms[-1]} ms (rounds follow the clock)")
     latencies: list[Latency] = []
+    # The delays are tried with all members online, and then with as many offline as the protocol tolerates.
     for case in cases_of([name], [find_protocol(name).fewest_nodes], delays_ms, {name: overrides}):
         latencies.append(measure(replace(case, payments=PROGRESS_PAYMENTS)))
         if latencies[-1].median_ms is None:
@@ -159,7 +169,7 @@ def _print_progress(name: str, latencies: Sequence["Latency"]) -> None:
 
 
 def _parts(name: str, overrides: Mapping[str, Any], seed: int, without: Sequence[str]) -> Iterator[Part]:
-    """Yield the exams for this name. Raises ConfigError if it is unknown."""
+    """Yield the parts of the exam of this protocol or ledger. Raises ConfigError if it is unknown."""
     # `unknown_*` return an error text, or "" for a known name. One name can be both a protocol and a ledger.
     is_protocol, is_ledger = not unknown_protocol(name), not unknown_ledger(name)
     if (overrides or without) and not is_protocol:
@@ -173,13 +183,14 @@ def _parts(name: str, overrides: Mapping[str, Any], seed: int, without: Sequence
         from raclette.exams.protocols import exam_runs
 
         protocol = find_protocol(name)
-        # All parts share these two iterators, so each of their checks runs only once.
+        # All parts share these two iterators, so each of their checks runs once, in the first part that reaches it.
         determinism = iter(() if protocol.own is None else questions("protocol", name))
         forks = _fork_questions(name, overrides, seed, without) if protocol.own and protocol.is_of_kit else ()
         for exam_run in exam_runs(name, overrides, seed=seed, without=without):
             # A mining rule gets the determinism check after its other checks; any other protocol gets it first.
             order = (exam_run.questions, determinism) if protocol.has_mining_rule else (determinism, exam_run.questions)
-            yield Part("protocol", exam_run.parameters, chain(*order, forks), protocol.module, protocol.has_mining_rule)
+            checks = chain(*order, forks)
+            yield Part("protocol", exam_run.parameters, checks, protocol.module, is_decisive=protocol.has_mining_rule)
     if is_ledger:
         from raclette.exams.ledgers import exam_of, variants_of
 
@@ -202,7 +213,7 @@ def _fork_questions(name: str, overrides: Mapping[str, Any], seed: int, without:
         yield Skipped(asks, "it needs the default parameters and the invariant `agreement`")
         return
     yield Question(asks, helps="")  # the hint names the failing seed, so it comes with the exception
-    for number in range(seed * FORK_SEEDS, (seed + 1) * FORK_SEEDS):
+    for number in range(seed * FORK_SEEDS, (seed + 1) * FORK_SEEDS):  # no two values of --seed share a run
         outcome = run_seed(name, number, tactics=["forks"], without=[*without, "liveness"])
         if outcome.failed:
             command = f"raclette hunt {name} --tactic forks --first {number} --seeds 1"
@@ -229,18 +240,19 @@ def _run_part(name: str, part: Part, events: "Recorded", *, quiet: bool) -> dict
     """
     asked: list[Question] = []
     skipped: list[str] = []
-    failure = running = None  # `running` is the question whose check runs when the generator resumes
+    failure = None
+    running = None  # the question whose check runs when the generator resumes
     try:
         for question in part.questions:
             events.clear()
-            _print_question(running, question, quiet)
+            _print_passed_and_skipped(running, question, quiet)
             running = None if isinstance(question, Skipped) else question
             if running:
                 asked.append(running)
             else:
                 skipped.append(question.asks)
-        _print_question(running, following=None, quiet=quiet)
-    except ConfigError:
+        _print_passed_and_skipped(running, following=None, quiet=quiet)
+    except ConfigError:  # unusable options are the command's error, and no verdict on the module
         raise
     except Exception as error:
         asks, helps = asked[-1]
@@ -260,8 +272,8 @@ def _run_part(name: str, part: Part, events: "Recorded", *, quiet: bool) -> dict
     return {"asked": [question.asks for question in asked], "skipped": skipped, "wrong": failure}
 
 
-def _print_question(finished: Question | None, following: Question | None, quiet: bool) -> None:
-    """Print the finished question as passed, and a skipped one with its reason: with `quiet`, on standard error."""
+def _print_passed_and_skipped(finished: Question | None, following: Question | None, quiet: bool) -> None:
+    """Print `finished` as passed, and `following` if it is a `Skipped`. `quiet` prints only the latter, to stderr."""
     skipped = following if isinstance(following, Skipped) else None
     # A `Skipped` with the text of the preceding question means that this check was left out, and has not passed.
     if finished and not quiet and not (skipped and skipped.asks == finished.asks):
@@ -284,7 +296,8 @@ def _error_location(error: Exception, home: ModuleType | None) -> str:
         return ""
     file = Path(home.__file__)
     inside = file.parent if file.name == "__init__.py" else file
-    frames = [frame for frame in extract_tb((error.__cause__ or error).__traceback__) if _is_in(frame.filename, inside)]
+    original = error.__cause__ or error  # a check may have wrapped the module's exception
+    frames = [frame for frame in extract_tb(original.__traceback__) if _is_in(frame.filename, inside)]
     return f"{frames[-1].filename}:{frames[-1].lineno} in {frames[-1].name}" if frames else ""
 
 

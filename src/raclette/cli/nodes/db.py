@@ -1,8 +1,13 @@
 """Command group `raclette db`: statistics, verification and indexing of a node's database.
 
-The other `db` commands use this module's helpers to find a database, its genesis file and its node's settings. A file
-is *nearby* if it is in the database's folder or in one of the two folders above it. A database's `Identity` is the
-chain id and genesis hash that it was created for.
+A database has an `Identity`: the chain id and genesis hash that it was created for. Opening its chain also takes the
+genesis file, which `matching_genesis` looks for *nearby*: in the database's folder and the two above it. Then there are
+two ways to open the chain, which the other `db` commands use too:
+
+- `open_chain_with_engine` includes the *engine* (the consensus protocol), which knows certificates and block rewards.
+- `open_plain_chain` has only the *ledger*, the rules for executing transactions.
+
+The protocol "dev" marks a chain of `raclette dev`, a single development node whose state can be edited by hand.
 """
 
 from collections.abc import Callable, Generator, Iterator, Sequence
@@ -172,13 +177,13 @@ def check(
     try:
         chain_genesis = None if records_only else matching_genesis(folder, genesis, store, identity)
         if chain_genesis is not None and _has_no_chain(store):
-            chain_genesis = None  # a tracker's database has an identity and peers, but no blocks
+            chain_genesis = None  # as in the database of a tracker (the server for peer discovery)
         tables = _read_everything(store)
         problems = [table.damage for table in tables if table.damage is not None]
-        # The chain is verified only if every record is readable. `verified` does not mean that it has passed.
-        verified = chain_genesis is not None and not problems
-        first_unpruned = 0 if problems else read_kept(store).block
-        if chain_genesis is not None and verified:
+        checks_chain = chain_genesis is not None and not problems  # this needs every record to be readable
+        first_unpruned = 0 if problems else read_kept(store).block  # a height; 0 also if nothing is pruned
+        if chain_genesis is not None and checks_chain:
+            # `closing` ends the verification if `_limit_problems` stops reading early.
             with closing(_verify(store, chain_genesis, tables, jobs)) as chain_problems:
                 problems += _limit_problems(chain_problems)
     finally:
@@ -187,11 +192,11 @@ def check(
         rows = [asdict(row) for row in tables]
         print_json(
             _identity_json(identity)
-            | {"ok": not problems, "chain_verified": verified, "problems": problems}
+            | {"ok": not problems, "chain_verified": checks_chain, "problems": problems}
             | {"first": first_unpruned, "tables": rows}
         )
     else:
-        _print_check_result(tables, problems, verified)
+        _print_check_result(tables, problems, checks_chain)
         _print_pruned(first_unpruned)
     if problems:
         raise typer.Exit(STORE)
@@ -213,7 +218,7 @@ def index(
     store, identity = open_existing(folder, read_only=False, options=settings_nearby(folder).storage.options())
     try:
         chain_genesis = matching_genesis(folder, genesis, store, identity)
-        # Indexing needs the protocol's block rewards, which only `open_chain_with_engine` provides.
+        # The index also lists who earned each block's reward, which takes the engine. A "dev" chain has no engine.
         chain = (
             open_plain_chain(store, chain_genesis)
             if chain_genesis.protocol == "dev"
@@ -223,11 +228,12 @@ def index(
         with progress_bar() as progress:
             bar = progress.add_task("deleting the old one", total=None)
             deleted = sum(indexer.clear()) if again else 0  # `clear` yields the row count of each deleted batch
-            start_height, head = indexer.reached, chain.head.number
+            start_height = indexer.reached  # the last block that is indexed already
+            head = chain.head.number
             progress.update(
                 bar, description=f"looking through {head - start_height:,} blocks", total=head - start_height
             )
-            # Each call indexes one batch of transactions.
+            # Each call indexes one batch of transactions, and returns False once none is left.
             while indexer.turn():
                 progress.update(bar, completed=indexer.reached - start_height)
     finally:
@@ -238,7 +244,7 @@ def index(
             | {"first": chain.first, "indexed_to": head, "blocks": head - start_height, "deleted": deleted}
         )
         return
-    count = head + 1 - chain.first
+    count = head + 1 - chain.first  # `first` is the lowest height that is not pruned
     console.print(f"[green]the index has all {count:,} blocks[/green]; {head - start_height:,} of them are new in it")
     _print_pruned(chain.first)
 
@@ -257,7 +263,8 @@ def database_folder(path: Path) -> Path:
 def matching_genesis(database: Path, genesis_file: Path | None, store: RocksStore, identity: Identity) -> Genesis:
     """Return the database's genesis: the given file, or the first matching one nearby. Raises ConfigError.
 
-    Callers go on to execute the node's blocks, so this first disables compiled code if its node.toml does.
+    Side effect: if the node.toml nearby turns `compiled_code` (translation to machine code) off, so does this function,
+    for the whole process. Callers then execute blocks in the same way as the node.
     """
     if not settings_nearby(database).node.compiled_code:
         disable_compiled_code()
@@ -280,7 +287,10 @@ def matching_genesis(database: Path, genesis_file: Path | None, store: RocksStor
 
 
 def settings_nearby(database: Path) -> NodeConfigFile:
-    """Return the settings of a readable node.toml nearby, else the defaults. Raises EmptyVariable."""
+    """Return the settings of the nearest node.toml; the defaults if there is none nearby, or if it is invalid.
+
+    Raises EmptyVariable if an empty environment variable would replace one of the file's values.
+    """
     for folder in _folders_nearby(database.resolve()):
         if (folder / "node.toml").exists():
             try:
@@ -297,6 +307,7 @@ def _folders_nearby(database: Path) -> tuple[Path, ...]:
 
 
 def _genesis_files_nearby(database: Path) -> Iterator[Path]:
+    """Yield candidates, which may not exist: first those that a node.toml names, then each genesis.json."""
     folders = _folders_nearby(database)
     for folder in folders:
         try:
@@ -310,7 +321,8 @@ def _genesis_files_nearby(database: Path) -> Iterator[Path]:
 def _is_genesis_of(genesis: Genesis, store: RocksStore, identity: Identity) -> bool:
     """Return whether the database was created from this genesis."""
     block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
-    # Another spelling of the same accounts gives block 0 another hash. In that case, the stored block is used.
+    # The hash of block 0 depends on how the genesis file writes its accounts, not only on their values. If nothing else
+    # differs, `prefer_stored_block` returns the database's block 0, so an equivalent file matches too.
     block_hash = prefer_stored_block(store, genesis, block).hash
     return (genesis.chain_id, block_hash) == (identity.chain_id, identity.genesis_hash)
 
@@ -333,7 +345,7 @@ def _has_no_chain(store: RocksStore) -> bool:
 def _verify(
     store: RocksStore, genesis: Genesis, tables: list[TableCheck], jobs: int | None
 ) -> Generator[str, None, None]:
-    """Yield the chain's problems as they are found."""
+    """Yield the chain's problems as they are found. `tables` gives the record counts for planning the work."""
     with progress_bar() as progress:
         open_chain = partial(open_chain_with_engine, genesis=genesis)
         # The plan spreads the work over `jobs` processes, each of which opens the chain for itself.
@@ -345,11 +357,11 @@ def _verify(
 
 
 def open_chain_with_engine(store: RocksStore, genesis: Genesis) -> CheckedChain:
-    """Open the chain as its node would. Raises StoreDamaged."""
+    """Open the chain as its node would, but without an engine if the genesis allows none. Raises StoreDamaged."""
     if genesis.protocol == "dev":
         from raclette.dev.inspection import open_chain
 
-        # Side branches cannot be executed again: the manual state changes before their blocks are not stored.
+        # `sides=False`: a check must not execute side branches again, since their manual state edits are not stored.
         return CheckedChain(open_chain(store, genesis, store.path.parent), store, sides=False)
     block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
     try:
@@ -376,7 +388,7 @@ def _limit_problems(problems: Iterator[str]) -> list[str]:
     return collected
 
 
-def _print_check_result(tables: list[TableCheck], problems: list[str], verified: bool) -> None:
+def _print_check_result(tables: list[TableCheck], problems: list[str], chain_was_checked: bool) -> None:
     print_table(
         "",
         ("table", "records", "bytes", "readable"),
@@ -390,11 +402,11 @@ def _print_check_result(tables: list[TableCheck], problems: list[str], verified:
         console.print("[red]damaged[/red]", problem, soft_wrap=True)
     if problems:
         return
-    whole = "every record can be read"
+    readable = "every record can be read"
     console.print(
-        f"[green]{whole}, and the chain is whole[/green]"
-        if verified
-        else f"[green]{whole}[/green]; the chain was not verified"
+        f"[green]{readable}, and the chain is whole[/green]"
+        if chain_was_checked
+        else f"[green]{readable}[/green]; the chain was not verified"
     )
 
 

@@ -1,12 +1,18 @@
 """Narration of a simulated run, for readers who are new to blockchains.
 
-`narrate` turns a recorded run (`Scenes`) into the timed sentences of a *film*, the HTML replay of that run. Actors
-(nodes) and blocks are indices into the lists of `Scenes`; block 0 is genesis. An actor is Byzantine if its `lie` is
-not empty. `scenes.said` lists the messages, and a message's `teller` is its sender. Times are virtual ns, and a
-*unit* is the run's typical message delay. A *term* is the period of one validator set.
+`narrate` turns a recorded run (`Scenes`) into `Step`s: timed sentences such as "Node 2 finds block 5.", which a *film*,
+the run's HTML replay, shows. Each aspect of the run is narrated separately, and the steps are then merged by time.
 
-A message's `turn` is its (view, round, height), and is unrelated to `Weight.TURN`. Its `author` is the signer, and
-`passed_on` marks a relayed copy. In a large run, one actor may stand for a group of `size` nodes.
+In `Scenes`, times are virtual ns, events are sorted by time, and actors and blocks are indices into their lists:
+
+- `actors`: nodes, or in a large run groups of `size` nodes. An actor is Byzantine if its `lie` is not empty.
+- `blocks`: each was made by the actor `maker` at the time `born`. Block 0 is genesis.
+- `heads`, `finals`: every change of an actor's head, and of its last final block.
+- `said`: the messages. `teller` is the sender, `author` the signer, and `turn` the (view, round, height), which is
+  unrelated to `Weight.TURN`. `heard` lists (receiver, time), and `passed_on` marks a relayed copy.
+- `news`: the event log's entries on faults. `what` is the kind, on which the keys of `detail` depend.
+- `terms`: the periods of the validator sets, each beginning after the height `above`; empty if the set never changes.
+- `unit`: the run's typical message delay.
 """
 
 from bisect import bisect, bisect_left
@@ -42,8 +48,8 @@ _SYNC_REPEAT_UNITS = 40
 _STALL_FACTOR = 6
 # Most nodes that a sentence lists by name.
 _NAMED_MAX = 4
-# Ranks for `Step.attack`. A publication of withheld blocks ranks one higher for each block that it displaces, up to a
-# depth that still leaves the fork in view.
+# Ranks for `Step.attack`; 0 is no attack. A publication of withheld blocks ranks one higher for each honest block that
+# it displaces, up to `_DISPLACED_MAX`, a depth at which the page still shows where the branches part.
 _REORGANISATION, _EQUIVOCATION, _VIOLATION, _PUBLICATION = 1, 2, 3, 4
 _DISPLACED_MAX = 3
 
@@ -116,13 +122,13 @@ def describe_violation(broken: Broken) -> str:
 
 
 def _moment_of(scenes: Scenes, broken: Broken) -> int:
-    """Return a violation's exact time, or the end of the run if it has no time.
+    """Return a violation's exact time, or the end of the run if its time is unknown (negative).
 
     Its reported time may be rounded down to a millisecond, so use the node's last change of head or final block
     within that millisecond.
     """
     time = broken.time if broken.time >= 0 else scenes.end
-    if broken.node >= 0:
+    if broken.node >= 0:  # not NO_ACTOR
         event_times = [position.time for position in (*scenes.heads, *scenes.finals) if position.actor == broken.node]
         time = max((each for each in event_times if time <= each < time + MILLISECOND), default=time)
     return min(time, scenes.end)
@@ -141,7 +147,8 @@ class Narrator:
         for position in scenes.heads:
             if not scenes.actors[position.actor].lie:
                 self._honest_heads[position.actor].append(position)
-        # When each actor had each block, when a message first named it, and when it first left its maker.
+        # These map a block to the first time at which it was on an actor's branch (one dict per actor), at which a
+        # message was about it, and at which it was on the branch of anyone but its maker.
         self._adopted_at = [scenes.known_to(actor) for actor in range(len(scenes.actors))]
         self._first_named_at: dict[int, int] = {}
         for message in scenes.said:
@@ -186,9 +193,9 @@ class Narrator:
         """Yield the opening sentence."""
         liars = [number for number, actor in enumerate(self._scenes.actors) if actor.lie]
         byzantine_note = f" Byzantine: {self.name_actors(liars)}." if liars else ""
-        validators_note = "".join(
-            f" Validators: {self.name_actors(t.validators)}; the others are faded." for t in self._scenes.terms[:1]
-        )
+        validators_note = ""
+        if terms := self._scenes.terms:
+            validators_note = f" Validators: {self.name_actors(terms[0].validators)}; the others are faded."
         yield Step(0, f"{self._node_count:,} nodes start from the genesis block.{validators_note}{byzantine_note}")
 
     def term_changes(self) -> Iterator[Step]:
@@ -208,9 +215,10 @@ class Narrator:
         """
         # For each role of message, how many troubles had occurred when it was last narrated.
         troubles_at_last: dict[Role, int] = {}
-        voters: dict[tuple[Any, ...], set[int]] = defaultdict(set)
-        proposers: dict[int, set[int]] = {}
-        last_sync_request: dict[int, int] = {}
+        voters: dict[tuple[Any, ...], set[int]] = {}  # by (role, block, turn)
+        leader_change_senders: dict[tuple[Any, ...], set[int]] = defaultdict(set)  # by (role, term, view)
+        proposers: dict[int, set[int]] = {}  # by block: only its latest proposer
+        last_sync_request: dict[int, int] = {}  # actor -> time
         starts = [term.start for term in self._scenes.terms]  # views restart in each term
         for message in self._scenes.said:
             kind = kind_of(message.kind)
@@ -224,22 +232,20 @@ class Narrator:
                 yield Step(message.sent, f"{text}.", Weight.STEP, message.teller, message.block)
             elif kind.role in (VOTE, COMMIT_VOTE):
                 if message.block != UNKNOWN:
-                    # Votes add up only within one view, in which a proposal counts as its author's vote.
+                    # Votes add up only within one view, and a proposal counts as its sender's first-phase vote.
                     initial_voters = set(proposers.get(message.block, ()) if kind.role is VOTE else ())
                     yield from self._votes(
                         message, text, voters.setdefault((kind.role, message.block, message.turn), initial_voters)
                     )
-            elif message.kind == "get-headers":
-                if (
-                    message.sent - last_sync_request.get(message.teller, -self._scenes.end)
-                    > _SYNC_REPEAT_UNITS * self._scenes.unit
-                ):
+            elif message.kind == "get-headers":  # a request for missing blocks
+                previous_at = last_sync_request.get(message.teller, -self._scenes.end)  # default: long before the run
+                if message.sent - previous_at > _SYNC_REPEAT_UNITS * self._scenes.unit:
                     yield Step(message.sent, f"{text}.", Weight.STEP, message.teller)
                 last_sync_request[message.teller] = message.sent
             else:
                 # A message about a leader change. Each sender counts once per role, term and view.
                 terms_begun = bisect(starts, message.sent)
-                senders = voters[(kind.role, terms_begun, *message.turn[:1])]
+                senders = leader_change_senders[(kind.role, terms_begun, *message.turn[:1])]
                 if message.teller in senders:
                     continue
                 senders.add(message.teller)
@@ -256,7 +262,8 @@ class Narrator:
         voters.add(message.teller)
         term = self._scenes.term_of(message.block) if self._quorum else None
         quorum, size = (self._quorum, self._node_count) if term is None else (term.quorum, len(term.validators))
-        count, completes_quorum = len(voters), len(voters) == quorum
+        count = len(voters)
+        completes_quorum = count == quorum  # never with a quorum of 0, which means that votes cannot simply be counted
         if self._node_count > CHATTY_MAX and count > 1 and not completes_quorum:
             return
         if self._quorum:
@@ -283,7 +290,7 @@ class Narrator:
             if self._is_withheld(number):
                 withheld.add(number)
                 text += " and withholds it"
-                weight = Weight.STEP if block.parent in withheld else Weight.TURN
+                weight = Weight.STEP if block.parent in withheld else Weight.TURN  # a private branch begins only once
                 if number in self._first_named_at or number in self._left_maker_at:
                     publications[self._published_at(number), block.maker].append(number)
             else:
@@ -293,12 +300,13 @@ class Narrator:
             heights = sorted({self._scenes.blocks[block].height for block in blocks})
             span = f"block {heights[0]}" if len(heights) == 1 else f"blocks {heights[0]} to {heights[-1]}"
             text = f"{self.name_actor(maker)} publishes {span}, which it had withheld."
-            yield Step(time, text, Weight.TURN, maker, blocks[-1], _PUBLICATION + self._displaced(blocks[-1], time))
+            tip = blocks[-1]
+            yield Step(time, text, Weight.TURN, maker, tip, attack=_PUBLICATION + self._displaced(tip, time))
 
     def _displaced(self, tip: int, time: int) -> int:
-        """Count the honest blocks, up to a limit, that the branch of `tip` outgrows when it is published at `time`."""
+        """Return the most blocks, up to a limit, that an honest actor on a shorter branch would give up for `tip`."""
         scenes = self._scenes
-        # The head of each honest actor just before `time`.
+        # The head of each honest actor just before `time`. Index 0 means that it has no earlier head.
         heads = {
             positions[index - 1].block
             for positions in self._honest_heads.values()
@@ -318,6 +326,7 @@ class Narrator:
                 yield Step(last, text, Weight.STEP, NO_ACTOR, number)
 
     def _published_at(self, block: int) -> int:
+        """Return when a message or another actor first had the block; the end of the run if none did."""
         return min(self._first_named_at.get(block, self._scenes.end), self._left_maker_at.get(block, self._scenes.end))
 
     def _is_withheld(self, number: int) -> bool:
@@ -327,8 +336,8 @@ class Narrator:
 
     def forks(self) -> Iterator[Step]:
         """Narrate reorganisations."""
-        heads: dict[int, int] = {}
-        switches: dict[tuple[int, int], list[ChainPosition]] = {}
+        heads: dict[int, int] = {}  # actor -> its head so far
+        switches: dict[tuple[int, int], list[ChainPosition]] = {}  # by (old head, new head); one sentence for each
         for position in self._scenes.heads:
             old = heads.get(position.actor, 0)
             heads[position.actor] = position.block
@@ -338,7 +347,8 @@ class Narrator:
             abandoned = self._scenes.given_up(old, new)  # newest first
             honest = {position.actor for position in positions if not self._scenes.actors[position.actor].lie}
             switchers = honest or {position.actor for position in positions}
-            lost = self.name_block(abandoned[-1], next(iter(switchers)) if len(switchers) == 1 else NO_ACTOR)
+            speaker = next(iter(switchers)) if len(switchers) == 1 else NO_ACTOR
+            lost = self.name_block(abandoned[-1], speaker)
             lost = lost if len(abandoned) == 1 else f"{len(abandoned)} blocks, from {lost} on,"
             verb = "gives" if len(switchers) == 1 else "give"
             # It is not a turning point if a single node gives up a single block.
@@ -358,7 +368,7 @@ class Narrator:
             entries = list(group)
             if what == "partition":
                 is_partitioned = True
-                sides = sorted({tuple(entry.detail["with"]) for entry in entries})
+                sides = sorted({tuple(entry.detail["with"]) for entry in entries})  # "with": the nodes on one side
                 first, *others = (self.name_actors(side) for side in sides)
                 rest = ", ".join(f"{other} on another" for other in others)
                 how = " in one direction" if entries[0].detail.get("one_way") else ""
@@ -417,11 +427,12 @@ class Narrator:
             yield Step(message.sent, text, weight, message.teller, message.block, _EQUIVOCATION)
 
     def finality(self, turns: Sequence[int]) -> Iterator[Step]:
-        """Narrate finalised blocks.
+        """Narrate the blocks that honest actors finalise. `turns` has the times of the turning points found so far.
 
-        The first is a turning point, and so is the first after a stall that contains one of the times in `turns`.
+        The first block is a turning point, and so is the first after a stall that contains one of those times.
         """
-        scenes, last_final_at = self._scenes, 0
+        scenes = self._scenes
+        last_final_at = 0
         finalised: set[int] = set()
         # When each block first became final: in reverse order, the earliest entry is written last.
         times = sorted({position.block: position.time for position in reversed(scenes.finals)}.values())
@@ -433,9 +444,8 @@ class Narrator:
                     text = f"{self.name_actor(position.actor)} also finalises {block}."
                     yield Step(position.time, text, Weight.DETAIL, position.actor, position.block)
                 continue
-            ends_stall = position.time - last_final_at > _STALL_FACTOR * median_gap and any(
-                last_final_at < turn < position.time for turn in turns
-            )
+            is_late = position.time - last_final_at > _STALL_FACTOR * median_gap
+            ends_stall = is_late and any(last_final_at < turn < position.time for turn in turns)
             text = f"{self.name_actor(position.actor)} finalises {block}: it promises never to revert it."
             if finalised and ends_stall:
                 text = f"Finality resumes: {text[0].lower()}{text[1:]}"

@@ -1,8 +1,16 @@
 """Verification of an election from the chain (SEC-25): its state, then a replay of its signed transactions.
 
-The *board* is the election's public data in the node's state. First its cryptographic proofs are checked. Then the
-transactions are executed again locally, and must produce the same board. A *step* is one of these transactions, with
-its block's height and time.
+In a secret election, trustees create an encryption key together (the *ceremony*), voters send encrypted ballots, and
+the trustees decrypt only their sum. A voter may vote again, and the last ballot counts. Anyone can verify this:
+
+1. `read_board` fetches the *board*, the election's public data in the node's state. Its `status` is a JSON summary,
+   and its `events` are the log of all the election's actions, oldest first.
+2. `check_board` verifies the cryptographic proofs, from the ceremony to the result.
+3. `_replay` executes the election's transactions locally, which must produce the same board. This also covers
+   signatures, times and replaced ballots. A `Step` is one such transaction, with its block's height and time.
+
+A `Session` is a connection to a node, for one election. `with verifying(name)` reports false or malformed data as a
+Refused that names the election. SEC-25 is a rule in spec/.
 """
 
 from collections.abc import Callable, Sequence
@@ -27,25 +35,25 @@ from raclette.wallet.secret_elections.transactions import read_steps
 
 
 class Audit(NamedTuple):
-    """An election that passed verification.
-
-    `ballots` are all accepted ones, in their order. If the node has deleted blocks of the election, `lacks` says what
-    is therefore unchecked, `ballots` is None, there are no `steps`, and `electorate` lacks the corrections' weights.
-    """
+    """An election that passed verification: in full, or without the replay if the node has pruned its blocks."""
 
     board: Board
-    ballots: list[Ballot] | None
-    lacks: str | None
-    steps: Sequence[Step] = ()
+    ballots: list[Ballot] | None  # all accepted ones in order, including replaced ones; None without the replay
+    lacks: str | None  # without the replay, a message on what is unchecked; otherwise None
+    steps: Sequence[Step] = ()  # empty without the replay
 
     @property
     def electorate(self) -> dict[str, Any] | None:
-        """The voters at the opening, and the corrections since. Not a field, since callers unpack the tuple."""
+        """The number and weight (votes) of the voters at the opening, and of those added or removed since.
+
+        None before the opening. Without the replay, the weights that depend on those changes are None.
+        This is not a field, since callers unpack the tuple.
+        """
         return self.board.status.get("electorate")
 
 
 async def verify(session: Session, progress: Callable[[int, int], None] = lambda done, count: None) -> Audit:
-    """Verify an election as of the last final block. `progress` counts the last ballots. Raises Refused."""
+    """Verify an election as of the last final block. `progress` gets (ballots checked, total). Raises Refused."""
     with verifying(session.name):
         board = await read_board(session)
     return await verify_board(board, session, progress)
@@ -60,7 +68,9 @@ async def verify_board(board: Board, session: Session, progress: Callable[[int, 
 
 async def _replay(session: Session, board: Board) -> Audit:
     """Apply the rules to the transactions that the election's log names, and compare the outcome with the board."""
-    status, chain_id = board.status, int(await session.unproven("eth_chainId"), 16)
+    status = board.status
+    # `unproven` asks the node without a Merkle proof. The signed transactions are checked against this chain id.
+    chain_id = int(await session.unproven("eth_chainId"), 16)
     try:
         steps = await read_steps(session, board.events, chain_id)
     except RpcError as error:
@@ -72,19 +82,21 @@ async def _replay(session: Session, board: Board) -> Audit:
             "each voter's last ballot, the sum, the decryptions and the result. Not verified: the signatures of "
             "organiser and links, the times, and ballots that were replaced. A node with all blocks has them"
         )
-        return Audit(board.with_electorate(electorate_of(status, board.events, weights={})), ballots=None, lacks=lacks)
+        electorate = electorate_of(status, board.events, weights={})  # only the transactions have the changes' weights
+        return Audit(board.with_electorate(electorate), ballots=None, lacks=lacks)
     replay = Replay(session.name, chain_id, status["organiser"])
     for step in steps:
         replay.apply(step)
-    replay.end(status["height"], status["time"])
+    replay.end(status["height"], status["time"])  # advance to the block at which the board was read
     _compare(board, replay.ask)
     return Audit(board.with_electorate(replay.electorate()), replay.ballots, lacks=None, steps=replay.steps)
 
 
 def _compare(board: Board, ask: Callable[..., Any]) -> None:
-    """Raise Refused unless the node's board equals the replayed election, which `ask` queries."""
+    """Raise Refused unless the node's board equals the replayed election, on which `ask` runs the node's queries."""
     status = ask("election")
-    # The last two fields are optional, so check them even if only the node reports them.
+    # A status has "removed" only if voters were removed, and "extended_from" only if the deadline was extended. Check
+    # them even if the replay lacks them, or else the node could invent them.
     for field in (*status, "removed", "extended_from"):
         expect(f"the field {field!r}", board.status.get(field), status.get(field))
     expect("the ceremony", board.ceremony, ceremony_of(status, ask("ceremony")))

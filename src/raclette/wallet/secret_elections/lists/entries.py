@@ -1,8 +1,15 @@
 """Converts the rows of a spreadsheet to voters, and flags the suspicious rows.
 
-The `Layout` says which columns hold the name, the mail address and the weight (the number of votes). A *doubt* is a
-warning about a row, which the organiser must then accept or skip. `means(kind, cell)` tests whether a cell is a known
-word of that kind; the kind "standing" covers column titles about the right to vote, such as "eligible".
+An election's organiser supplies a list of members that was written for people, so it may contain sums, repeated headers
+or former members. Such a row still becomes an `Entry`, but with a `Doubt(kind, message)`, and the organiser must then
+accept or skip it. A doubt with `is_fault` rules out accepting it.
+
+The `Layout` gives each column a role: NAME, ADDRESS (for mail), WEIGHT (the number of votes) or UNUSED. A *title* is a
+column's cell in the header. `means(kind, cell)` looks a cell up in the multilingual `layout.WORDS`. Kinds used here:
+
+- "first", "last": titles of the columns of first and last names.
+- "standing": titles about the right to vote, such as "eligible". "status": the title "status" and its translations.
+- "no": negative values in those two kinds of column.
 """
 
 import re
@@ -28,7 +35,8 @@ from raclette.wallet.secret_elections.lists.layout import (
 
 # A cell's error value, such as #REF! or #DIV/0!.
 _SPREADSHEET_ERROR = re.compile(r"#[A-Z/0]+[!?]|#N/A")
-# The apostrophe that a mail-merge file puts before -, =, + or @ (or their full-width forms) to disable a formula.
+# CSV files for mail merge put an apostrophe before -, =, + or @ (or their full-width forms), so that a spreadsheet sees
+# no formula there. This matches that apostrophe at the start of a cell, or after a semicolon, which group 1 keeps.
 _FORMULA_ESCAPE = re.compile(r"""(^|;)'(?=[\s"]*[-=+@\uff1d\uff0b\uff0d\uff20])""")
 
 
@@ -39,7 +47,7 @@ def read_entries(rows: Sequence[SheetRow], layout: Layout, left_out: Container[i
     duplicate. `layout.header` is the number of the header's line, or 0 if there is no header.
     """
     titles = titles_of(rows, layout.header)
-    header = next((row for row in rows if row.line == layout.header), SheetRow(0, ()))
+    header = next((row for row in rows if row.line == layout.header), SheetRow(0, ()))  # lines count from 1
     # First names come first, then last names, then other name columns: a match gives False, which sorts first.
     name_columns = sorted(
         layout.columns(NAME), key=lambda column: [not means(kind, titles[column]) for kind in ("first", "last")]
@@ -52,9 +60,11 @@ def read_entries(rows: Sequence[SheetRow], layout: Layout, left_out: Container[i
         is_voter_above_header = row.line < header.line and len(row.cells) > 1 and any(map(is_address, row.cells))
         if is_voter_above_header or (row.line > header.line and not is_comment(row)):
             display_name, email = mailbox(_joined_cells(row, layout.columns(ADDRESS)))  # splits "Name <address>"
-            weight = _joined_cells(row, layout.columns(WEIGHT)) if WEIGHT in layout.roles else "1"
-            entry = Entry(row, _joined_cells(row, name_columns) or display_name, email, _weight_of(weight), doubts=[])
-            entry.doubts.extend((*_doubts_about_row(row, header, ineligible), *_doubts_about_values(entry, weight)))
+            weight_text = _joined_cells(row, layout.columns(WEIGHT)) if WEIGHT in layout.roles else "1"
+            name = _joined_cells(row, name_columns) or display_name
+            entry = Entry(row, name, email, _weight_of(weight_text), doubts=[])
+            entry.doubts.extend(_doubts_about_row(row, header, ineligible))
+            entry.doubts.extend(_doubts_about_values(entry, weight_text))
             entries.append(entry)
     compare_rows(entries, left_out)  # appends doubts about sums, incomplete rows and duplicates
     return entries
@@ -63,13 +73,15 @@ def read_entries(rows: Sequence[SheetRow], layout: Layout, left_out: Container[i
 def _ineligible_values(body: Sequence[SheetRow], column: int, title: str) -> set[str]:
     """Return the values in a column which say that a person may not vote, such as "no" or "former".
 
-    The set is empty unless the title is about eligibility or status, and the column has other values too.
+    Under the title "eligible", {"yes", "no", ""} gives {"no", ""}, but {"no", ""} gives {"no"}. Under "status", a blank
+    never counts. The result is empty for unrelated titles, and if it would exclude every row.
     """
     is_eligibility = means("standing", title)
     values = {row.at(column) for row in body} if is_eligibility or means("status", title) else set()
     negative = {value for value in values if means("no", value)}
     blanks = values & {"", "-"}
-    if is_eligibility and negative | blanks != values:  # a blank means no only if another row says yes
+    affirmative = values - negative - blanks
+    if is_eligibility and affirmative:
         negative |= blanks
     return set() if negative == values else negative
 
@@ -88,13 +100,15 @@ def _weight_of(cell: str) -> int:
 
 def _doubts_about_row(row: SheetRow, header: SheetRow, ineligible: Mapping[int, set[str]]) -> Iterator[Doubt]:
     """Yield signs that the row is not a voter. `ineligible` maps columns to their `_ineligible_values`."""
-    if row.look:  # the row's formatting in a workbook; empty for an ordinary row
+    if row.look:  # HIDDEN or STRUCK in a workbook, which also serves as the doubt's kind; otherwise empty
         yield Doubt(row.look, "is hidden or filtered out" if row.look == HIDDEN else "is struck out")
     if row.line < header.line:
         yield Doubt("above", "stands above the header")
-    if row.cells == header.cells or ("@" not in "".join(row.cells) and sum(map(is_title, row.cells)) > 1):
+    has_titles_and_no_mail = "@" not in "".join(row.cells) and sum(map(is_title, row.cells)) > 1
+    if row.cells == header.cells or has_titles_and_no_mail:
         yield Doubt("header", "looks like the names of columns")
-    if 1 < header.width < len(row.cells):  # `width` counts a text file's cells, and is 0 in a workbook
+    # In a text file, surplus cells suggest an unquoted delimiter. `width` counts empty cells too; a workbook's is 0.
+    if 1 < header.width < len(row.cells):
         yield Doubt("cells", f"has {len(row.cells)} cells below a header of {header.width}")
     if re.match(r"#\D", row.cells[0]) and not _SPREADSHEET_ERROR.match(row.cells[0]):  # "#12" is no comment
         yield Doubt("comment", "begins with #, and may be a comment")
@@ -104,8 +118,9 @@ def _doubts_about_row(row: SheetRow, header: SheetRow, ineligible: Mapping[int, 
 
 
 def _doubts_about_values(entry: Entry, weight: str) -> Iterator[Doubt]:
-    """Check name, address and the text of the `weight` cell. With `is_fault`, the organiser cannot accept the row."""
+    """Check name, mail address and weight. `weight` is the cell's text; `entry.weight` is 0 if that is invalid."""
     if error := _SPREADSHEET_ERROR.search(f"{entry.name} {weight}"):
+        # NO_RESULT is the error value that our reader of workbooks puts into such a formula's cell.
         cause = "a formula without a stored result" if error[0] == NO_RESULT else f"the error {error[0]}"
         yield Doubt("error", f"has {cause}", is_fault=True)
     elif not entry.weight:
