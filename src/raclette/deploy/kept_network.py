@@ -1,11 +1,16 @@
 """The local network of `raclette up`, which persists in a folder and resumes from it.
 
-On a restart, the options are compared with the stored genesis, lost files are reported, and each process gets its
-previous port if that is free. Besides the nodes there is a *tracker*, which tells them each other's addresses.
+A second `raclette up` must continue the same chain, at the addresses that wallets and other nodes already know.
+`as_kept` fills the user's `NetworkPlan` from what an earlier run has stored (*kept*). `PersistentNetwork` then refuses
+contradicting options, reports lost files, and gives each process its previous port if that is free. The folder has:
 
-A *term* is the period of one validator set. A *reset* is a file with which operators begin a term without a vote. The
-*wallet page* is a browser wallet that the first node serves. *Kept* means stored in the folder by an earlier run.
-A network's `members` are its `nodes` plus the *late* nodes, which start only on request.
+- `genesis.json`, and `faucet.key` if there is a faucet.
+- `tracker/`, for the server that tells the nodes each other's addresses.
+- `node-N/`, with `node.toml`, `node.key` and the database `db/`, which is recognised by its file `CURRENT`.
+  Node 0 can also serve a browser wallet, the *wallet page*.
+
+Validators may have changed since genesis. A *term* is the period of one validator set, and a *reset* is a file, in a
+node's subfolder `resets.FOLDER`, with which operators begin a term without a vote.
 """
 
 import asyncio
@@ -95,10 +100,9 @@ def as_kept(plan: NetworkPlan, typed_options: Collection[str]) -> NetworkPlan:
     }
     inherited: dict[str, Any] = {name: value for name, value in stored_values.items() if name not in typed_options}
     # Sample accounts have a name and contracts have code. Any other account is the faucet, or a currency's reserve.
-    has_faucet = any(not {"name", "code"} & set(entry) for entry in stored.alloc.values())
-    return replace(
-        plan, faucet=FAUCET_COINS if has_faucet and TREASURY not in stored.ledger_parameters else 0, **inherited
-    )
+    has_other_account = any(not {"name", "code"} & set(entry) for entry in stored.alloc.values())
+    has_faucet = has_other_account and TREASURY not in stored.ledger_parameters
+    return replace(plan, faucet=FAUCET_COINS if has_faucet else 0, **inherited)
 
 
 class PersistentNetwork(LocalNetwork):
@@ -106,12 +110,16 @@ class PersistentNetwork(LocalNetwork):
 
     Node `i` serves RPC at `rpc_port` + i if that is free; 0 means any port. `moved` has the warnings about ports that
     were taken, including those taken during the start.
+
+    The base constructor sets `plan`, `genesis`, `tracker` and `members` (`nodes`, plus `plan.late` more that start on
+    request), with arbitrary free ports. It calls `_member`, `_make_genesis` and `_write_tracker_config`, which this
+    class overrides to put in the kept genesis and the preferred ports.
     """
 
     def __init__(self, plan: NetworkPlan, rpc_port: int = 0) -> None:
         """Raise ConfigError if the folder has a different network, or too little of one to resume."""
         self._first_rpc_port = rpc_port
-        self._kept = kept_genesis(plan.folder)
+        self._kept = kept_genesis(plan.folder)  # None for a new network
         self.notes: list[str] = []
         self._term = None if self._kept is None else _latest_term(plan, self._kept)
         if self._kept is None:
@@ -128,7 +136,7 @@ class PersistentNetwork(LocalNetwork):
 
     @property
     def parameters(self) -> Mapping[str, Any]:
-        """The protocol's parameters in the last term, if this release can follow it; else those of genesis."""
+        """The protocol's parameters in the last term; those of genesis if this release has a `problem` following it."""
         term = self._term
         return self.genesis.protocol_parameters if term is None or term.problem else term.record.parameters
 
@@ -160,6 +168,7 @@ class PersistentNetwork(LocalNetwork):
         moves: list[MovedPort] = []
 
         def usable(listener: str, port: int) -> int:
+            """Return `port` or a replacement, which is noted in `moves`. `listener` labels it in the warning."""
             if port not in taken and can_listen(port):
                 return port
             moves.append(MovedPort(listener, port, free_port()))
@@ -171,12 +180,12 @@ class PersistentNetwork(LocalNetwork):
             node.serve_at(usable("RPC", node.rpc_port), usable("metrics", node.metrics_port))
         self.moved += port_warnings(moves)
         if page := [parse_host_port(address) for address in self.plan.wallet_page]:
-            moves.clear()
+            moves.clear()  # the page's warning is worded separately
             _, page_port = page[0]  # all its addresses have the same port
             port = usable("wallet page", page_port)
             self.plan = replace(self.plan, wallet_page=tuple(f"{host}:{port}" for host, _ in page))
             self.moved += [warning + (_PAGE_MOVED if self._kept else "") for warning in port_warnings(moves)]
-        super()._write_tracker_config(self.tracker.folder)
+        super()._write_tracker_config(self.tracker.folder)  # the override would choose the port once more
         for node in self.members:
             self._write_node_config(node)
 
@@ -207,7 +216,8 @@ class PersistentNetwork(LocalNetwork):
     def _member(self, index: int) -> LocalNode:
         node = super()._member(index)
         node.port = self._choose_port("peer", self._peer_port(node.folder / "node.toml", PEER_PORT + index), node.port)
-        port = self._choose_port("RPC", self._first_rpc_port and self._first_rpc_port + index, node.rpc_port)
+        wanted_rpc_port = self._first_rpc_port + index if self._first_rpc_port else 0
+        port = self._choose_port("RPC", wanted_rpc_port, fallback=node.rpc_port)
         if port != node.rpc_port:
             node.serve_at(port, node.metrics_port)
         return node
@@ -225,10 +235,10 @@ def with_wallet_page(plan: NetworkPlan, rpc_port: int, lan: str = "") -> tuple[N
     node_ports = {*_last_ports(plan.folder), *(range(rpc_port, rpc_port + plan.nodes + plan.late) if rpc_port else ())}
     avoid_ports(node_ports)
     hosts = dict.fromkeys(host for host in (LOOPBACK, lan) if host)
-    default_port = rpc_port and rpc_port + PAGE_PORT_OFFSET
+    default_port = rpc_port + PAGE_PORT_OFFSET if rpc_port else 0
     port = next(
         port
-        for port in chain((previous_port, default_port), iter(free_port, None))
+        for port in chain((previous_port, default_port), iter(free_port, None))  # an endless supply of free ports
         if 0 < port < 2**16
         and port not in node_ports
         and all(can_listen(port, host) for host in hosts)
@@ -255,14 +265,17 @@ def _last_ports(folder: Path) -> list[int]:
 
 def _latest_term(plan: NetworkPlan, stored: Genesis) -> Term | None:
     """Return the last term in the nodes' databases; None if the validators are still those of genesis."""
+    if not has_terms(find_protocol(stored.protocol)):
+        return None
     terms = []
-    for database in plan.folder.glob("node-*/db/CURRENT") if has_terms(find_protocol(stored.protocol)) else ():
+    for database in plan.folder.glob("node-*/db/CURRENT"):
         folder = database.parents[1]
         with suppress(RacletteError, OSError):  # the node reports its own trouble when it starts
             signer = Ed25519Signer(load_key(folder / "node.key"))
             with stopped_node(plan.folder / "genesis.json", folder, signer, HISTORY_ALL) as node:
-                # `borders` has an entry for each change of term.
-                terms += [history.current] if (history := node.view.terms()) and history.borders else []
+                history = node.view.terms()
+                if history and history.borders:  # one border for each change of term
+                    terms.append(history.current)
     return max(terms, key=lambda term: term.number, default=None)
 
 
@@ -302,20 +315,19 @@ def _check_same_network(plan: NetworkPlan, stored: Genesis) -> None:
     """Raise ConfigError if the stored network differs. Unspecified parameters are ignored, as defaults may change."""
     validators = stored.protocol_parameters.get("validators")
     nodes = len(validators) if isinstance(validators, list) else plan.nodes
-    planned_balances, stored_balances = (
-        _balances(plan.alloc or even_alloc(plan.accounts, SAMPLE_BALANCE)),
-        _balances(sample_owners(stored)),
-    )
+    planned_balances = _balances(plan.alloc or even_alloc(plan.accounts, SAMPLE_BALANCE))
+    stored_balances = _balances(sample_owners(stored))
     if plan.chain_id != stored.chain_id:
         raise ConfigError(
             f"{plan.folder} has a network of chain id {stored.chain_id}; use that id, omit --chain-id, "
             "or name another --folder"
         )
-    if plan.founding is not None:
+    if plan.founding is not None:  # the options define a currency
         check_same_currency(plan.founding, stored, plan.folder)
     # Compare the actions that need a permission.
     # Genesis may have gained ISSUE and ORGANISE automatically, so they do not count as a difference.
-    restricted, wanted = set(stored.ledger_parameters.get(PERMISSIONS, ())) - {ISSUE}, {ADMIN, *plan.restricted}
+    restricted = set(stored.ledger_parameters.get(PERMISSIONS, ())) - {ISSUE}
+    wanted = {ADMIN, *plan.restricted}
     if plan.restricted and restricted not in (wanted, wanted | {ORGANISE}):
         raise ConfigError(
             f"{plan.folder} has a network with other permissions, which cannot change; omit --permissions, or name "
@@ -326,12 +338,9 @@ def _check_same_network(plan: NetworkPlan, stored: Genesis) -> None:
     if plan.ledger_parameters.get(CONTRACTS) and not stored.ledger_parameters.get(CONTRACTS):
         raise ConfigError(f"{plan.folder} has a network without contracts; omit --contracts, or name another --folder")
     parameters_differ = any(stored.protocol_parameters.get(name) != value for name, value in plan.parameters.items())
-    if parameters_differ or (plan.protocol, plan.ledger, plan.nodes, planned_balances) != (
-        stored.protocol,
-        stored.ledger,
-        nodes,
-        stored_balances,
-    ):
+    planned_setup = (plan.protocol, plan.ledger, plan.nodes, planned_balances)
+    stored_setup = (stored.protocol, stored.ledger, nodes, stored_balances)
+    if parameters_differ or planned_setup != stored_setup:
         raise ConfigError(
             f"{plan.folder} has another network: {stored.protocol}, {stored.ledger}, {len(stored_balances)} accounts, "
             f"{nodes} nodes; omit the options that differ, or name another --folder"
@@ -343,7 +352,10 @@ def _balances(alloc: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _notes_on_lost_files(plan: NetworkPlan, stored: Genesis, term: Term | None) -> list[str]:
-    """Describe missing files and their consequences. Raises ConfigError if the network cannot resume."""
+    """Describe missing files and their consequences. Raises ConfigError if the network cannot resume.
+
+    `term` comes from `_latest_term`. Call this before `LocalNetwork.__init__`, which replaces missing keys.
+    """
     validators = stored.protocol_parameters.get("validators")
     names = [f"node-{index}" for index in range(plan.nodes)]
     without_key = [name for name in names if not (plan.folder / name / "node.key").exists()]

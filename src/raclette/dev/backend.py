@@ -1,7 +1,11 @@
 """RPC backend of the development chain: accepts transactions and decides when to mine.
 
-It is the asynchronous layer between the RPC methods and `DevChain`, and notifies subscribers of new blocks. If the
-chain is a fork of a remote chain, it also fetches missing state through `DevChain.origin`, which is otherwise None.
+A development chain is a single process for testing contracts, like Anvil. `DevChain` (`dev`) holds its blocks and
+mempool, and is synchronous. This layer adds subscriptions, and three ways to mine: for each transaction (`automine`),
+on a timer (`mine_every`), and on request (`mine`, `mine_many`).
+
+The chain may be a *fork* of a remote chain, whose state it fetches on demand from `dev.origin` (otherwise None).
+Whatever executes transactions must therefore go through `run_fetching`.
 """
 
 import asyncio
@@ -28,9 +32,11 @@ T = TypeVar("T")
 
 # Blocks mined before yielding to the event loop; they take a few milliseconds.
 BLOCKS_PER_TURN = 8
-# Bounds on the empty blocks that are appended in one step. Below the minimum, the shortcut saves nothing. The maximum
-# takes about 0.1 s, and must fit into `ChainLimits.side_blocks_max`: a rollback into the middle of such blocks keeps
-# the removed ones as a side branch.
+# `DevChain.mine_idle` appends empty blocks in bulk, without executing them. For fewer than this, it saves nothing.
+IDLE_BLOCKS_MIN = 64
+# Most blocks in one such call, which holds the event loop for about 0.1 s. This must not exceed
+# `ChainLimits.side_blocks_max`: a rollback into the middle of these blocks keeps the removed ones as a side branch.
+IDLE_BLOCKS_PER_TURN = 1_536
 IDLE_BLOCKS_MIN, IDLE_BLOCKS_PER_TURN = 64, 1_536
 
 
@@ -48,7 +54,7 @@ class DevBackend:
     """Implements `raclette.rpc.backend.Backend`. Everything happens in one event loop."""
 
     def __init__(self, dev: DevChain, on_block: Callable[[Mined], None] = lambda mined: None) -> None:
-        """Serve `dev` and call `on_block` for each new block."""
+        """Serve `dev` and report mined blocks to `on_block` while `logging_enabled` (but see `mine_many`)."""
         self._attach(dev)
         # Mine a block for each transaction at once.
         self.automine = True
@@ -69,8 +75,9 @@ class DevBackend:
         self._started_at = time.time()
 
     def _attach(self, dev: DevChain) -> None:
-        self.dev, self.view = dev, DevView(dev)
-        # The index is built on demand, so that it does not delay transactions.
+        self.dev = dev
+        self.view = DevView(dev)  # read-only access for the RPC methods
+        # The index for queries of the chain's history is built on demand, so that it does not delay transactions.
         self.index = Index(dev.chain, dev.ledger, dev.store, on_demand=True)
 
     # Transactions
@@ -86,13 +93,14 @@ class DevBackend:
                 outcomes.append(await self.submit(raw))
             except Refused as refused:
                 outcomes.append(refused)
-            await asyncio.sleep(0)
+            await asyncio.sleep(0)  # let other requests run
         return outcomes
 
     async def submit_decoded(self, transaction: Transaction) -> bytes:
         """Submit a decoded transaction. Raises Refused."""
-        self.dev.dropped.clear()  # by hash: why mining has dropped a transaction as invalid
-        # A transaction with gas price 0 sets the next base fee to 0. `restoring_fee` undoes that after a failure.
+        # Mining does not raise for an invalid transaction, but notes the reason in `dropped`, by hash.
+        self.dev.dropped.clear()
+        # To admit a gas price of 0, `add_transaction` may set the next base fee to 0. Undo that after a failure.
         with self.dev.restoring_fee():
             await self.run_fetching(lambda: self.dev.add_transaction(transaction))
             self._hub.publish(Accepted(transaction))
@@ -100,7 +108,7 @@ class DevBackend:
                 # Mine one block per transaction. Filling a nonce gap can make several transactions executable.
                 while self.automine and self.dev.pool.stats()["pending"]:
                     if not await self.mine(transactions_max=1, may_be_empty=False):
-                        break
+                        break  # none of the pending transactions can be included now
             except ForkError:  # the remote node failed; forget the transaction, so that it can be sent again
                 self.dev.pool.discard(transaction.hash)
                 self.dev.persist()
@@ -118,13 +126,13 @@ class DevBackend:
             lambda: self.dev.mine(transactions_max=transactions_max, may_be_empty=may_be_empty)
         )
         if mined is not None:
-            self._hub.publish(NewHead((), (mined.executed.header,)))  # (removed, added)
+            self._hub.publish(NewHead(removed=(), added=(mined.executed.header,)))
             if self.logging_enabled:
                 self._on_block(mined)
         return mined is not None
 
     async def run_fetching(self, work: Callable[[], T]) -> T:
-        """Run `work`, fetching missing forked state as needed. Raises ForkError."""
+        """Return `work()`. On a fork, it may run repeatedly, as missing state is fetched. Raises ForkError."""
         origin = self.dev.origin
         return work() if origin is None else await origin.run_fetching(work)
 
@@ -135,7 +143,7 @@ class DevBackend:
         """
         made = 0
         while made < count:
-            if interval and made:
+            if interval and made > 0:  # the first block takes its time from the clock
                 self.dev.clock.fixed = self.dev.head.timestamp + interval  # the next block's timestamp
             await self.mine()
             made += 1
@@ -145,8 +153,10 @@ class DevBackend:
             idle_headers = self.dev.mine_idle(bulk_count, interval) if bulk_count >= IDLE_BLOCKS_MIN else ()
             made += len(idle_headers)
             if idle_headers and self._hub.has_subscriber(NewHead):  # decode only if there is a subscriber
-                self._hub.publish(NewHead((), tuple(Header.decode(each.encoded) for each in idle_headers)))
-            if idle_headers or made % BLOCKS_PER_TURN == 1:  # let other requests run
+                added = tuple(Header.decode(header.encoded) for header in idle_headers)
+                self._hub.publish(NewHead(removed=(), added=added))
+            # Let other requests run after each bulk, after the first block, and then every BLOCKS_PER_TURN blocks.
+            if idle_headers or made % BLOCKS_PER_TURN == 1:
                 await asyncio.sleep(0)
 
     def mine_every(self, seconds: float) -> None:
@@ -168,7 +178,7 @@ class DevBackend:
     async def restore(self, mode: Mode) -> None:
         """Apply saved settings."""
         if mode.interval != self.interval:
-            self.mine_every(mode.interval)
+            self.mine_every(mode.interval)  # turns automine off, so it must come first
         self.automine, self.logging_enabled = mode.automine, mode.tells
         self.impersonated, self.impersonates_all = set(mode.impersonated), mode.impersonates_all
 
@@ -184,14 +194,14 @@ class DevBackend:
         dev.clock.shares_seconds = self.dev.clock.shares_seconds
         self._attach(dev)
         self.on_chain_replaced()
-        self._hub.publish(NewHead((), (dev.head,)))
+        self._hub.publish(NewHead(removed=(), added=(dev.head,)))
         if old_origin is not None:
             await old_origin.close()
 
     def publish_reverted(self, blocks: Sequence[Header]) -> None:
         """Notify subscribers that these blocks were reverted."""
         if blocks:
-            self._hub.publish(NewHead(tuple(blocks), ()))  # (removed, added)
+            self._hub.publish(NewHead(removed=tuple(blocks), added=()))
 
     def close(self) -> None:
         """Stop timed mining and close subscriptions. Idempotent."""
@@ -199,7 +209,7 @@ class DevBackend:
             self._mining_task.cancel()
         self._hub.close()
 
-    # The rest of the `Backend` interface
+    # The rest of the `Backend` interface. This chain has no peers, faucet, validators or genesis file to share.
 
     def subscribe(self, *kinds: type) -> Subscription:
         return self._hub.subscribe(*kinds)
@@ -211,13 +221,13 @@ class DevBackend:
         raise Refused("no-faucet", "this chain has no faucet; anvil_setBalance gives as much as you like")
 
     async def request_block(self, *, client: str) -> Header:
-        """Mine a block for any client, and return the new block's parent."""
+        """Mine a block without authorising `client`, and return the block's parent, as `Backend` specifies."""
         head = self.dev.head
         await self.mine()
         return head
 
     async def submit_approvals(self, approvals: "Approvals") -> None:
-        raise no_terms(self.dev.genesis.protocol)
+        raise no_terms(self.dev.genesis.protocol)  # approvals are votes for a change of validators
 
     def host_info(self) -> dict[str, Any]:
         return {

@@ -1,11 +1,13 @@
 """The mempool of a `Peer` or `Blockchain` with the ledger `data`: an ordered list of pending entries.
 
-An *entry* is a transaction with one value. The program's *rule* validates it on the head's state plus the pending
-entries before it. These results are cached as long as new blocks take entries from the front, in order. After any other
-change all entries are unchecked, until `check` has run the rule on them again.
+A user's program embeds a node, adds values to the chain as transactions (*entries*), and supplies a Python function
+that validates them (the *rule*). An entry may depend on earlier pending ones, as a withdrawal does on a deposit. So the
+pool executes the entries in order on top of the head's state, and caches each one's writes. The cache survives a block
+that takes entries from the front. If a checked entry leaves in another way, or entries return from reverted blocks,
+`check` must execute them all again.
 
-The ledger limits the rule's *steps* (executed lines) per *turn* (one event of the node). Checks of peers' entries stop
-when that budget is spent. For the program's own entries the budget is renewed, so they get an answer at once.
+A rule can be slow, so the ledger has a *budget* of executed lines (*steps*) for each event of the node (*turn*). Checks
+of peers' entries stop when it is spent. For the program's own entries it is renewed, so they get an answer at once.
 """
 
 from collections import OrderedDict
@@ -38,7 +40,7 @@ class _PendingState:
     """The head's state with the changes of pending entries. Readable until the chain changes."""
 
     def __init__(self, head: StateReader, changes: Changes, indexes: Indexes) -> None:
-        self._head, self._changes, self._indexes = head, changes, indexes
+        self._head, self._changes, self._indexes = head, changes, indexes  # None in `changes` is a deletion
 
     def get(self, key: bytes) -> bytes | None:
         return self._changes[key] if key in self._changes else self._head.get(key)
@@ -47,13 +49,17 @@ class _PendingState:
         return keys_over(self._head.keys(prefix), self._changes, prefix)
 
     def candidates(self, indexer: Indexer, term: int) -> Iterator[bytes]:
-        """Yield the keys whose values may match the search term, pending ones first (`chain.state_index`)."""
+        """Yield the keys whose values may contain `term`, a hashed search value; see `chain.state_index`."""
         yield from self._indexes.candidates(indexer, term, self._changes.items)
         yield from candidates_in(self._head, indexer, term)
 
 
 class EntryPool(Mempool):
-    """The pending entries of one node. `on_dropped` gets each one that has become invalid."""
+    """The pending entries of one node. `on_dropped` gets each one that has become invalid.
+
+    `Mempool` stores the entries, enforces size limits, and lists them in order of arrival (`waiting`). This class adds
+    the cache. Its `discard` updates the cache too, while `super().discard` leaves it alone.
+    """
 
     def __init__(self, node: Node, random: Random, on_dropped: Callable[[Transaction, Refused], None]) -> None:
         super().__init__(node.ledger, node.config.mempool, random)
@@ -63,17 +69,21 @@ class EntryPool(Mempool):
         self._checked: dict[bytes, Changes] = {}
         self._unchecked: OrderedDict[bytes, Transaction] = OrderedDict()
         self._merge_changes()  # sets `_changes` and `_indexes`
-        # Whether entries have become unchecked since the last `check`.
+        # Asks `entry_handler` to call `check`. It is False after a check that ran out of budget, though entries remain.
         self.needs_check = False
 
     def waiting_since(self, is_due: Callable[[int], bool]) -> list[bytes]:
-        """Return the first of the entries that are due for another announcement."""
+        """Return the hashes to announce again: at most REPEATED_MAX entries whose arrival time (ns) `is_due`."""
         return super().waiting_since(is_due)[:REPEATED_MAX]
 
     # Adding
 
     def add(self, transaction: Transaction, state: StateReader, now: int = 0, *, relayed: bool = False) -> None:
-        """Append an entry if it is valid after the pending ones. `relayed`: it comes from a peer. Raises Refused."""
+        """Append an entry if it is valid after the pending ones. `relayed`: it comes from a peer. Raises Refused.
+
+        `state` is ignored in favour of the pending state. The rule runs twice: in `super().add` to admit the entry, and
+        in `_execute` to get its writes.
+        """
         if self.needs_check or not relayed:
             self.check(completely=not relayed)
         if not relayed:
@@ -93,7 +103,7 @@ class EntryPool(Mempool):
 
     def restore(self, transaction: Transaction, now: int) -> None:
         """Append an entry that was accepted before, unchecked. No limit applies, since later ones may depend on it."""
-        if self.by_short_id(transaction.hash[:SHORT_ID_BYTES]) is None:
+        if self.by_short_id(transaction.hash[:SHORT_ID_BYTES]) is None:  # the pool holds one entry per hash prefix
             self.append(transaction, now)
             self._unchecked[transaction.hash] = transaction
             self.needs_check = True
@@ -112,11 +122,13 @@ class EntryPool(Mempool):
 
         Return the entries that were put back.
         """
-        returned, mined = list(returned), dict.fromkeys(transaction.hash for transaction in included)
+        returned = list(returned)
+        mined = dict.fromkeys(transaction.hash for transaction in included)  # an ordered set
         expected_size = len(self) - len(mined)
         self.included(included, state)  # removes these entries, and any that conflict with them
+        only_mined_removed = len(self) == expected_size
         # If the new blocks took exactly the first checked entries, the other results remain valid.
-        if not returned and len(self) == expected_size and list(islice(self._checked, len(mined))) == list(mined):
+        if not returned and only_mined_removed and list(islice(self._checked, len(mined))) == list(mined):
             for entry_hash in mined:
                 del self._checked[entry_hash]
             self._merge_changes()
@@ -133,7 +145,7 @@ class EntryPool(Mempool):
         return restored
 
     def discard(self, transaction_hash: bytes) -> Transaction | None:
-        """Remove an entry; those after it need a new check."""
+        """Remove an entry; if it was checked, all others become unchecked, since they may depend on it."""
         transaction = super().discard(transaction_hash)
         self._note_removal(transaction_hash)
         return transaction
@@ -150,7 +162,7 @@ class EntryPool(Mempool):
         if transaction_hash in self._checked:
             self._mark_all_unchecked()
 
-    # Verdicts
+    # Running the rule
 
     def check(self, *, completely: bool = False) -> None:
         """Drop the invalid ones of the unchecked entries. Unless `completely`, stop when the turn has no steps left."""
@@ -163,7 +175,8 @@ class EntryPool(Mempool):
                 del self._unchecked[transaction.hash]
                 continue
             refusal = self._refusal_of(transaction)
-            # A failure without a refusal means that the budget is spent.
+            # `_execute` gives no reason. If admission finds none either, the budget is spent; or, if that was just
+            # renewed, the rule is not deterministic.
             if refusal is None and not completely:
                 return
             self.discard(transaction.hash)
@@ -179,7 +192,9 @@ class EntryPool(Mempool):
 
     def _execute(self, transaction: Transaction) -> bool:
         """Apply an entry to the pending state; return False if it is invalid, or the turn has no steps left."""
-        journal, context = StateJournal(self._pending_state()), next_context(self._node.ledger, self._node.chain.head)
+        journal = StateJournal(self._pending_state())  # collects the writes
+        context = next_context(self._node.ledger, self._node.chain.head)
+        # Without `strict`, the ledger leaves out a failing entry instead of raising.
         if not self._node.ledger.execute(context, [transaction], journal, strict=False).included:
             return False
         changes = self._checked[transaction.hash] = journal.changes()

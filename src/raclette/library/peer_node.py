@@ -1,10 +1,14 @@
 """The node of a `Peer` and its thread: start, stop, restart, and calls from other threads.
 
-A stopped node keeps its store. Reads then run in the caller's thread; writes start a new node.
+With `Peer`, a synchronous program embeds a node and adds values to its chain. The node runs in an event loop on its own
+thread, and `PeerNode` carries the program's calls over to it. It has three states:
 
-`node` is the state machine, `host` performs its I/O, and `background` is the event loop's thread. `fates` tracks what
-becomes of the program's values. To *deliver* is to wait until other peers have those values in a block. `links`
-holds the connections to other peers and the tracker. `Peer` is the class with which a user's program embeds a node.
+- Running, after `launch`: `call` and `read` execute a function on the node's thread.
+- Stopped, after `go_offline`: the store stays open. `read` executes in the caller's thread; `call` starts a new node.
+- Closed, after `close`: both raise NotRunning.
+
+Values that only this node has would vanish from the network with it. So before it stops, it *delivers*: it waits a
+while for other peers to have them in a block.
 """
 
 import asyncio
@@ -37,7 +41,12 @@ _WAIT_SECONDS_MAX = 0.5
 
 
 class PeerNode:
-    """A live node on its own thread. `node`, `host` and `background` are those of its latest run."""
+    """A live node on its own thread. Call `launch` before any other method.
+
+    Each launch sets `node` (the state machine), `host` (its I/O; `host.failure` is the error that ended it, or None),
+    `background` (the thread) and `_cleanup`. Two helpers outlast restarts: `fates` tracks what becomes of the program's
+    values, and `_links` manages the connections to peers.
+    """
 
     def __init__(
         self,
@@ -50,7 +59,8 @@ class PeerNode:
     ) -> None:
         """Prepare to listen at `address` (port 0: any); `launch` starts the node, and `close` closes `store`."""
         self._name, self._config, self._store, self._folder, self._links = name, config, store, folder, links
-        self.address, self._takes_any_port = address, address[1] == 0
+        self.address = address  # (host, port); `launch` fills in the actual port
+        self._takes_any_port = address[1] == 0
         self._changed = threading.Condition()
         self._change_count = 0  # counts the events after which `wait_until` checks its condition again
         self.fates = Fates(name, config.beneficiary, store, links.deliveries)
@@ -60,9 +70,9 @@ class PeerNode:
 
     @explaining_edited_rule()  # rewords the error if the program's validation rule now refuses a stored value
     def launch(self, prepare: Callable[[], None] = lambda: None) -> None:
-        """Start the thread and the node, then call `prepare` on that thread. Raises ConfigError, and as `prepare`.
+        """Start the thread and the node, then call `prepare` on that thread. Raises ConfigError.
 
-        There is no deadline, since the work grows with the chain.
+        Errors of `prepare` pass through. There is no deadline, since the work grows with the chain.
         """
         if self._folder is not None:
             refuse_if_failed(self._folder)  # raises if an earlier run has recorded a failed self-check
@@ -104,14 +114,16 @@ class PeerNode:
             )
             cleanup.push_async_callback(stop_and_flush, self.host, self.node.chain)
             await self._links.start(self.host, self._store, cleanup)
-            cleanup.callback(asyncio.get_running_loop().create_task(self._watch_changes()).cancel)
+            watcher = asyncio.get_running_loop().create_task(self._watch_changes())
+            cleanup.callback(watcher.cancel)
             prepare()
-            cleanup.callback(self.report_head)
+            cleanup.callback(self.report_head)  # added last, so it runs first, while the links are still open
             self._cleanup = cleanup.pop_all()
 
     async def _shut_down(self) -> None:
         """Warn of values that peers lack, while the links still show who is there, and stop the node."""
         async with self._cleanup:
+            # Warn only if the program has tried to connect, or a peer was ever linked; else it runs alone on purpose.
             self._links.has_connected |= self.fates.has_linked
             if self._links.has_connected:
                 self.fates.warn_of_undelivered()
@@ -188,7 +200,7 @@ class PeerNode:
                 self._store.close()
 
     def go_offline(self, timeout: float) -> int:
-        """Deliver as `close` does, stop the node, and refuse links until `connect`; return the number of its links."""
+        """Deliver as `close` does, stop the node, and refuse links until `Peer.connect`; return how many it had."""
         count = self.call(lambda: len(self._links.neighbours()), if_stopped=lambda: 0)
         try:
             self._deliver(timeout)
@@ -196,7 +208,7 @@ class PeerNode:
             with self._lifecycle_lock:
                 self._stop()
                 self._links.is_offline = True
-                self._links.deliveries.named.clear()  # the next run does not dial the peers named so far
+                self._links.deliveries.named.clear()  # the next run does not dial the peers given to `connect` so far
         return count
 
     def wait_until(self, condition: Callable[[], bool], timeout: float) -> bool:
@@ -208,7 +220,7 @@ class PeerNode:
                 if condition():
                     return True
                 if self._is_stopped and self.read(self.fates.has_work):
-                    self.run(lambda _: None)  # after `disconnect()`, resume mining
+                    self.run(lambda _: None)  # restarts the node: a value needs it for its outcome
             except NotRunning:
                 return False
             # `condition` ran without the lock of `_changed`, since it may wait for the node's thread, which takes that
@@ -224,7 +236,10 @@ class PeerNode:
             return self._change_count != last_count
 
     async def _watch_changes(self) -> None:
-        """Wake the waiting threads after each new head, and when the outcome of a dropped value changes."""
+        """Wake the waiting threads after each new head, and when the outcome of a dropped value changes.
+
+        A value that this node has dropped is *contested* while a peer may still mine it. `Noted` is a named event.
+        """
         notices = self.host.subscribe(NewHead, Noted)
         self._wake_waiters()  # the node has started earlier, and may have mined meanwhile
         async for notice in notices:

@@ -1,13 +1,18 @@
 """Wallet operations over RPC, shared by the commands, the console and the demo.
 
-The *ledger* is the application that a chain runs, and its *capabilities* say what it supports. With OUTPUTS it uses
-UTXOs ("coins") instead of accounts with nonces. The *directory* is the chain's registry of names and public keys. A
-*memo*, or letter, is an encrypted message in a payment. An *entry* is arbitrary data that is stored on the chain.
+Chains run different applications (*ledgers*). Each operation asks the node for the ledger's *capabilities*, and builds
+the transaction that suits it: with OUTPUTS it spends UTXOs ("coins"), and otherwise it uses the account's nonce.
+The *directory* is the chain's registry of names and public keys. A *memo*, or letter, is a payment's encrypted message.
 
-Functions that send take an optional `keep`, which records the signed transaction on disk before it is submitted.
-`hand_over` submits a signed transaction. `send_next` (with the next nonce) and `send_in_turn` also sign, and sign again
-if another transaction wins the nonce or the coins. A *stuck duplicate* is an equal transaction that is still pending
-after a short wait; `equal_request(to, value, data)` and `equal_spend` build the predicates that recognise one.
+Operations return after submission, without waiting for a block. Most pass a `sign` function to `send_next` (nonces) or
+`_spend_coins`, which call it again if another transaction wins the nonce or the coins. Two things guard against paying
+twice when a user repeats a command:
+
+- `keep`, if given, records the signed transaction on disk before the node gets it (`wallet.sending`).
+- A predicate from `equal_request(to, value, data)` or `equal_spend` recognises the same request in the mempool. If that
+  is still pending after a short wait (a *stuck duplicate*), nothing new is sent.
+
+Throughout, `chain` is the chain id. With accounts, `fee` is the highest gas price in wei.
 """
 
 from collections.abc import Callable, Mapping
@@ -54,7 +59,7 @@ from raclette.wallet.verification import is_impersonated, read_bytes
 
 
 class DecryptedMemo(NamedTuple):
-    """A decrypted memo."""
+    """A memo's text, with its payment's checksummed addresses, value in wei and block number."""
 
     sender: str
     receiver: str
@@ -150,13 +155,13 @@ async def send(
         data = memo_for_nonce(nonce)
         return sign_transaction(key, chain_id=chain, nonce=nonce, to=to.address, value=wei, data=data, max_fee=fee)
 
-    return await send_next(
-        client, key.address, sign, None if again else equal_request(to.address, wei, memo_for_nonce), keep
-    )
+    is_duplicate = None if again else equal_request(to.address, wei, memo_for_nonce)
+    return await send_next(client, key.address, sign, is_duplicate, keep)
 
 
 def _memo_encryptor(key: AccountKey, to: Recipient, chain: int, message: str) -> Callable[[int], bytes]:
     """Return a function from nonce to transfer data. Raises Refused if the receiver has published no public key."""
+    # The ciphertext is bound to the transaction's nonce, so each attempt at signing must encrypt anew.
     receiver_key = to.public_key
     if not message:
         return lambda nonce: b""
@@ -172,7 +177,7 @@ async def _spend_coins(
     equal: Equal | None = None,
     keep: Keep | None = None,
 ) -> Sent:
-    """Choose coins, sign and submit. Raises AlreadyPending if a pending transaction matches `equal`."""
+    """Submit what `sign` makes of the account's spendable coins. Raises AlreadyPending for a stuck `equal` one."""
 
     async def sign_next() -> Sent:
         if equal is not None:  # check early, since choosing coins may wait for a pending payment's change
@@ -197,7 +202,7 @@ async def is_registered(client: RpcClient, address: bytes, name: str) -> bool:
     Raises Refused if the name is invalid or taken, or the account has another.
     """
     directory.check_name(name.encode())
-    await capabilities_for(client, "register")
+    await capabilities_for(client, "register")  # raises if the ledger does not support registration
     account = await client.call("raclette_query", "account", [checksum_address(address)])
     if account["name"] == name:
         return True
@@ -221,8 +226,8 @@ async def register(
 ) -> dict[str, Any]:
     """Publish the account's name and public key in the directory, and return {"hash", "nonce"}.
 
-    If an equal registration is pending, return its hash instead. Raises Refused if the name is invalid or taken, or if
-    the account already has a name.
+    On a ledger with accounts, a stuck duplicate's hash is returned instead, with the nonce None. Raises Refused if the
+    name is invalid or taken, or if the account already has a name.
     """
     capabilities = await capabilities_for(client, "register")
     if await is_registered(client, key.address, name):
@@ -259,7 +264,7 @@ async def enroll(
 ) -> dict[str, Any]:
     """Assign the account's stake to `node`, or to no node if None. Returns {"hash", "nonce"}. Raises Refused."""
     capabilities, chain = await capabilities_for(client, "enroll"), await chain_id(client)
-    # Here, an "entry" is one of the validator registry, which the node signs for this account.
+    # The node consents by signing an entry for the validator registry. Empty data removes the account's entry.
     data = b"" if node is None else sign_entry(node, chain, key.address)
     if OUTPUTS in capabilities:
         return await _spend_coins(client, key, lambda held: entry_from(key, chain, held, data, fee), keep=keep)
@@ -275,7 +280,7 @@ async def enroll(
 
 
 async def add_entry(client: RpcClient, key: AccountKey, data: bytes, keep: Keep | None = None) -> Sent:
-    """Sign an entry in the chain's format and submit it. Raises Refused; AlreadyPending if an equal one is pending."""
+    """Store arbitrary `data` on the chain. Raises Refused; on ledgers with nonces also AlreadyPending."""
     from raclette.ledgers.community import entries
     from raclette.ledgers.data import entry
 
@@ -313,7 +318,7 @@ async def letters(
 
     chain = await chain_id(client)
     by_hash: dict[bytes, DecryptedMemo] = {}
-    start: str | None = "earliest"
+    start: str | None = "earliest"  # the next page's first block, later in hex; None after the last page
     while start is not None:
         try:
             page = await client.call("raclette_memos", checksum_address(key.address), start, "latest")
@@ -325,7 +330,7 @@ async def letters(
             on_pruned(first_kept_block)
             start = hex(first_kept_block)
             continue
-        for offset in range(0, len(page["memos"]), ASKED_MAX):
+        for offset in range(0, len(page["memos"]), ASKED_MAX):  # a node limits the calls in one batch
             memos = page["memos"][offset : offset + ASKED_MAX]
             signed = await client.batch([("eth_getTransactionByHash", (memo["transactionHash"],)) for memo in memos])
             for memo, transaction in zip(memos, signed, strict=True):
@@ -342,7 +347,7 @@ async def letters(
                         continue
                     raise FalseAnswer("raclette_memos", "it lists a memo without a transaction")
                 if is_impersonated(transaction):
-                    continue  # unsigned, so nothing proves its sender
+                    continue  # a development chain accepted it unsigned, so nothing proves its sender
                 if letter := _decrypt_memo(transaction, int(memo["blockNumber"], 16), key, chain):
                     by_hash[read_bytes(transaction["hash"])] = letter
         start = page["nextBlock"]
@@ -360,11 +365,9 @@ async def removed_letter(client: RpcClient, key: AccountKey, removal: Mapping[st
 def _decrypt_memo(transaction: dict[str, Any], block: int, key: AccountKey, chain: int) -> DecryptedMemo | None:
     """Decrypt a transaction's memo; None if it is damaged, in another format or for another account."""
     sender, receiver = parse_address(transaction["from"]), parse_address(transaction["to"])
-    sealed, nonce, value = (
-        read_bytes(transaction["input"]),
-        int(transaction["nonce"], 16),
-        int(transaction["value"], 16),
-    )
+    sealed = read_bytes(transaction["input"])
+    nonce = int(transaction["nonce"], 16)
+    value = int(transaction["value"], 16)
     try:
         text = open_sealed(sealed, key=key, chain_id=chain, sender=sender, receiver=receiver, nonce=nonce)
     except DecodeError:

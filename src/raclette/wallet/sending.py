@@ -1,11 +1,17 @@
 """Makes signing commands idempotent: a command that is repeated until it succeeds pays only once.
 
-A command is a list of *steps*, each of which submits one transaction. Its `Record` stores the signed transactions on
-disk. A repeated command signs again only for steps whose transaction is missing or *superseded*, which means that
-another transaction has used its nonce or its coins (UTXOs). It resends the other transactions if the node lacks them.
+After a crash or timeout, the user cannot know whether a payment went out. So a command is a list of *steps* with one
+transaction each, which is saved in a `Record` on disk before it is submitted. A repeated command finds that record, by
+its contents or its --id (an idempotency key), and treats each step by the state of its transaction:
 
-A step's result is a dict with `hash` and `nonce`. It gains `block` and `succeeded` once the transaction is in a block,
-or `waits` with a reason if the command has stopped waiting for that.
+- In a block or pending: use it.
+- Unknown to the node: resend the same bytes, which cannot execute twice.
+- Not in the record, or *superseded* (another final transaction has used its nonce or its UTXO coins): sign a new one.
+
+A refused transaction is set aside, not forgotten: a proxy may also have given it to another node, which accepted it.
+
+`Sent` is a dict with `hash` and `nonce` (None on ledgers without nonces), and has the signed bytes in `.raw`. A step's
+result adds `block` and `succeeded` once it is in a block, or `waits` with a reason if the command gave up waiting.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -32,7 +38,7 @@ _STATUS_CALL: tuple[str, list[Any]] = ("raclette_status", [])
 
 @dataclass
 class StepRecorder:
-    """Writes one step's transaction into the command's record. A step passes it on as the argument `keep`."""
+    """Writes one step's transaction into the command's record. `wallet.submission` takes it as `keep`."""
 
     record: Record
     step: int
@@ -94,8 +100,8 @@ async def send_once(
 
     A result has `sent_before` if an earlier attempt's transaction was found in a block.
 
-    - `again`: ignore earlier attempts.
-    - `may_be_new`: ignore an earlier attempt that is old and has all its transactions in blocks.
+    - `again`: ignore earlier attempts. A command with an --id continues its record despite all three flags.
+    - `may_be_new`: ignore an attempt older than `send_records.RETRIES_S` that has all its transactions in blocks.
     - `refuses_pending`: raise AlreadyPending instead of waiting for an earlier attempt's pending transaction.
 
     Raises Refused if the node refuses an earlier transaction that a block may still include. Errors of `Record.open`
@@ -110,9 +116,11 @@ async def send_once(
     for step, earlier in refused.items():
         if earlier is not None and await is_known(client, earlier):
             StepRecorder(record, step, again).keep(earlier)
-    is_named = record.name is not None  # the command has an --id
+    has_id = record.name is not None
+    # By recorded step: its result if it is in a block, else None.
     included = {step: await in_block(client, sent) for step, sent in record.transactions.items()}
-    if may_be_new and record.is_old and not is_named and len(included) == len(steps) and all(included.values()):
+    is_complete = len(included) == len(steps) and all(included.values())
+    if may_be_new and record.is_old and not has_id and is_complete:
         record.drop(*included)
         included = {}
     # For each step, use the transaction that is in a block, or else resume the recorded one, or else sign a new one.
@@ -120,14 +128,14 @@ async def send_once(
     for step, submit in enumerate(steps):
         sent = included.get(step)
         if sent is None and step in record.transactions:
-            sent = await _resume(client, record, step, refuses_pending and not is_named)
+            sent = await _resume(client, record, step, refuses_pending and not has_id)
         if sent is None:
             # An --id already tells equal payments apart, so an equal pending transaction does not stop the step.
             async with record.lock_account():
-                sent = await submit(StepRecorder(record, step, again or is_named, refused=refused.get(step)))
+                sent = await submit(StepRecorder(record, step, again or has_id, refused=refused.get(step)))
         if sent is not None:
             submitted[step] = sent
-            if "waits" in sent:
+            if "waits" in sent:  # its fate is open, so leave the later steps to a repeated command
                 break
     results = {
         step: sent if "block" in sent or "waits" in sent else await outcome(sent) for step, sent in submitted.items()
@@ -160,7 +168,7 @@ async def _resume(client: RpcClient, record: Record, step: int, refuses_pending:
         try:
             await client.call(SEND, "0x" + sent.raw.hex())
         except RpcError as error:
-            if not await is_known(client, sent):
+            if not await is_known(client, sent):  # neither accepted nor superseded: a new one could pay twice
                 why = str(error).partition(":")[0]
                 advice = "it may be paid: repeat the command when the node has caught up"
                 advice += pruning_note(await first_block(client))
@@ -215,7 +223,9 @@ async def _is_spent_by_another(client: RpcClient, account: bytes, sent: Sent, co
     The coin must be absent at `height`, and the node must not know `sent`. The coin must also have existed within the
     blocks that the node keeps; otherwise `sent` could have spent it in a pruned block.
     """
-    recent, outpoint = max(0, height - RECENT_BLOCKS), "0x" + coin.outpoint.hex()
+    recent = max(0, height - RECENT_BLOCKS)
+    outpoint = "0x" + coin.outpoint.hex()  # the coin's id; `coin.hash` is that of the transaction that created it
+    # The query "output" gives a dict if the coin is unspent at that block, else None. A failed call gives an RpcError.
     creation = ("eth_getTransactionReceipt", ["0x" + coin.hash.hex()])
     before = ("raclette_query", ["output", [outpoint], hex(recent)])
     after = ("raclette_query", ["output", [outpoint], hex(height)])
@@ -230,7 +240,7 @@ async def _is_spent_by_another(client: RpcClient, account: bytes, sent: Sent, co
     # Otherwise the coin must have been created between the node's oldest block (`first_in`) and `height`.
     if isinstance(receipt, dict):
         return first_in(status) <= int(receipt["blockNumber"], 16) <= height
-    # Rewards and genesis balances have no receipt.
+    # Rewards and genesis balances have no receipt, but their hashes can be computed.
     rewards = {coinbase_hash(number, account) for number in range(max(recent, first_in(status)), height + 1)}
     return coin.hash in rewards or (_has_all_blocks(status) and coin.hash == genesis_hash(account))
 
@@ -242,13 +252,14 @@ async def is_nonce_superseded(client: RpcClient, account: bytes, sent: Sent, blo
     after = ("eth_getTransactionCount", [checksum_address(account), block])
     lookup = ("eth_getTransactionByHash", [sent["hash"]])
     count_before, count_after, known, status = await client.batch([before, after, lookup, _STATUS_CALL])
-    # A node that has a block's state also has all later blocks. A failed query gives an RpcError instead of a string.
+    # Not knowing `sent` proves something only if the node still has the block that used the nonce. It does if the nonce
+    # was unused at `recent`, since it has all blocks after a state that it keeps. A failed call gives an RpcError.
     has_spending_block = _has_all_blocks(status) or (
         isinstance(count_before, str) and int(count_before, 16) <= sent["nonce"]
     )
-    return (
-        has_spending_block and known is None and isinstance(count_after, str) and int(count_after, 16) > sent["nonce"]
-    )
+    if not has_spending_block or known is not None:
+        return False
+    return isinstance(count_after, str) and int(count_after, 16) > sent["nonce"]
 
 
 def _has_all_blocks(status: object) -> bool:
@@ -260,16 +271,17 @@ async def _final_height(client: RpcClient) -> int:
 
 
 async def _update_record(client: RpcClient, record: Record, results: dict[int, dict[str, Any]]) -> None:
-    """Update the record. A transaction that failed in a final block moved nothing, so its step may run again.
+    """Mark the record as succeeded, unless a step waits or has failed. A step that was not awaited counts as a success.
 
-    If the node's disk hangs, this instead changes `results` in place, to report every step as still waiting.
+    A transaction that failed in a final block is dropped, so that a repeated command runs its step again. If the node's
+    disk hangs, this instead changes `results` in place, to report every step as still waiting.
     """
     if any("waits" in result for result in results.values()):
         return
     try:
         status = await status_of(client)
         if hung := condition_in(status, ("disk-hung",)):
-            # A sole validator shows blocks whose votes are not on its disk yet. The record stays open.
+            # A sole validator shows blocks before they are durable, so a crash could undo them. The record stays open.
             for step, result in results.items():
                 unconfirmed = {key: value for key, value in result.items() if key not in ("block", "succeeded")}
                 results[step] = unconfirmed | {"waits": hung, "unanswered": True}
@@ -277,7 +289,7 @@ async def _update_record(client: RpcClient, record: Record, results: dict[int, d
         height = int(status["finalized"]["number"])
         included = {step: one if "block" in one else await in_block(client, one) for step, one in results.items()}
     except (RpcError, Unreachable):
-        height, included = 0, {}
+        height, included = 0, {}  # without an answer, no step counts as final
     final_steps = {step for step, one in included.items() if one is not None and one["block"] <= height}
     failed_steps = {step for step, result in results.items() if not result.get("succeeded", True)}
     if failed_steps:

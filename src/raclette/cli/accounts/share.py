@@ -1,8 +1,14 @@
 """Commands `raclette file share`, `get` and `unshare`: off-chain files whose hash and link are on the chain.
 
-The chain holds a `SharedFile` record. The bytes are in this machine's `SharedFolder`, which its nodes serve, unless a
-*direct* link points to a copy elsewhere. With --for, the file is encrypted with a file key, and the record holds that
-key encrypted for each reader.
+A file can be too large for the chain, so `share` publishes only a *record* (`SharedFile`) with its SHA-256, size and
+download link. `get` can then take the bytes from any source and check them. Users name a record by its transaction's
+hash or its number on the ledger (`entry`); `digest` is always the SHA-256 of a file.
+
+The bytes go into this machine's `SharedFolder`, which its nodes serve by digest. The exception is a *direct* link, one
+without a final "/": it points to a copy that the user hosts. With --for, the file is encrypted with a symmetric file
+key, and the record holds that key encrypted for the author and each reader.
+
+`at_node(rpc, work)` runs `work` with an RPC client. `@signs` makes a command wait until the node has caught up.
 """
 
 from pathlib import Path
@@ -76,10 +82,11 @@ def share(
     if not file.is_file():
         raise ConfigError(f"{file}: {'is a folder' if file.is_dir() else 'no such file'}; give the path of a file")
     sending = Sender("share", wallet, wait, again, payment_id)
-    user_wallet, folder, bid = Wallet(wallet), SharedFolder(), gas_price_source(fee)
+    user_wallet, folder = Wallet(wallet), SharedFolder()
+    fetch_gas_price = gas_price_source(fee)
     link = str(parse_link(link)) if link else ""
     names = [name.strip() for text in readers or () for name in text.split(",") if name.strip()]
-    if readers and not names:  # as from a variable that is not set: the file must not become public
+    if readers and not names:  # such as --for "$UNSET": the file must not become public
         raise ConfigError("--for names no account; give names, addresses or public keys, with commas between them")
     if len(names) >= KEYS_MAX:  # one key is the author's
         raise ConfigError(f"--for has {len(names)} readers; accepted: at most {KEYS_MAX - 1}")
@@ -99,20 +106,25 @@ def share(
         chain_id = await operations.chain_id(client)
         digest, size = sharing.hash_of(file)
         is_newly_stored = False
+        # The file key is derived, not random, so a repeated command produces the same encrypted bytes.
         file_key = sharing.file_key(key, chain_id, public_keys, file, digest) if names else None
         if not is_direct:
             # From here on, hash and size describe the stored bytes, which may be encrypted.
             digest, size, is_newly_stored = folder.add(sharing.stored_bytes(file, digest, file_key))
         try:
             url = link + digest if link.endswith("/") else link
-            record = SharedFile(digest, size, url, "" if file_key else sendable(file.name))
+            public_name = "" if file_key else sendable(file.name)  # an encrypted file has its name in the ciphertext
+            record = SharedFile(digest, size, url, public_name)
             if file_key:
                 record = record.with_key(file_key, author=key, readers=public_keys, chain_id=chain_id)
-            price = await bid(client)
+            price = await fetch_gas_price(client)
+            # `send` recognises a repeated command by the encoded record, and then does not publish twice. To that end,
+            # `keep` saves the signed transaction in the wallet.
             sent = await sending.send(
                 client, key, (record.encode(),), lambda keep: sharing.publish(client, key, record, price, keep)
             )
-        except (Refused, RpcError, ConfigError):  # safe to delete: a retry stores the same bytes again
+        except (Refused, RpcError, ConfigError):
+            # Undo only this run's copy: an older one may belong to a published record. A retry stores it again.
             if is_newly_stored:
                 folder.delete(digest)
             raise
@@ -164,21 +176,22 @@ def get(
     async def find_record(client: RpcClient) -> sharing.SignedRecord:
         return await sharing.find(client, entry)
 
-    record = at_node(rpc, find_record)
-    sources = sharing.sources(record.file, rpc, link)
-    key = None
-    if record.file.keys:
-        key = record.file.open_key(unlocked(Wallet(wallet), sender), chain_id=record.chain_id, author=record.author)
+    signed = at_node(rpc, find_record)
+    sources = sharing.sources(signed.file, rpc, link)
+    file_key = None
+    if signed.file.keys:  # encrypted; here, `sender` (--from) is the reader's account
+        reader = unlocked(Wallet(wallet), sender)
+        file_key = signed.file.open_key(reader, chain_id=signed.chain_id, author=signed.author)
 
     async def download(_: RpcClient) -> tuple[Path, str]:
-        return await sharing.fetch(record.file, key, destination, sources, Downloader(allows_private=private))
+        return await sharing.fetch(signed.file, file_key, destination, sources, Downloader(allows_private=private))
 
-    path, source = at_node(rpc, download)
-    author = checksum_address(record.author)
+    path, source = at_node(rpc, download)  # `source` names the place that had the file
+    author = checksum_address(signed.author)
     if json:
-        origin = {"author": author, "verified": record.is_verified, "source": source}
-        print_json({"file": str(path), "sha256": record.file.sha256} | origin)
-    elif record.is_verified:
+        origin = {"author": author, "verified": signed.is_verified, "source": source}
+        print_json({"file": str(path), "sha256": signed.file.sha256} | origin)
+    elif signed.is_verified:  # the client has checked the author's signature itself
         console.print(f"{readable(path)}: as {author} shared it", markup=False, soft_wrap=True)
     else:
         caveat = f"the node names {author} as its author; to verify that, give the hash instead of the number"
@@ -212,6 +225,7 @@ def unshare(
     async def find_digest(client: RpcClient) -> str:
         return (await sharing.find(client, entry)).file.sha256
 
+    # Stored files are named by their digest. If `entry` is none of those, ask the node for the record that it names.
     stored = folder.find(bare(entry).lower())
     digest = stored.name if stored else at_node(rpc, find_digest)
     if not folder.delete(digest):

@@ -1,13 +1,19 @@
 """Commands `raclette hunt` and `lab mutants`: randomised search for invariant violations.
 
-This module parses options and prints results; the search is in `lab.hunt`. Its terms:
+A hunt fuzzes a consensus protocol. This module parses options and prints results; `lab.hunt` does the work:
 
-A *schedule* lists the faults of one simulated run, and a *tactic* is one way to draw a schedule from a seed. A *breach*
-is a violation of an invariant. A *finding* is a failing run, and *shrinking* removes faults from it while it still
-fails. A *mutant* is a known bug, planted to test the hunt. *Liars* are Byzantine nodes. *Coverage* counts what happened
-in the runs, and a check is *excused* if a run skipped or relaxed it. A *lemma* checks one step of a safety proof.
-A *situation* is something that a hunt should reach: one outcome of a condition in the protocol's code, or a combination
-of replicas' states. A step of a schedule is *unplayed* if it could not happen in the run.
+1. For each seed, a *tactic* (a generator) draws a *schedule* of faults, such as crashes and Byzantine nodes ("liars").
+2. Simulating the schedule gives an `Outcome`, whose `breaches` are the violations of invariants.
+3. A failing run is a *finding*. It is *shrunk* by removing faults while it still fails, and saved for --replay.
+
+A *mutant* is a known bug, planted to test the hunt itself. `caught` means that a run failed, with or without one.
+
+A pass says little if the runs were tame, so most of the output is about `Coverage`:
+
+- Events, such as "crashes": `runs` counts the runs with each, and `totals` its occurrences.
+- `situations` are the branches of the protocol's code, and risky patterns of votes. `reached` counts the runs that met
+  each of these, or each *lemma*, a runtime check of one step of the safety proof.
+- `excused` counts the runs that skipped or relaxed a check (a "question" in the output), by reason.
 """
 
 from collections.abc import Mapping, Sequence
@@ -46,8 +52,8 @@ if TYPE_CHECKING:
     from raclette.lab.hunt.coverage import Coverage
     from raclette.sim.log import Entry
 
-SHOWN_FINDINGS_MAX = 10
-SHOWN_LINES_MAX = 20
+SHOWN_FINDINGS_MAX = 10  # later findings are printed only if they were shrunk
+SHOWN_LINES_MAX = 20  # of each shrunk schedule
 # The coverage table shows only this many of the most frequent events.
 COVERAGE_ROWS_MAX = 24
 
@@ -108,7 +114,7 @@ def hunt(
     Exit code 0 if nothing was found, else 1. With a mutant planted: 0 if it was caught, 1 if not. Findings made before
     an interruption are reported.
     """
-    with importing():
+    with importing():  # imports of `lab` are local throughout, so that --help does not load the simulator
         from raclette.lab.hunt import HuntConfig
 
     # `refuse` raises ConfigError if its set of options is not empty.
@@ -133,7 +139,7 @@ def hunt(
     config = HuntConfig(
         protocol=protocol,
         seeds=seeds,
-        seconds=60 * minutes if minutes or seeds else 60.0,
+        seconds=60 * minutes if minutes or seeds else 60.0,  # --seeds alone gives 0: no time limit
         first=first,
         mutant=mutant,
         jobs=jobs,
@@ -146,8 +152,8 @@ def hunt(
     )
     config.validate()
     if replay:
-        name = f"hunt-{protocol}-{replay if replay.isdecimal() else parse_path(replay).parent.name or 'replay'}"
-        playback = playback_file_for(name, page, explore=explore)
+        run_name = replay if replay.isdecimal() else (parse_path(replay).parent.name or "replay")
+        playback = playback_file_for(f"hunt-{protocol}-{run_name}", page, explore=explore)
         replay_run(config, replay, playback, command=typed(context), json=json)
     else:
         _hunt(config, json)
@@ -218,7 +224,7 @@ def _show(report: "HuntReport") -> None:
         mutant_survived = bool(mutant) and not report.interrupted
         remark(
             "nothing found",
-            f"in {tried}" + f": {mutant} was not caught" * mutant_survived,
+            f"in {tried}" + (f": {mutant} was not caught" if mutant_survived else ""),
             "red" if mutant_survived else "green",
         )
     else:
@@ -228,11 +234,11 @@ def _show(report: "HuntReport") -> None:
     remark("runs of each tactic:", runs, "dim")
     # Two kinds of counters get summary lines instead of table rows: the network sizes that the tactic `forks` has tried
     # (prefix FORKS_AMONG), and the wrong answers given to nodes that catch up (prefix WRONG).
-    sizes = sorted(row for row in coverage.runs.items() if row[0].startswith(FORKS_AMONG))
+    sizes = sorted((event, count) for event, count in coverage.runs.items() if event.startswith(FORKS_AMONG))
     if sizes:
         counts = (f"{size.removeprefix(FORKS_AMONG)} ({counted(count, 'run')})" for size, count in sizes)
         remark(FORKS_AMONG.strip(), ", ".join(counts), "dim")
-    common = [row for row in coverage.runs.most_common() if not row[0].startswith((WRONG, FORKS_AMONG))]
+    common = [(what, count) for what, count in coverage.runs.most_common() if not what.startswith((WRONG, FORKS_AMONG))]
     rows = [(what, f"{count:,}", f"{coverage.totals[what]:,}") for what, count in common[:COVERAGE_ROWS_MAX]]
     title = f"what happened in {counted(coverage.seeds, 'run')}"
     print_table(title, ("what", "runs", "in all"), rows, numbers=("runs", "in all"))
@@ -241,7 +247,7 @@ def _show(report: "HuntReport") -> None:
         print_table("questions left out or made easier", ("question and reason", "runs"), excused, numbers=("runs",))
     if coverage.wrong_answers:
         remark("catching up", f"with {counted(coverage.wrong_answers, 'kind')} of wrong answers", "dim")
-    if coverage.missing:
+    if coverage.missing:  # events that every long hunt of this protocol should produce
         remark("a weak hunt:", f"this never happened: {', '.join(coverage.missing)}", "yellow")
     unreached = coverage.never
     reached = len(coverage.situations) - len(unreached)
@@ -250,10 +256,17 @@ def _show(report: "HuntReport") -> None:
         _show_untested(coverage)
         _show_votes(coverage)
         show_lemmas(coverage.protocol, report.config.without, coverage.reached)
-    for finding in (one for number, one in enumerate(report.findings) if number < SHOWN_FINDINGS_MAX or one.shrunk):
+    _show_findings(report)
+
+
+def _show_findings(report: "HuntReport") -> None:
+    """Print each finding's replay command. If it was saved, add its shrunk schedule and round-by-round `story`."""
+    for number, finding in enumerate(report.findings):
+        if number >= SHOWN_FINDINGS_MAX and not finding.shrunk:
+            continue
         remark(f"seed {finding.seed}", f"({finding.tactic}) {finding.breach}", "red")
         console.print(f"  replay: {finding.replay}", markup=False, soft_wrap=True)
-        if finding.unwritten:
+        if finding.unwritten:  # the error that prevented saving it
             console.print(f"  not written: {finding.unwritten}", markup=False, soft_wrap=True)
         if finding.folder:
             console.print(
@@ -296,7 +309,8 @@ def _show_votes(coverage: "Coverage") -> None:
     """Print how often honest votes came close to a fork; a pass says little where they never did."""
     from raclette.lab.hunt.engines.reached_situations import PATTERNS
 
-    # These counters are named "KIND OF MESSAGE: PATTERN".
+    # These counters are named "KIND OF MESSAGE: PATTERN", with patterns such as "once more, after a restart".
+    # The table has a row for each pattern and a column for each kind.
     pairs = (name.rpartition(": ") for name in coverage.reached)
     kinds = sorted({kind for kind, _, pattern in pairs if pattern in PATTERNS})
     rows = [(pattern, *(f"{coverage.reached[f'{kind}: {pattern}']:,}" for kind in kinds)) for pattern in PATTERNS]
@@ -332,7 +346,7 @@ def replay_run(config: "HuntConfig", replay: str, playback: PlaybackFile | None,
     else:
         raise ConfigError(f"--replay {replay}: no such file; give a seed or the path of a replay file")
     entries: list[Entry] = []
-    # The log is needed for the files in `out`, and for `outcome.story`, the account of the run in words.
+    # The log is needed for the files in `out`, and by the NARRATED tactics, which summarise it in `outcome.story`.
     log_sink = entries.append if config.out is not None or replayed.tactic.name in NARRATED else None
     with recording_lemmas() as lemmas_run:
         if playback is None:
@@ -350,13 +364,14 @@ def replay_run(config: "HuntConfig", replay: str, playback: PlaybackFile | None,
     _show_replay(config, replayed, replace(outcome, reached=outcome.reached | lemmas_run), playback, json)
     if config.out is not None:
         keep_finding(config.out, replayed, outcome, entries, [f"{config.protocol}, seed {replayed.schedule.seed}"])
-    if outcome.failed != bool(replayed.mutant):
+    if outcome.failed != bool(replayed.mutant):  # a run should fail exactly if a bug is planted
         raise typer.Exit(VERDICT_FAILED)
 
 
 def _show_replay(
     config: "HuntConfig", replayed: Any, outcome: "Outcome", playback: PlaybackFile | None, json: bool
 ) -> None:
+    """Print one run. `replayed` is its `lab.hunt.Replay`: the schedule and the options with which it ran."""
     if json:
         first = outcome.breaches[0] if outcome.breaches else None
         print_json(
@@ -426,6 +441,7 @@ def _show_pass(outcome: "Outcome", without: Sequence[str]) -> None:
 
 
 def _describe_played(played: Sequence[bool]) -> str:
+    """Describe a partial replay. `played` says for each step of the schedule whether it took effect."""
     last = "its last step was played" if played[-1] else "its last step was not played, so the bug may still be there"
     return f"the schedule was not played in full ({sum(played):,} of {len(played):,} steps; {last})"
 
@@ -459,7 +475,8 @@ def mutants(
     names = [protocol] if protocol else list(PROTOCOLS)
     wanted = [name.lower() for name in only or ()]
     page = file_for(page, "--page")
-    rows, all_finished = list[dict[str, Any]](), True
+    rows: list[dict[str, Any]] = []  # one result for each mutant
+    all_finished = True
     try:
         for row in hunt_all(names, wanted, seeds=seeds, seconds=60 * minutes, first=first, jobs=jobs):
             rows.append(row)

@@ -1,11 +1,15 @@
 """Commands `raclette status` and `raclette chain block`, `peers`, `votes` and `leader`: views of a running node.
 
 Each command formats the answers of RPC methods (see docs/reference/rpc.md). The node may run an older release, so some
-methods and keys can be missing. A *term* is the period of one validator set, and a *condition* is a health problem. The
-*tracker* is the server at which nodes find peers; the *repository* is where a server uploads its backups.
+methods and keys can be missing. `at_node(rpc, work)` runs the coroutine function `work` with a client, and `readable`
+makes a node's text safe to print. The less obvious keys of `raclette_status` are:
 
-A status's "host" describes the node's process, and its "links" are the connections to peers. An *election* here is a
-vote of nodes on the block at one height. `at_node(rpc, work)` runs the coroutine function `work` with a client.
+- "condition" names the overall health state. "conditions" lists the problems, each with a remedy in "helps".
+- "term" describes the current validator set, and this node's role in it.
+- "host" describes the process: its "links" (open connections to peers), its "backup", and what it knows from the
+  "tracker", the server at which nodes register and find each other. Node ids lack the prefix 0x there.
+
+An *election* here is the nodes' vote on the block at one height.
 """
 
 from collections.abc import Mapping, Sequence
@@ -52,7 +56,7 @@ from raclette.wallet.pending_transactions import explain_stall, stall_in
 from raclette.wallet.pruned_nodes import first_in, pruning_note
 from raclette.wallet.rpc_errors import RpcError
 
-ELECTIONS_SHOWN = 5
+ELECTIONS_SHOWN = 5  # recent heights that `votes` shows by default; its help text states this number
 MISSING_BLOCK_WARNING = (
     "the repository has the final block {number:,}, which this node lacks. Unless its peers have that block, this "
     "machine was rolled back, or another server runs with its key. `raclette node restore` can bring it back: "
@@ -75,7 +79,7 @@ _HEX_NUMBER_FIELDS = (
     "totalDifficulty",
     "size",
 )
-# The nonce that marks a term's last block. Copies `protocols.terms.record.BORDER`, so that --help avoids that import.
+# The nonce that marks a validator set's last block. Copies `protocols.terms.record.BORDER`, to spare --help an import.
 _BORDER_NONCE = "0x" + b"\0\0border".hex()
 _HIDDEN_FIELDS = ("logsBloom", "uncles", "sha3Uncles")
 
@@ -108,7 +112,10 @@ def status(
     if json:
         print_json(node_status)
     elif has_problem or not check:
-        _print_condition(node_status, node_status.pop("condition", None), node_status.pop("conditions", []))
+        # Pop these fields, so that --all does not print them a second time.
+        health_state = node_status.pop("condition", None)
+        conditions = node_status.pop("conditions", [])
+        _print_health(node_status, health_state, conditions)
         if warning:
             console.print(Text("backup", style="bold red"), Text(warning), sep="  ")
     if check and has_problem:
@@ -118,7 +125,7 @@ def status(
     for caution in at_node(rpc, _fetch_cautions):
         console.print(Text("note", style="bold yellow"), Text(readable(caution)), sep="  ")
     if everything:
-        node_status["consensus"] = _without_lists(node_status["consensus"])
+        node_status["consensus"] = _consensus_summary(node_status["consensus"])
         node_status["host"] = {
             key: value for key, value in node_status["host"].items() if not isinstance(value, (list, dict))
         }
@@ -129,13 +136,15 @@ def status(
 
 
 def _at_a_glance(node_status: dict[str, Any], rate: float) -> dict[str, Any]:
-    """Return the summary lines of the status."""
-    host, final, pool = node_status["host"], node_status["finalized"]["number"], node_status["mempool"]
+    """Return the status's summary as texts by label, without the empty ones. `rate` is in transactions per second."""
+    host, pool = node_status["host"], node_status["mempool"]
+    final = node_status["finalized"]["number"]
     name = host.get("name") or short(node_status["nodeId"])
     tracker_name = (host.get("tracker") or {}).get("name", name)
     display_name = name if tracker_name == name else f"{tracker_name} (the name {name} is taken at the tracker)"
     names = {f"0x{link['node_id']}": link["name"] for link in host.get("links", ())} | {node_status["nodeId"]: name}
-    height, behind = node_status["height"], node_status["height"] - final
+    height = node_status["height"]
+    behind = height - final
     shown = {
         "node": f"{display_name}, up for {format_duration(host.get('uptime_s', 0))}",
         "version": readable(node_status["version"]),
@@ -180,8 +189,13 @@ def _backup_age(backup: dict[str, Any]) -> str:
 def backup_warning(backup: dict[str, Any] | None) -> str:
     """Return what is wrong with a server's backups, and the remedy; empty if nothing is.
 
-    `backup["repository"]` says whether the server uploads its backups. It is None after a manual `db backup`, which
-    gives no warning: no further backup is expected, since another node may back the chain up.
+    `backup` comes from `live.server_copies`, which also sets the time limits that the message quotes:
+
+    - "repository": whether the server uploads its backups to a remote store. None after a manual `db backup`, which
+      gives no warning: no further backup is expected, since another node may back the chain up.
+    - "lacks": the number of a final block that the repository has and this node does not, if any.
+    - "rival": whether another server seems to back up to the same repository.
+    - "failed", "overdue": whether the last attempt failed, and whether the last success is too old.
     """
     if not backup or backup["repository"] is None:
         return ""
@@ -214,7 +228,7 @@ async def _fetch_rate(client: RpcClient, height: int) -> float:
     return transaction_rate(counts, time())
 
 
-def _print_condition(node_status: dict[str, Any], health_state: str | None, conditions: list[dict[str, Any]]) -> None:
+def _print_health(node_status: dict[str, Any], health_state: str | None, conditions: list[dict[str, Any]]) -> None:
     """Print each problem with its remedy, or the health state, which older nodes do not report."""
     for condition in conditions:
         console.print(Text(condition["name"], style="bold red"), Text(readable(condition["detail"])), sep="  ")
@@ -237,7 +251,7 @@ def _with_dates(fields: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _without_lists(consensus: dict[str, Any]) -> dict[str, Any]:
+def _consensus_summary(consensus: dict[str, Any]) -> dict[str, Any]:
     """Drop lists, votes, the inner engine's status and fields that the status shows elsewhere."""
     omitted = ("protocol", "head", "height", "votes", "inner")
     return {key: value for key, value in consensus.items() if key not in omitted and not isinstance(value, list)}
@@ -262,7 +276,7 @@ def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json, wallet: Folder = None) -> N
             peer["address"] or "",
             f"{peer['roundTripUs'] / 1000:.1f} ms" if peer["roundTripUs"] else "",
             peer["height"],
-            peer.get("first") or "",
+            peer.get("first") or "",  # the oldest block that a pruning peer still has
             peer["score"],
             "yes" if peer["isValidator"] else "",
             accounts.get(peer["nodeId"], ""),
@@ -296,7 +310,8 @@ async def _shown_accounts(client: RpcClient, wallet: Wallet, peer_list: list[dic
 def _peer_address(record: Mapping[str, Any], link_address: str | None) -> str | None:
     """Return the address at which a peer listens by the tracker's `record`, or else the address of its link.
 
-    A peer on the tracker's machine announces a loopback address, so the host of its link may be the better one.
+    `record` is empty if the tracker does not list the peer. A peer on the tracker's machine announces a loopback host,
+    which is useless elsewhere; the host of the node's connection to that peer then takes its place.
     """
     from raclette.live.addresses import host_and_port, parse_host_port
     from raclette.live.peer_addresses import hosts_to_dial
@@ -373,7 +388,8 @@ def _block_request(which: str) -> tuple[str, str]:
     if isinstance(number, int) and 0 <= number <= UINT64_MAX:
         return "eth_getBlockByNumber", hex(number)
     # A 0x-value that is too long for a 64-bit number was probably meant as a hash.
-    hint = f"; this has {len(digits)} digits, a hash {HASH_DIGITS}" if typed != digits and len(digits) > 16 else ""
+    has_hex_prefix = typed != digits
+    hint = f"; this has {len(digits)} digits, a hash {HASH_DIGITS}" if has_hex_prefix and len(digits) > 16 else ""
     raise ConfigError(f"{which!r} is not a block; accepted: a number, a 0x-hash, {', '.join(_TAGS)}{hint}")
 
 
@@ -421,7 +437,7 @@ def votes(
             print_json(elections)
         elif elections:
             show(elections)
-        elif committees := at_node(rpc, fetch_committees):
+        elif committees := at_node(rpc, fetch_committees):  # the protocol has elections, so the chain is too short
             console.print(f"no block {height or 1:,} yet: the chain ends at block {committees['next']['block'] - 1:,}")
         else:
             console.print("no block was elected among rivals: the chain is shorter, or its protocol has no elections")
@@ -439,7 +455,7 @@ def votes(
             print_pairs("Open votes", open_votes if isinstance(open_votes, dict) else {"in this round": open_votes})
     elif open_votes is None:
         console.print(readable(_stop_reason(rpc) or "this protocol has no votes on individual blocks"), markup=False)
-    elif isinstance(open_votes, int):
+    elif isinstance(open_votes, int):  # only a count, so add the recent elections if there are any
         with suppress(RpcError):  # an earlier release lacks the method
             if elections := at_node(rpc, lambda client: fetch_elections(client, None, ELECTIONS_SHOWN)):
                 show(elections)

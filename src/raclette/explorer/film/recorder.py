@@ -1,7 +1,10 @@
 """Record the events of a simulation for its *film*, the HTML replay of the run.
 
-The simulator calls `FilmRecorder.see` for each log entry. Afterwards, `scenes` returns the recording. Nodes and
-blocks are identified by index, block 0 is genesis, and times are virtual ns.
+The simulator's log has an entry for each event at each node. A film needs the overall picture: one tree of blocks, each
+node's position in it, and each broadcast with all its receivers. `FilmRecorder.see` builds these during the run, and
+`scenes` completes them afterwards. To work for every protocol, it looks for conventional field names in messages.
+
+Nodes and blocks are identified by index, or by UNKNOWN. Block 0 is genesis, and times are virtual ns.
 """
 
 from collections import defaultdict
@@ -29,17 +32,20 @@ _TURN_FIELDS = ("view", "iteration", "round", "height", "number")
 class _Subject(NamedTuple):
     """The block, turn and author that a message refers to."""
 
-    block: bytes
-    turn: tuple[int, ...]
-    author: bytes
+    block: bytes  # the block's hash; empty if there is none
+    turn: tuple[int, ...]  # the values of its `_TURN_FIELDS`, extended by `_subject_of`
+    author: bytes  # the signer's id; empty if there is none
 
 
 class FilmRecorder(Witness):
-    """Event recorder to pass to a simulation as its log. Entries are also forwarded to `also`."""
+    """Event recorder to pass to a simulation as its log. Entries are also forwarded to `also`.
+
+    Unlike a plain log, a `Witness` gets the objects behind each entry, through `see`.
+    """
 
     def __init__(self, also: Callable[[Entry], None] | None = None) -> None:
         self._also = also
-        self._blocks = [Block(hash=b"", height=0, maker=UNKNOWN, born=0)]
+        self._blocks = [Block(hash=b"", height=0, maker=UNKNOWN, born=0)]  # a placeholder for genesis
         self._index_by_hash: dict[bytes, int] = {}
         self._parent_hashes: list[bytes] = [b""]  # parallel to `_blocks`
         # Every change of a node's head, and of its last final block.
@@ -49,10 +55,10 @@ class FilmRecorder(Witness):
         self._messages: dict[tuple[int, int, str, _Subject], SentMessage] = {}
         # The first sender of each (kind, subject). Any other sender only relays the message.
         self._first_senders: dict[tuple[str, _Subject], int] = {}
-        self._fault_entries: list[Entry] = []
+        self._news: list[Entry] = []  # events that the film reports in words, such as faults
         # (miner, time, header) of each mined block, by hash. Some blocks are never published.
         self._mined: dict[bytes, tuple[int, int, Header]] = {}
-        self._recorded_count = self._omitted_count = 0
+        self._recorded_count = self._omitted_count = 0  # deliveries within HEARD_MAX, and beyond it
         # The time of the last entry.
         self.now = 0
         # The node index for each signer's id. A signer is taken to be the first node that sent one of its messages.
@@ -64,21 +70,22 @@ class FilmRecorder(Witness):
             self._also(entry)
         self.now, detail = entry.time, entry.detail
         match entry.what:
-            case "receive":
+            case "receive":  # logged at the receiver; "sent" is the time of sending
                 self._record_delivery(detail["from"], entry.node, detail["sent"], entry, about)
-            case "lost":
+            case "lost":  # logged at the sender
                 self._record_delivery(entry.node, detail["to"], detail["sent"], entry, about)
-            case "head" | "final" if about:
+            case "head" | "final" if about:  # the node has adopted or finalised these headers, oldest first
                 indices = [self._index_block(header, entry.node, entry.time) for header in about]
                 positions = self._heads if entry.what == "head" else self._finals
                 positions.append(ChainPosition(entry.time, entry.node, indices[-1]))
             case "found" if about:  # a node has mined a block
-                self._mined[about[0].hash] = entry.node, entry.time, about[0]
+                mined_header = about[0]
+                self._mined[mined_header.hash] = entry.node, entry.time, mined_header
             case "evidence":  # a node has proof of another's misbehaviour
                 detail = {"against": self._node_by_id.get(detail["accused"], UNKNOWN)}
-                self._fault_entries.append(entry._replace(detail=detail))
+                self._news.append(entry._replace(detail=detail))
             case what if what in EVENT_TEXTS:  # any other event for which the film has a text
-                self._fault_entries.append(entry)
+                self._news.append(entry)
 
     def scenes(self, actors: Sequence[Actor], end: int) -> Scenes:
         """Return the scenes up to `end`; `actors` describe the nodes. Raises Misuse if nothing was recorded."""
@@ -99,7 +106,7 @@ class FilmRecorder(Witness):
             heads=self._heads,
             finals=self._finals,
             said=messages,
-            news=self._fault_entries,
+            news=self._news,
             missed=self._omitted_count,
         )
         # A miner that withholds a block is shown with that block as its head.
@@ -138,9 +145,9 @@ class FilmRecorder(Witness):
         recorded = self._messages.get((sender, sent, kind, subject))
         if recorded is None:
             # Without a block or an author, copies cannot be recognised, so the message never counts as relayed.
-            first_sender = (
-                self._first_senders.setdefault((kind, subject), sender) if subject.block or subject.author else sender
-            )
+            first_sender = sender
+            if subject.block or subject.author:
+                first_sender = self._first_senders.setdefault((kind, subject), sender)
             if subject.author:
                 self._node_by_id.setdefault(subject.author.hex(), first_sender)
             block_index = self._index_by_hash.get(subject.block, UNKNOWN)
@@ -148,16 +155,17 @@ class FilmRecorder(Witness):
                 sent, sender, kind, block_index, subject.turn, subject.author, passed_on=first_sender != sender
             )
             self._messages[sender, sent, kind, subject] = recorded
-        (recorded.lost if entry.what == "lost" else recorded.heard).append((receiver, entry.time))
+        receivers = recorded.lost if entry.what == "lost" else recorded.heard
+        receivers.append((receiver, entry.time))
 
     def _subject_of(self, message: Any, sender: int, sent: int) -> _Subject:
         """Return the subject of any protocol's message, and add the block whose header it carries."""
-        # An outer protocol may wrap the message, and restart the inner protocol for each validator set (a "day" or
-        # "term"). Views then repeat, so that period's number is part of the turn.
+        # A wrapper may restart the `inner` protocol for each validator set: `hybrid` for each "day", and `Enveloped`
+        # for each "term". View numbers then repeat, so the turn includes that period's number.
         days = (message.day,) if hasattr(message, "day") else ()
         terms = (message.term.number,) if isinstance(message, Enveloped) else ()
         message = getattr(message, "inner", None) or message
-        if not hasattr(message, "claims"):  # only consensus messages have this member
+        if not hasattr(message, "claims"):  # only consensus messages have `claims`, their signatures to verify
             return _Subject(block=b"", turn=(), author=b"")
         header = getattr(message, "header", None)
         # A DAG vertex has a header with a zero parent hash, and is not part of the chain.
@@ -169,10 +177,12 @@ class FilmRecorder(Witness):
         turn = [getattr(message, name) for name in _TURN_FIELDS if hasattr(message, name)]
         if isinstance(header, Header) and turn:
             turn.append(header.number)
-        return _Subject(block, (*days, *turn, *(terms if turn else ())), author_of(message) or b"")
+        if turn:  # a term alone is no turn
+            turn.extend(terms)
+        return _Subject(block=block, turn=(*days, *turn), author=author_of(message) or b"")
 
     def _index_block(self, header: Header, node: int, time: int) -> int:
-        """Return a block's index. A new block is credited to its miner if known, and else to `node` at `time`."""
+        """Return a block's index, adding it if new. It is credited to its miner if known, else to `node` at `time`."""
         if not header.number:
             return 0
         index = self._index_by_hash.get(header.hash)

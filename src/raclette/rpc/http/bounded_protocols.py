@@ -1,13 +1,12 @@
 """uvicorn's HTTP and WebSocket protocols with added limits on headers, frames and slow clients.
 
 uvicorn limits neither the size nor the duration of headers, and buffers a response indefinitely if the client stops
-reading. These subclasses abort such connections. `connection` throttles input before it reaches them.
+reading. A few clients could thus exhaust memory or connections, so these subclasses abort them. A large transfer has no
+fixed deadline: it must keep up with the *slowest link*, the lowest supported rate (`primitives.slow_links`).
 
-`server` passes both protocols to uvicorn. Most methods override uvicorn's callbacks, and `cycle` is its object for one
-request and response. The *slowest link* is the lowest supported transfer rate (`primitives.slow_links`).
-
-The *fast path* answers a request without uvicorn if its headers repeat those of the previous request. It `is_busy`
-while it answers, and closes the connection afterwards if `is_last` is set.
+Input flows from the socket through a `Connection`, which throttles it and serves as uvicorn's transport, to the
+protocols here, and on to the ASGI application. Two timeouts come from `RpcLimits`: `delivery_s` bounds a wait for the
+client, and `request_s` the work on a request.
 """
 
 import asyncio
@@ -26,9 +25,9 @@ from raclette.rpc.config import RpcLimits
 from raclette.rpc.http.connection import Connection
 from raclette.rpc.http.repeated_requests import FastPath, Responder
 
-# Keys in a scope's `state`: the connection (for a WebSocket) and its abort callback.
-WIRE = "raclette.wire"
-CUT = "raclette.cut"
+# Keys in the ASGI scope's `state`, through which the application reaches its connection.
+WIRE = "raclette.wire"  # the `BoundedWebSocket`
+CUT = "raclette.cut"  # a function that aborts the HTTP connection
 # Most frames in a WebSocket message. Empty frames use memory, but do not count towards the limit on message size.
 FRAGMENTS_MAX = 1_024
 # Headers and trailers of a request: browsers send some 25, and each costs some microseconds.
@@ -37,7 +36,7 @@ HEADERS_MAX = 100
 LINGER_S = 5.0
 # Seconds between a WebSocket's pings, and of silence after one.
 PING_S = 20.0
-# Seconds between two counts of a connection's bytes, while the server waits for its client.
+# Bounds on the seconds between two polls of a running `_StallTimer`.
 LOOK_S_MIN, LOOK_S_MAX = 0.01, 1.0
 # A timer that is this many seconds late means that the process or machine was suspended.
 PAUSE_S = 1.0
@@ -74,11 +73,12 @@ class _StallTimer:
         count: Callable[[], int] = lambda: 0,
     ) -> None:
         self._loop, self._timeout_ns, self._expire, self._count = loop, int(seconds * SECOND), expire, count
-        self._handle: asyncio.TimerHandle | None = None
+        self._handle: asyncio.TimerHandle | None = None  # the next poll; None while the timer is not running
         # Nanoseconds for which the clock had run at the loop's time `_since`.
         self._waited_ns, self._since = 0, 0.0
         # `_progress.deadline` is the value of `_waited_ns` at which the timer expires.
-        self._progress, self._counted_bytes = Progress(0, self._timeout_ns), 0
+        self._progress = Progress(now=0, silence=self._timeout_ns)
+        self._counted_bytes = 0  # the highest result of `count` so far
 
     def start(self) -> None:
         """Start or resume the timer with the time that is left."""
@@ -109,7 +109,7 @@ class _StallTimer:
         self._count_bytes()
         if self._waited_ns < self._progress.deadline:
             self._schedule_poll()
-        elif was_paused(self._loop, due):
+        elif was_paused(self._loop, due):  # the delay is not the client's fault
             self.reset()
             self.start()
         else:
@@ -142,13 +142,15 @@ class _CoalescingTransport:
     @classmethod
     def take_over(cls, cycle: RequestResponseCycle) -> None:
         """Wrap the transport of a new request."""
-        joined, done = cls(cycle.transport), cycle.on_response
+        wrapper = cls(cycle.transport)
+        on_response = cycle.on_response  # uvicorn calls this when the response is complete
 
         def finish() -> None:
-            joined.flush()
-            done()
+            wrapper.flush()
+            on_response()
 
-        cycle.transport, cycle.on_response = cast(asyncio.Transport, joined), finish
+        cycle.transport = cast(asyncio.Transport, wrapper)
+        cycle.on_response = finish
 
     def write(self, data: bytes) -> None:
         """Write data; uvicorn passes the headers in one piece."""
@@ -173,7 +175,7 @@ class _CoalescingTransport:
 
 
 def _response_timer(loop: asyncio.AbstractEventLoop, seconds: float, connection: Connection) -> _StallTimer:
-    """Return the timer for a client that reads a response. Two thirds of the slowest link's rate are enough."""
+    """Return the timer for reading a response. Bytes count 1.5 times, so 2/3 of the slowest link's rate suffice."""
     return _StallTimer(loop, seconds, connection.abort, lambda: connection.bytes_delivered() * 3 // 2)
 
 
@@ -189,9 +191,18 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
     """Return an HTTP protocol class (uvicorn instantiates it) with these limits and `responder`'s fast path."""
 
     class BoundedHttp(HttpToolsProtocol):
+        """One HTTP connection. All public methods override callbacks of asyncio, uvicorn or its parser (`on_…`).
+
+        The base class provides `loop` and `transport`, and for the latest request its `url`, `headers`, `scope` and
+        `cycle` (the state of request and response; None before the first).
+
+        `_fast_path` answers a request without uvicorn if its headers repeat the previous ones. It `is_busy` meanwhile,
+        and closes the connection afterwards if `is_last` is set.
+        """
+
         # Bytes read since a request began, or since some of its body came: headers, or trailers after the body.
         _header_bytes = 0
-        _in_headers = True
+        _in_headers = True  # until the latest request's headers are complete
         # True once the last request has arrived completely.
         _is_between_requests = True
 
@@ -222,8 +233,9 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
             elif self._is_between_requests and cycle is not None and _awaits_answer(cycle):
                 cycle.keep_alive = False
             else:
-                return self._half_close_timer is not None  # EOF is reported again whenever reading resumes
-            if self._half_close_timer is None:  # a streamed page would not notice that its client has left
+                # Close, unless an earlier call has chosen to wait: EOF is reported again whenever reading resumes.
+                return self._half_close_timer is not None
+            if self._half_close_timer is None:  # bound the wait, since the client may have left altogether
                 seconds = limits.request_s + limits.delivery_s
                 self._half_close_timer = _StallTimer(
                     self.loop, seconds, self._connection.abort, self._connection.bytes_delivered
@@ -262,13 +274,15 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
             super().on_response_complete()
             # uvicorn sets its keep-alive timer only if no further request is queued.
             if self.timeout_keep_alive_task is not None and not self.transport.is_closing():
-                self._connection.idle_since = self.loop.time()
+                self._connection.idle_since = self.loop.time()  # `clients` may evict idle connections
 
         def on_message_begin(self) -> None:
-            self._connection.idle_since = 0.0
+            self._connection.idle_since = 0.0  # not idle
             super().on_message_begin()
             self.scope["state"][CUT] = self.transport.abort
-            self._in_headers, self._header_bytes, self._is_between_requests = True, 0, False
+            self._in_headers = True
+            self._header_bytes = 0
+            self._is_between_requests = False
             self._header_timer.start()
 
         def on_header(self, name: bytes, value: bytes) -> None:
@@ -317,6 +331,11 @@ def _websocket_class(limits: RpcLimits) -> type[asyncio.Protocol]:
     from websockets.frames import Frame
 
     class BoundedWebSocket(WebSocketsSansIOProtocol):
+        """One WebSocket. The application calls `count_for` and `write`; the other public methods are overrides.
+
+        The base class provides `frames` (the fragments of the incoming message), `close_sent` and `disconnected`.
+        """
+
         def connection_made(self, transport: BaseTransport) -> None:
             self.logger = _LOG
             super().connection_made(transport)

@@ -1,13 +1,23 @@
 """The organiser's commands for secret ballots: open, add-voters, replace, restart, close and turnout.
 
-Each voter and trustee gets a *link*, a personal URL that holds the key of an account. *Trustees* make the election's
-encryption key together (the *ceremony*), and a threshold of them can decrypt the sum. The chain lists the voters only
-by account, in the *roll*. Names and links are in the organiser's folder (`LinkFiles`), in CSV *batches* numbered from
-1. A person's `identity` is the normalised (name, email), and their *history* is the list of their links, oldest first.
+The chain must not learn the voters' names. So each person gets a *link*, a URL with the key of a new account, and only
+the organiser's folder (`LinkFiles`) says whose it is. Trustees get links too: they make the election's encryption key
+together (the phase CEREMONY), and a threshold of them can decrypt the sum of the ballots.
 
-Each command saves new links before it sends a transaction, so that it can be repeated after an interruption. Its
-`work` function talks to the node; `OrganiserOptions.run` calls it with the organiser's key. Finally `files_of`
-*finishes* the batch: it writes printable QR slips, and adds to each link a *pin* that identifies election and chain.
+To keep folder and chain consistent across interruptions, a command that creates links takes three steps:
+
+1. `files.add` saves them as a *batch*: a CSV file, numbered from 1, of `Invitation`s (a `Member` with a link).
+2. Transactions *enrol* their accounts. `OrganiserOptions.run` calls the command's `work` with the key that signs these.
+3. `files.files_of` *finishes* the batch and returns its paths. It writes printable QR slips, and adds to each link a
+   *pin* that identifies election and chain.
+
+A person's `identity` is the normalised (name, email), and their *history* is their invitations, oldest first.
+The chain is read in three ways:
+
+- The *roll* maps the account of each valid voter link to its "weight" and its number of "ballots".
+- `session.ask("voter", account)` is None if the link was never enrolled. Its flag "replaced" marks every cancelled
+  link, and "removed" marks those whose voter was removed.
+- `session.status()` describes the election. There, "replaced" and "removed" are counts; the latter is absent if 0.
 """
 
 from collections.abc import Sequence
@@ -83,7 +93,8 @@ def _draft_trustees(names: Sequence[str], threshold: int | None) -> tuple[int, t
 
     The placeholders let the caller validate the action before it creates and saves real links.
     """
-    return threshold or len(names) // 2 + 1, tuple((same_text(name), b"%d" % index) for index, name in enumerate(names))
+    majority = len(names) // 2 + 1
+    return threshold or majority, tuple((same_text(name), b"%d" % index) for index, name in enumerate(names))
 
 
 def _named_links(trustees: Sequence[tuple[str, bytes]], batch: Sequence[Invitation]) -> list[tuple[str, Link]]:
@@ -122,9 +133,10 @@ def open_secret(
     of ballots below which nothing is counted.
     """
     threshold, trustees = _draft_trustees(names, threshold)
-    title, needed = same_text(title), minimum or min(DEFAULT_MIN_BALLOTS, len(members))
-    check_secret(
-        Announce(options.name.encode(), VERSION, title, "", tuple(questions), closes, needed, threshold, trustees)
+    title = same_text(title)
+    quorum = minimum or min(DEFAULT_MIN_BALLOTS, len(members))
+    check_secret(  # raises now, before any link is saved, if the announcement is malformed; "" is its description
+        Announce(options.name.encode(), VERSION, title, "", tuple(questions), closes, quorum, threshold, trustees)
     )
     people = {TRUSTEE: [Member(name) for name, _ in trustees], VOTER: members}
     files = {role: options.files(role, must_exist=False) for role in people}
@@ -133,7 +145,7 @@ def open_secret(
             message = f"{saved.path(1)} has links for other people, weights or another --page"
             raise ConfigError(f"{message}; repeat the earlier options, or use another --links or `election add-voters`")
     preview = [f"trustees: {', '.join(names)}; {threshold} of them can decrypt"]
-    preview += [f"end: {format_time(closes)}; minimum of ballots: {needed}"]
+    preview += [f"end: {format_time(closes)}; minimum of ballots: {quorum}"]
     # This line warns if the result may reveal votes through their weights.
     preview += [exposure_of([member.weight for member in members])]
     confirm_links(members, [*ballot_lines(title, questions), *preview], yes=options.yes)
@@ -141,7 +153,7 @@ def open_secret(
     async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], int, str]:
         on_chain = await session.ask("election")
         trustee_accounts = {account_of(one) for batch in files[TRUSTEE].batches.values() for one in batch}
-        # If the chain's election has a trustee from this folder, this run resumes an earlier one.
+        # On the chain, a "link" is its account. If the first trustee's is ours, this run resumes an earlier one.
         if on_chain is not None and on_chain["trustees"][0]["link"] in trustee_accounts and files[VOTER].batches:
             announced = on_chain["title"], [*map(Question.of, on_chain["questions"])]
             if announced != (title, list(questions)):
@@ -158,20 +170,21 @@ def open_secret(
             if not saved.batches:
                 saved.add(people[role], page)
         if on_chain is None:
-            terms: dict[str, Any] = {"closes": closes, "threshold": threshold, "minimum": needed}
+            terms: dict[str, Any] = {"closes": closes, "threshold": threshold, "minimum": quorum}
             links = _named_links(trustees, files[TRUSTEE].batches[1])
             await organiser.announce(session, key, title=title, questions=questions, trustees=links, **terms)
-        history = files[VOTER].by_person()
+        histories = files[VOTER].by_person()
         # Skip people with several links: their first link has been superseded.
-        added = await _enrol(session, key, [history[m.identity][0] for m in members if len(history[m.identity]) == 1])
+        sole_links = [histories[member.identity][0] for member in members if len(histories[member.identity]) == 1]
+        added = await _enrol(session, key, sole_links)
         return await session.status(), added, await pin_of(session)
 
     status, added, pin = options.run(work)
     warn_if_local(page)
     if status["threshold"] == 1:
         warn("one trustee alone can read every ballot")
-    if needed > status["voters"]:
-        warn(f"the minimum of {needed} ballots exceeds the {status['voters']} voters; without more, there is no count")
+    if quorum > status["voters"]:
+        warn(f"the minimum of {quorum} ballots exceeds the {status['voters']} voters; without more, there is no count")
     current = {one["link"] for one in status["trustees"]}  # a restart changes them
     trustee_links = [one for batch in files[TRUSTEE].batches.values() for one in batch if account_of(one) in current]
     paths = [
@@ -187,7 +200,7 @@ def _report(status: dict[str, Any], done: str, paths: Sequence[Path], json: bool
 
 
 async def _files_to_send(session: Session, files: LinkFiles, invitations: Sequence[Invitation]) -> list[Path]:
-    """Return the files with these enrolled invitations, and warn of other links in them that do not work."""
+    """Finish the batches of these enrolled invitations and return their files. Warn of invalid links in them."""
     paths = files.files_of(invitations, (await session.status())["title"], await pin_of(session))
     enrolled = set(invitations)
     for number, batch in files.batches.items():
@@ -200,7 +213,8 @@ async def _files_to_send(session: Session, files: LinkFiles, invitations: Sequen
 
 def _refuse_second_links(invited: Sequence[Member], members: Sequence[Member]) -> None:
     """Raise ConfigError if a new member may be an invited one, under a corrected or incomplete name or address."""
-    listed, known = ({one.identity for one in people} for people in (members, invited))
+    listed = {member.identity for member in members}
+    known = {member.identity for member in invited}
     # The invited people whom the new list lacks, each under both their name and their address.
     absent = {text: one for one in invited if one.identity not in listed for text in one.identity if text}
     for member in members:
@@ -223,7 +237,10 @@ async def _removed_people(session: Session, files: LinkFiles) -> set[tuple[str, 
 
 
 def _correct_from_list(options: OrganiserOptions, files: LinkFiles, rows: Sequence[Member]) -> list[Member]:
-    """Correct the voters whose links these rows have, and return the rows with the latest details."""
+    """Save the corrections that an imported list implies, and return its rows with the latest names and addresses.
+
+    A row corrects a voter if it has that voter's link in an extra column, but another name or address.
+    """
     members, corrections = match_rows(files, rows)
     for row, member in zip(rows, members, strict=True):
         if row.identity != member.identity:
@@ -253,31 +270,31 @@ def add_secret(options: OrganiserOptions, members: Sequence[Member], json: bool)
     """
     files = options.files(VOTER)
     members = _correct_from_list(options, files, members)
-    history = files.by_person()
-    page = next(iter(history.values()))[0].page  # new links get the base URL of the first link
+    all_histories = files.by_person()
+    page = next(iter(all_histories.values()))[0].page  # new links get the base URL of the first link
     removed = at_node(options.rpc, lambda client: _removed_people(Session(client, options.name), files))
-    history = {identity: links for identity, links in history.items() if identity not in removed}
+    invited = {identity: history for identity, history in all_histories.items() if identity not in removed}
     removed_details = {text for identity in removed for text in identity if text}
-    returning = [one for one in members if one.identity not in history and removed_details.intersection(one.identity)]
+    returning = [one for one in members if one.identity not in invited and removed_details.intersection(one.identity)]
     # A list that also has current voters may be an old list, from which the removed ones were never deleted.
-    if returning and any(one.identity in history for one in members):
+    if returning and any(one.identity in invited for one in members):
         message = (
             f"the list still has {listing(returning)}, with the name or address of a voter removed from {options.name}"
         )
         raise ConfigError(f"{message}; delete those rows, or invite them again in a list without the earlier voters")
     for member in members:
-        if member.identity in history and (saved := history[member.identity][-1].member).weight != member.weight:
+        if member.identity in invited and (saved := invited[member.identity][-1].member).weight != member.weight:
             raise ConfigError(f"{member} has a link of weight {saved.weight}; a weight cannot change without a removal")
-    _refuse_second_links([links[0].member for links in history.values()], members)
-    if new := [member for member in members if member.identity not in history]:
-        weights = [one.weight for one in (*new, *(links[-1].member for links in history.values()))]
+    _refuse_second_links([links[0].member for links in invited.values()], members)
+    if new := [member for member in members if member.identity not in invited]:
+        weights = [one.weight for one in (*new, *(links[-1].member for links in invited.values()))]
         confirm_links(new, [exposure_of(weights)], yes=options.yes)
     unfinished = {one for number, batch in files.batches.items() if not files.is_finished(number) for one in batch}
 
     async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], int, list[Path]]:
         status = await require_phase(session, key, CEREMONY, VOTING)
         roll = await read_roll(session, files)
-        earlier = [history[member.identity] for member in members if member.identity in history]
+        earlier = [invited[member.identity] for member in members if member.identity in invited]
         # Find links that were saved but never enrolled. A replaced link is not on the roll either, but the chain still
         # knows its account.
         to_send = [links[0] for links in earlier if len(links) == 1 and account_of(links[0]) not in roll]
@@ -293,7 +310,8 @@ def add_secret(options: OrganiserOptions, members: Sequence[Member], json: bool)
 
     status, added, paths = options.run(work)
     done = f"{added} more voter{'s' * (added != 1)} in {options.name}"
-    done += f" ({len(members) - added} invited already)" * (len(members) > added)
+    if len(members) > added:
+        done += f" ({len(members) - added} invited already)"
     _report(status, done, paths, json, new=added)
 
 
@@ -372,20 +390,25 @@ def replace(
 
     async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], list[Invitation], list[Path]]:
         status = await require_phase(session, key, CEREMONY, VOTING)
-        roll, need_new_link = await read_roll(session, files), []
+        roll = await read_roll(session, files)
+        need_new_link = []
+        # Everyone gets a `Correction`: `saved` is the valid invitation, and `member` the details, changed or not.
         corrections = [_make_correction(files, roll, history, name, email) for history in people]
         for history, correction in zip(people, corrections, strict=True):
             current = correction.saved
             if roll[account_of(current)]["ballots"]:
                 message = f"the link of {current.member} has voted, so it cannot be replaced"
                 raise Refused("link-used", message + "; to correct only the list, add --keep-link" * is_correction)
-            is_latest_replacement = current != history[0] and current == history[-1]
+            is_original = current == history[0]
+            is_newest = current == history[-1]
+            # Repeating a successful command must not cancel the link that it has just made.
+            is_latest_replacement = is_newest and not is_original
             if is_latest_replacement and not (again or correction.is_change):
-                path, _ = await _files_to_send(session, files, [current])
+                path, _slips = await _files_to_send(session, files, [current])
                 message = f"{current.member} has a new link already, in {path}"
                 raise Refused("replaced-already", f"{message}; to cancel that one too, add --again")
             # Create a new link, unless an interrupted run has saved one that the chain has never seen.
-            if correction.is_change or current == history[-1] or await session.ask("voter", account_of(history[-1])):
+            if correction.is_change or is_newest or await session.ask("voter", account_of(history[-1])):
                 need_new_link.append(correction)
         # Save the correction first: with the old details, a new link could go to the wrong address, or count as
         # another voter.
@@ -395,8 +418,8 @@ def replace(
                 files.add([one.member for one in need_new_link], need_new_link[0].saved.page)
             saved = files.by_person()
             new = [saved[one.member.identity][-1] for one in corrections]
-            pairs = [(one.saved.link, other.link) for one, other in zip(corrections, new, strict=True)]
-            await organiser.replace(session, key, pairs)
+            old_and_new = [(old.saved.link, fresh.link) for old, fresh in zip(corrections, new, strict=True)]
+            await organiser.replace(session, key, old_and_new)
         except BaseException:  # also Ctrl-C
             if is_correction:
                 message = f"{files.folder} is corrected, but the old link may still vote"
@@ -430,10 +453,12 @@ def restart(
     async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], list[Path]]:
         status = await require_phase(session, key, CEREMONY)
         names = trustee or [one["name"] for one in status["trustees"]]
-        needed, trustees = _draft_trustees(names, threshold or (None if trustee else status["threshold"]))
-        check_secret(Restart(election.encode(), needed, trustees))
-        batch = files.add([Member(name) for name, _ in trustees], files.batches[max(files.batches)][0].page)
-        await organiser.restart(session, key, _named_links(trustees, batch), needed)
+        # New trustees default to a majority; the same trustees default to their present threshold.
+        new_threshold, trustees = _draft_trustees(names, threshold or (None if trustee else status["threshold"]))
+        check_secret(Restart(election.encode(), new_threshold, trustees))
+        last_batch = files.batches[max(files.batches)]
+        batch = files.add([Member(name) for name, _ in trustees], last_batch[0].page)
+        await organiser.restart(session, key, _named_links(trustees, batch), new_threshold)
         return await session.status(), files.files_of(batch, status["title"], await pin_of(session))
 
     status, paths = options.run(work)
@@ -476,8 +501,9 @@ def turnout(election: Named, links: Links = None, rpc: Rpc = DEFAULT_RPC, json: 
     for history in files.by_person().values():
         # Popping leaves in `roll` only the accounts whose links are not in the folder.
         voter = next((roll.pop(account) for account in map(account_of, history) if account in roll), None)
-        name, email, weight = history[-1].member[:3]
-        rows.append((name, email, weight if voter else 0, voter and voter["ballots"] > 0))
+        member = history[-1].member
+        has_voted = voter and voter["ballots"] > 0  # None without a valid link
+        rows.append((member.name, member.email, member.weight if voter else 0, has_voted))
     if unlinked := sum(voted is None for _, _, _, voted in rows):
         warn(f"people whose link was removed, replaced elsewhere or never enrolled, listed with weight 0: {unlinked}")
     if roll:

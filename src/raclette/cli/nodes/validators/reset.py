@@ -1,10 +1,14 @@
 """The work of `raclette validators reset`, on the database of a stopped node.
 
-A *term* is the period of one validator set; its *record* lists the validators and their weights (*seats*). A `Border`
-begins the next term above a given block, normally with a quorum's approval. A *reset* is a border that the operators
-order without approval, after a quorum is lost. One node creates it as a file, and all others apply that file.
+Changing the validators normally needs a quorum of them, so a chain that has lost its quorum is stuck. A *reset* is the
+way out: the operators impose new validators. All nodes must apply the very same reset, or the chain splits. So one node
+creates it as a file, and the others import that file (spec/terms.md, TERM-41).
 
-`node.terms.engine` changes terms. Its own `terms` is their history: the `current` term, and the `borders` so far.
+- A `Term` is the period of one validator set. Its `record` has its number and `seats`, the weights by validator id.
+- A `Border` begins a term: `header` is the last block before it, and `record` describes it. A reset is a border
+  without a quorum's certificate. Several resets share a block if the chain did not grow between them.
+- `node.terms` is None only for protocols without terms, which `reset_node` refuses. Its `engine.terms` is the history:
+  the `current` term, and the `borders` that have taken effect.
 """
 
 from collections.abc import Iterator, Mapping
@@ -84,18 +88,22 @@ def reset_node(
         allows_gap=file is not None,  # the file may be the missing predecessor of a stored reset
     ) as node:
         assert node.terms is not None
-        terms, genesis_hash = node.terms.engine.terms, node.chain.genesis.hash
+        history = node.terms.engine.terms
+        genesis_hash = node.chain.genesis.hash
         # Create or read the reset, and validate it.
         if file is None:
-            _refuse_pending_reset(stored_resets(node_settings.data_dir, genesis_hash), terms.current)
-        reset = _new_reset(node, terms.current, seats) if file is None else read_reset(file, genesis_hash)
+            _refuse_pending_reset(stored_resets(node_settings.data_dir, genesis_hash), history.current)
+            reset = _new_reset(node, history.current, seats)
+        else:
+            reset = read_reset(file, genesis_hash)
         try:
             node.terms.engine.check_reset(reset)
         except Refused as refused:
             raise Refused(refused.reason, refused.detail + REMEDIES.get(refused.reason, "")) from None
 
-        # Show the reset with its risks. `header` is the block above which the new term begins.
-        is_new, header, term = reset not in terms.borders, reset.header, terms.current
+        # Show the reset with its risks.
+        is_new = reset not in history.borders  # False if the command is repeated after the reset has taken effect
+        header, term = reset.header, history.current
         is_created_here = is_new and file is None
         warnings = _check_repeated_reset(node, term, reset, yes=yes) if is_created_here else []
         if is_created_here and not seats:
@@ -106,15 +114,18 @@ def reset_node(
         new_record_json = describe_record(term, reset.record)
         # The old validators are shown for comparison only if the reset directly follows this node's term.
         old_record_json = describe_record(term, term.record) if term.precedes(reset.record) else None
+        notes = [ONE_FILE] if is_created_here else []
+        if final < header.number:
+            notes.append(AHEAD.format(final=final, number=header.number))
+        if reset.record.number > term.number + 1:
+            notes.append(TERMS_BETWEEN.format(term=term.number))
         say(
             f"Reset {reset_id(reset)}: term {reset.record.number} begins above block {header.number}.",
             *validator_set_lines(new_record_json, {"0x" + signer.public_key.hex(): "this node"}, old_record_json),
             *(line.format(number=header.number) for line in RISK if is_new),
             *(f"warning: {warning}" for warning in warnings),
-            *[ONE_FILE] * is_created_here,
-            *[AHEAD.format(final=final, number=header.number)] * (final < header.number),
-            *[TERMS_BETWEEN.format(term=term.number)] * (reset.record.number > term.number + 1),
-            to=errors if json else console,
+            *notes,
+            to=errors if json else console,  # with --json, stdout carries only the result
         )
         if is_new and not yes:
             confirm("Reset the validators of this node?")
@@ -163,12 +174,13 @@ def _next_steps(files: Mapping[int, Path]) -> Iterator[str]:
 def _new_reset(node: Node, term: Term, wanted: Mapping[bytes, int | None]) -> Border:
     """Return a reset at the last final block to the `wanted` validators, or to the present ones if that is empty.
 
-    If the same reset has begun the current term, this returns it, so that repeating the command changes nothing.
+    If the current term began with such a reset at this block, return that, so that a repeated command changes nothing.
     """
-    seats = {node_id: wanted[node_id] or term.record.seats.get(node_id, 1) for node_id in wanted} or term.record.seats
-    last = _opening_reset_with(term, seats)
-    if last is not None and last.header.hash == node.chain.finalized.hash:
-        return last
+    named_seats = {node_id: wanted[node_id] or term.record.seats.get(node_id, 1) for node_id in wanted}
+    seats = named_seats or term.record.seats
+    opening_reset = _opening_reset_with(term, seats)
+    if opening_reset is not None and opening_reset.header.hash == node.chain.finalized.hash:
+        return opening_reset
     return term.reset_at(node.chain.finalized, seats)
 
 
@@ -196,11 +208,12 @@ def _check_repeated_reset(node: Node, term: Term, reset: Border, *, yes: bool) -
     It does not refuse a sole validator, or a node without stored votes, as after a restore.
     """
     assert node.terms is not None
-    last, instance = _opening_reset_with(term, reset.record.seats), node.terms.engine.instance
-    if last is None:
+    opening_reset = _opening_reset_with(term, reset.record.seats)
+    instance = node.terms.engine.instance  # the consensus engine of the current term
+    if opening_reset is None:
         return []
-    warning_text = SAME_AGAIN.format(id=reset_id(last), number=last.header.number)
-    # `instance` runs the protocol in the current term; its `keys` are those of the records that it has stored.
+    warning_text = SAME_AGAIN.format(id=reset_id(opening_reset), number=opening_reset.header.number)
+    # `keys` are the database keys under which that engine has persisted its state, such as its votes.
     has_votes = instance is not None and bool(instance.keys)
     if yes and has_votes and reset.record.validators != (node.config.signer.public_key,):
         raise Refused(
