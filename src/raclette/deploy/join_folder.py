@@ -3,9 +3,10 @@
 The files are first written to a temporary *draft* folder. A new folder then appears atomically; an existing empty one
 is filled, with the configuration last. Nothing is overwritten.
 
-- The *source* is the node or *tracker* (a server that lists peers) at the address that the user typed. `source.first`
-  is its first reply, with its chain, its peers, and the number of its oldest block (`source.first.first`).
-  `source.seed` is the private key with which this process has contacted it.
+- The *source* is the node or *tracker* (a server that lists peers) at the address that the user typed. `source.node`
+  is that address with its id, `source.ip` the resolved host, and `source.seed` our private key for the connection.
+- `source.first` is the source's first reply. Its `peers` go into the configuration, while its `nodes`, which only a
+  tracker sends, are merely asked for blocks or a snapshot. Its own field `first` is the oldest block on offer.
 - A chain's *fingerprint* is the hash of block 0. The wallet *pins* it, to recognise the chain at an RPC address.
 - A *term* is the period of one validator set. A *reset*, stored as a `Border`, begins a term without a vote. Nothing
   proves a reset, so the user must supply its file.
@@ -128,18 +129,19 @@ def join_network(
     waiting_key = wallet.folder / WAITING_KEY
     source, uses_waiting_key = _contact(address, folder, waiting_key)
     chain = source.first.chain
-    # A trusted block can be checked this early only if it is block 0.
+    # `trusted` is a block that the user vouches for. It can be checked this early only if it is block 0.
     fits_trusted = trusted is None or trusted.number > 0 or trusted.hash == chain.genesis_hash
-    if not fits_trusted or (fingerprint and chain.genesis_hash != fingerprint):
+    fits_fingerprint = not fingerprint or chain.genesis_hash == fingerprint
+    if not (fits_trusted and fits_fingerprint):
         raise PeerFault("wrong-genesis", f"its chain has fingerprint 0x{chain.genesis_hash.hex()}, not the given one")
     resets = [read_reset(file, chain.genesis_hash) for file in reset_files]
-    # In a default folder, the new chain succeeds old sample chains: `reserved_ports` lets it reuse their ports.
+    # Without --folder, this chain may take over the ports of other sample chains in default folders. None forbids it.
     successor = None if folder else chain
     folder = folder or default_folder(chain)
     if sync.file is not None:
         check_file(sync.file, chain.genesis_hash)  # a snapshot file that the user supplies
     # An existing node only gets current addresses, and perhaps a snapshot.
-    if _has_node(folder, chain, source_address):
+    if _prepare_existing_node(folder, chain, source_address):
         joined = _load_node(folder, chain)
         _check_unchanged(joined, wallet, name, account, trusted, mines=mines)
         if not {*resets} <= {*joined.resets}:
@@ -151,7 +153,8 @@ def join_network(
             user.say(f"warning: {warning}")
         return _sync_node(joined, source, sync, user)
     # Otherwise, build a new node in a draft folder.
-    if source.first.first > 1 and not sync.full_history:
+    source_has_pruned = source.first.first > 1
+    if source_has_pruned and not sync.full_history:
         refuse_on_windows(f"joining by a snapshot, since {source_address} has pruned its blocks,")
     _check_resets(source, resets, "add --reset FILE")
     _check_account_choice(wallet, account)
@@ -175,17 +178,16 @@ def join_network(
             write_reset(draft / DATA, chain.genesis_hash, reset)
         name = name or f"{socket.gethostname().partition('.')[0][:_HOST_CHARS] or 'node'}-{node_id.hex()[:_ID_DIGITS]}"
         owner = _account(wallet, account, user)
-        _write_config(
-            draft, genesis, source, name, owner, reserved_ports(wallet.folder, target, successor), trusted, mines=mines
-        )
+        taken_ports = reserved_ports(wallet.folder, target, successor)
+        _write_config(draft, genesis, source, name, owner, taken_ports, trusted, mines=mines)
         load_config(NodeConfigFile, draft / CONFIG)  # only to validate the new file
     if uses_waiting_key:
         waiting_key.unlink()
     # Record the folder in the wallet, so that later joins avoid this node's ports.
     with suppress(OSError), (wallet.folder / JOINED).open("ab") as folder_list:
         folder_list.write(os.fsencode(target) + b"\n")
-    # Pin the chain in the wallet, but leave the RPC address to another chain that is pinned there and is not a sample.
     joined = _load_node(folder, chain)._replace(is_new=True)
+    # Pin the chain, and tie the node's RPC URL to it. A URL of another chain is taken over only from a sample chain.
     try:
         pins, url = Pins(wallet.folder), f"http://{joined.config.rpc.listen}"
         is_taken = pins.keeps_for_another(url, chain.genesis_hash)
@@ -202,7 +204,7 @@ def _sync_node(joined: Joined, source: GenesisSource, options: SyncOptions, user
     # A node that the source lists at a loopback address is on the source's machine. Take each node's likeliest host.
     listed = (node._replace(host=hosts_to_dial(node.host, "", source.ip)[0]) for node in source.first.nodes)
     from_source = _reachable((*listed, *source.first.peers), is_here=is_loopback(source.ip))
-    peers = _reachable((*from_source, *joined.config.peers), is_here=True)
+    peers = _reachable((*from_source, *joined.config.peers), is_here=True)  # our own loopback peers are valid
     synced = sync_state(joined.config, source, peers, options, user)
     known = {joined.node_id, *(peer.node_id for peer in joined.config.peers)}
     if not source.is_tracker and source.node.node_id not in known:
@@ -223,7 +225,7 @@ def _contact(address: tuple[str, int], folder: Path | None, waiting_key: Path) -
     files = (
         node_folder / DATA / "node.key" for node_folder in ([folder] if folder else sorted(Path().glob("chain-*")))
     )
-    for file in (None, *filter(Path.is_file, files)):
+    for file in (None, *filter(Path.is_file, files)):  # None stands for the throwaway key
         try:
             return asyncio.run(contact(*address, secrets.token_bytes(32) if file is None else load_key(file))), False
         except PeerFault as fault:
@@ -255,6 +257,7 @@ def _draft_folder(target: Path) -> Iterator[Path]:
 
     An existing folder is not replaced, since it may be a shell's current folder or a mount point.
     """
+    # Work in the nearest existing folder, so that the final rename stays on one file system.
     nearest = next(path for path in (target, *target.parents) if os.path.lexists(path))
     try:
         temporary = tempfile.TemporaryDirectory(prefix=_DRAFT_PREFIX, dir=nearest)
@@ -314,7 +317,7 @@ def _choose_free_name(
     chosen = name
     own_addresses = {one.address for one in wallet.accounts()}
     account_follows_name = account == name and not wallet.has(account)
-    while tracker is not None:
+    while tracker is not None:  # without a tracker any name will do; with one, only `break` ends the loop
         holder = asyncio.run(find_holder(tracker, source.first.chain, source.seed, chosen))
         if holder is None or holder.account in own_addresses:
             break
@@ -360,7 +363,7 @@ def _account(wallet: Wallet, name: str, user: Dialogue) -> Account:
     return wallet.default()
 
 
-def _has_node(folder: Path, chain: ChainIdentity, source_address: str) -> bool:
+def _prepare_existing_node(folder: Path, chain: ChainIdentity, source_address: str) -> bool:
     """Return whether the folder has a node of this chain; False if missing or empty.
 
     A node without a database gets an empty one. Raises ConfigError, StoreRefused.
@@ -376,7 +379,7 @@ def _has_node(folder: Path, chain: ChainIdentity, source_address: str) -> bool:
         _create_database(load_config(NodeConfigFile, file), chain, source_address)
     store, identity = open_existing(data / "db")
     store.close()
-    if (identity.chain_id, identity.genesis_hash) != chain:
+    if (identity.chain_id, identity.genesis_hash) != chain:  # a ChainIdentity is such a tuple
         raise StoreRefused(
             f"{folder} has data of chain {identity.chain_id} (0x{identity.genesis_hash.hex()[:16]}…), and "
             f"{source_address} is on chain {chain.chain_id} (0x{chain.genesis_hash.hex()[:16]}…); "
@@ -423,7 +426,7 @@ def _fetch(source: GenesisSource, file: Path, user: Dialogue) -> None:
 
 
 def _init_database(draft: Path, source_address: str, chain: ChainIdentity, user: Dialogue) -> OpenDatabase:
-    """Compute block 0 from the genesis file and initialise the database. Raises ConfigError, PeerFault."""
+    """Compute block 0 from the genesis file and return the new database, closed. Raises ConfigError, PeerFault."""
     file = draft / GENESIS
     try:
         with user.progress("first state of the chain", None):
@@ -455,10 +458,11 @@ def _write_config(
     """Write the configuration, with ports that are not in `taken`, and copy custom modules."""
     protocol = find_protocol(genesis.protocol)
     is_here = is_loopback(source.ip)
-    peers = _reachable((*(() if source.is_tracker else (source.node,)), *source.first.peers), is_here=is_here)
+    source_as_peer = () if source.is_tracker else (source.node,)
+    peers = _reachable((*source_as_peer, *source.first.peers), is_here=is_here)
     tracker, listen = _find_tracker(source)
-    # On a sample chain that is open to other machines, the node gets a faucet. That needs the initial accounts, which
-    # the database's `genesis` omits, so the file is read again.
+    # On a sample chain that is open to other machines, the node gets a faucet, which funds new users from a sample
+    # account. `genesis` comes from the database and omits the initial accounts, so the file is read again.
     is_open_sample = genesis.extra_data == SAMPLE_MARK and not is_loopback(listen)
     payer = sample_payer(read_genesis(draft / GENESIS), owner.address) if is_open_sample else None
     if payer is not None:
@@ -472,7 +476,7 @@ def _write_config(
                 "genesis": GENESIS,
                 "beneficiary": checksum_address(owner.address),
                 "account_key": owner.public_key.hex(),
-                # A new node can take part by mining (`seals`), by stake (`enrolls`), or in a later term.
+                # Whether it may take part in consensus: by mining (`seals`), by stake (`enrolls`), or in a later term.
                 "active": protocol.seals or protocol.enrolls or has_terms(protocol),
                 **({"joined": True} if has_terms(protocol) else {}),  # health checks then expect no votes yet
                 **({} if mines else {"miner_threads": 0}),
@@ -492,7 +496,11 @@ def _write_config(
 
 
 def _find_tracker(source: GenesisSource) -> tuple[PeerAddress | None, str]:
-    """Return (the tracker's address as seen from this machine, or None; the host at which the new node listens)."""
+    """Return (the tracker's address as seen from this machine, or None; the host at which the new node listens).
+
+    Whoever reaches the tracker must reach the node too. `listen_host(host)` gives loopback for a loopback host, all
+    IPv4 interfaces for an IPv4 address, and otherwise EVERYWHERE, which accepts both IP versions.
+    """
     tracker = source.tracker
     if tracker is not None and not source.is_tracker and is_loopback(tracker.host):
         # The tracker runs on the source's machine. Only its own answer tells whether other machines reach it, so
@@ -507,18 +515,20 @@ def _find_tracker(source: GenesisSource) -> tuple[PeerAddress | None, str]:
         return source.node, listen_host_of_member(source.ip, source.first.tracker.host, source.node.host)
     if tracker is None or is_loopback(tracker.host):
         # No tracker, or one known only by a loopback address, which is of use only if the source is on this machine.
-        return tracker if is_loopback(source.ip) else None, listen_host(source.ip)
+        usable_tracker = tracker if is_loopback(source.ip) else None
+        return usable_tracker, listen_host(source.ip)
     # The node announces the local address of its connection to the tracker, so it must listen on that IP version. The
-    # source may use the other version.
+    # source may need both versions.
     listen = listen_host(tracker.host)
-    return tracker, EVERYWHERE if listen_host(source.ip) == EVERYWHERE else listen
+    return tracker, (EVERYWHERE if listen_host(source.ip) == EVERYWHERE else listen)
 
 
 def _update_moved_addresses(joined: Joined, source: GenesisSource, user: Dialogue) -> Joined:
     """Update node.toml if the source is a configured peer or tracker that now has another address."""
     network, file = joined.config.network, joined.folder / CONFIG
-    current = {source.node.node_id: source.node}
-    if any(peer.node_id == source.node.node_id and peer != source.node for peer in joined.config.peers):
+    current = {source.node.node_id: source.node}  # the addresses known to be up to date, by id
+    is_moved_peer = any(peer.node_id == source.node.node_id and peer != source.node for peer in joined.config.peers)
+    if is_moved_peer:
         tracker, _ = _find_tracker(source)
         if tracker is not None and tracker.host == source.node.host:  # it has moved with the peer's machine
             current[tracker.node_id] = tracker
@@ -575,8 +585,11 @@ def _address_warnings(joined: Joined, source: GenesisSource) -> Iterator[str]:
             f"chosen that address, delete the line `advertise` in {file}"
         )
     host, port = parse_host_port(network.listen)
-    if is_loopback(host) and not is_loopback(wider := _find_tracker(source)[1]):
-        setting = f'listen = "{host_and_port(wider, port)}"'
+    if not is_loopback(host):
+        return
+    _, needed_host = _find_tracker(source)
+    if not is_loopback(needed_host):
+        setting = f'listen = "{host_and_port(needed_host, port)}"'
         yield f"other machines can reach the tracker, but not this node; for that, set {setting} in {file}"
 
 

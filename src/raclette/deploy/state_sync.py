@@ -3,9 +3,11 @@
 A *snapshot* is the state at a recent block, with its proof. Only protocols with *terms* (periods of one validator set)
 have snapshots. Blocks are not downloaded here: the node fetches them once it runs.
 
-`source` is the node that the user named. Its first reply, `source.first`, offers the blocks from `source.first.first`
-to `source.first.final`. `Known` is what the joining node already trusts; a snapshot is verified against it.
-The setting `keep_blocks` makes a node prune old blocks; with 0 it keeps all.
+- `source` is a contacted node, and `source.first` its first reply. That reply offers the blocks from its `first` (above
+  1 if the node has pruned) to its `final`, the last finalised one. Both are 0 if it announces no range.
+- `Known` is what the joining node already trusts; a snapshot is verified against it. `known.final` is the header of
+  its own last finalised block, which is block 0 in a new node.
+- The setting `keep_blocks` makes a node prune old blocks; with 0 it keeps all.
 
 Each step can be repeated after a kill: the download resumes, and the database is replaced atomically.
 """
@@ -72,18 +74,14 @@ class SyncOptions(NamedTuple):
 
 
 class Synced(NamedTuple):
-    """The `way` by which a node gets the chain, "snapshot" or "blocks", and `why`.
-
-    `block` and `first` are the snapshot's last and first whole block. `failures` has a line for each node that gave no
-    snapshot. `replaced` is the former database, if it was kept.
-    """
+    """The `way` by which a node gets the chain, "snapshot" or "blocks", and `why`, as text for the user."""
 
     way: str
     why: str
-    block: int | None = None
-    first: int | None = None
-    failures: Sequence[str] = ()
-    replaced: Path | None = None
+    block: int | None = None  # the height of the snapshot's state; None without a snapshot
+    first: int | None = None  # the oldest block whose body came with the snapshot; 0 if all did
+    failures: Sequence[str] = ()  # a line for each node that gave no snapshot
+    replaced: Path | None = None  # the former database, if it was kept
 
 
 def check_file(file: Path, genesis_hash: bytes) -> None:
@@ -101,17 +99,18 @@ def sync_state(
     that has blocks gets one only from a file, or if `source` has pruned the blocks that it needs next.
 
     Raises ConfigError or StoreRefused; or PeerFault ("no-way", "no-blocks") if neither blocks nor a snapshot are
-    available, with a text that the command completes to a sentence. The database is then unchanged.
+    available. The command prints that fault's text after "... has pruned". The database is then unchanged.
     """
     data_dir, protocol = config.node.data_dir, read_genesis(config.node.genesis).protocol
     has_snapshots = has_terms(find_protocol(protocol))
-    if options.full_history or not (has_snapshots or options.file):
-        first, head = _own_block_range(config)
+    may_use_snapshot = has_snapshots or options.file  # a given file is tried whatever the protocol
+    if options.full_history or not may_use_snapshot:
+        oldest_kept, head = _own_block_range(config)
         if options.full_history:
-            _check_keeps_all(config, first)
+            _check_keeps_all(config, oldest_kept)
         _check_blocks(config, source, peers, head)
         return Synced("blocks", "--full-history" if options.full_history else "the protocol has no snapshots")
-    if options.file is None and lock_holder(data_dir / "db"):
+    if options.file is None and lock_holder(data_dir / "db"):  # another process has the database open
         return Synced("blocks", "the node is running; stop it first if it needs a snapshot")
     with explain_os_errors(data_dir), folder_locked(data_dir, "another join or restore is using this folder"):
         remove_leftovers(data_dir)  # of an earlier replacement of the database that did not finish
@@ -119,7 +118,8 @@ def sync_state(
             known = _load_known(config)
             with _blame_file(options.file):
                 snapshot = _verify_file(options.file, str(options.file), known, options, user)
-            _check_blocks(config, source, peers, snapshot.headers[0].number)  # the newest header
+            # The node must be able to continue from the snapshot's newest header.
+            _check_blocks(config, source, peers, head=snapshot.headers[0].number)
             return _install(config, snapshot, known, user)._replace(why=str(options.file))
         synced = _sync_from_peers(config, _deciding_node(config, source, peers), peers, options, user)
         # Keep partial downloads only after failed attempts, so that the next run can resume them.
@@ -148,7 +148,7 @@ def _check_keeps_all(config: NodeConfigFile, first: int) -> None:
 
 
 def _check_blocks(config: NodeConfigFile, source: GenesisSource, peers: Sequence[PeerAddress], head: int) -> None:
-    """Raise PeerFault ("no-blocks") if the nodes have pruned blocks above `head`."""
+    """Raise PeerFault ("no-blocks") if some block above `head` is pruned, and no asked node offers it."""
     if gap := find_gap(ask_nodes(source, peers, load_key(config.key_path), head), head):
         # No node has the blocks from `gap.start` up to the first block of the node `gap.beyond`.
         detail = f"the blocks below {gap.beyond.first.first:,}, and this node needs block {gap.start:,}"
@@ -159,7 +159,7 @@ def _deciding_node(config: NodeConfigFile, source: GenesisSource, peers: Sequenc
     """Return the node whose range decides between blocks and a snapshot.
 
     That is `source` if it is ahead of this node. Otherwise prefer a node whose blocks begin after a gap that no node
-    can fill, since its range shows that a snapshot is needed.
+    can fill, since its range shows that a snapshot is needed. Without a gap, take the first node that offers blocks.
     """
     _, head = _own_block_range(config)
     if source.first.final > head:
@@ -174,15 +174,17 @@ def _sync_from_peers(
     config: NodeConfigFile, source: GenesisSource, peers: Sequence[PeerAddress], options: SyncOptions, user: Display
 ) -> Synced:
     """Decide whether to download a snapshot. If so, try `source` and then `peers` until one supplies it."""
-    first, final, address = source.first.first, source.first.final, _address_of(source.node)
+    offer, address = source.first, _address_of(source.node)
+    first, final = offer.first, offer.final
     if not final:
         return Synced("blocks", f"{address} offers no snapshot: it has no blocks, or an older version")
     # A snapshot includes `snapshot_headers` headers, so it is not worthwhile for a shorter chain that is unpruned.
     if final <= RETENTION.snapshot_headers and first <= 1:
         return Synced("blocks", f"the chain has only {final:,} final blocks")
-    known, failures = _load_known(config), list[str]()
+    known = _load_known(config)
+    has_blocks = known.final.number > 0
     is_needed = first > known.final.number + 1  # `source` has pruned the block after our last final one
-    if known.final.number and not is_needed:
+    if has_blocks and not is_needed:
         return Synced("blocks", f"the node has {known.final.number:,} blocks, and {address} has the next ones")
     if not (is_needed or options.from_snapshot or config.node.keep_blocks):
         return Synced("blocks", f"it keeps the whole history of {final:,} blocks; --from-snapshot is faster")
@@ -191,10 +193,12 @@ def _sync_from_peers(
         user.say(f"{address} has pruned the blocks below {first:,}, so this node downloads a snapshot")
         user.say("To get the blocks from its peers instead, join with --full-history.")
     candidates = [source.node, *(peer for peer in peers if peer.node_id != source.node.node_id)]
+    failures: list[str] = []
     for peer in candidates[:SNAPSHOT_PEERS_MAX]:
         try:
             snapshot = _download_snapshot(peer, config, known, options, user)
-            if (block := snapshot.headers[0].number) + 1 < first:  # the headers are newest first
+            block = snapshot.headers[0].number  # the headers are newest first
+            if block + 1 < first:  # too old to continue from; the handler below moves on to the next peer
                 raise PeerFault("old", f"it ends at block {block:,}, and {address} has pruned those below {first:,}")
         except PeerFault as fault:
             failures.append(f"no snapshot from {_address_of(peer)}: {_describe_fault(fault)}")
@@ -226,9 +230,10 @@ def _download_snapshot(
         except (PeerFault, StoreRefused) as error:
             discard_downloads(data_dir)
             # Retry a resumed download from the start: its earlier bytes may have come from another node, or have been
-            # lost in a power cut.
+            # lost in a power cut. The retry is not a resumed download, so there is at most one.
             if not download.is_resumed:
-                raise error if isinstance(error, PeerFault) else PeerFault("damaged", str(error)) from None
+                fault = error if isinstance(error, PeerFault) else PeerFault("damaged", str(error))
+                raise fault from None
 
 
 def _verify_file(file: Path, name: str, known: Known, options: SyncOptions, user: Display) -> Snapshot:
@@ -240,27 +245,29 @@ def _verify_file(file: Path, name: str, known: Known, options: SyncOptions, user
 def _load_known(config: NodeConfigFile) -> Known:
     """Read what the stopped node knows. Raises ConfigError, StoreRefused, StoreDamaged."""
     node = config.node
-    origin = open_database(node.genesis, node.data_dir, with_chain=True, options=config.storage.options())
-    with closing(origin.store):
-        genesis_block = origin.first_block()
+    own_database = open_database(node.genesis, node.data_dir, with_chain=True, options=config.storage.options())
+    with closing(own_database.store):
+        genesis_block = own_database.first_block()
         trusted = TrustedBlock.parse(node.trust) if node.trust else None  # a block that the operator vouches for
         # A reset is a change of validators that operators made without a vote.
         resets = list(stored_resets(node.data_dir, genesis_block.hash).values())
-        return read_known(origin.store, origin.genesis, genesis_block, resets, trusted)
+        return read_known(own_database.store, own_database.genesis, genesis_block, resets, trusted)
 
 
 def _install(config: NodeConfigFile, snapshot: Snapshot, known: Known, user: Display) -> Synced:
-    """Replace the node's blocks and state. A node that was to keep all blocks keeps its old database, too."""
+    """Replace the node's blocks and state by the snapshot's. The caller fills in the result's `why`."""
     data_dir = config.node.data_dir
-    # The old database is renamed to `keep_as`, or deleted if that is empty.
-    keep_as = f"db.until-{known.final.number}" if known.final.number and not config.node.keep_blocks else ""
+    had_blocks = known.final.number > 0
+    # A node that never prunes must not lose its history, so its old database is renamed. With "" it is deleted.
+    keep_as = f"db.until-{known.final.number}" if had_blocks and not config.node.keep_blocks else ""
     with user.progress("writing the database", None), replacing(data_dir, config.storage.options(), keep_as) as stores:
         old_store, new_store = stores
         install_snapshot(old_store, new_store, snapshot, known)
-        # A node notices that it has lost its voting record when it finds its own signatures in blocks (TERM-53). A
-        # snapshot skips those blocks, so a validator with an empty database is assumed to have lost its record.
+        # A validator that has lost its stored votes must not sign, or it could contradict them. It normally notices the
+        # loss by finding its own signatures in blocks (TERM-53). A snapshot skips those blocks, so a validator with an
+        # empty database is assumed to have lost its votes.
         node_id = Ed25519Signer(load_key(config.key_path)).public_key
-        if not known.final.number and is_new(old_store) and node_id in snapshot.terms.current.record.validators:
+        if not had_blocks and is_new(old_store) and node_id in snapshot.terms.current.record.validators:
             mark_lost(new_store, os.urandom(RANDOM_BYTES))
             user.say("This validator has no voting record, and does not sign: `raclette status` will say what to do.")
     replaced = (data_dir / "db").resolve().with_name(keep_as) if keep_as else None

@@ -1,13 +1,12 @@
 """The transaction handler of a `Peer` or `Blockchain` with the ledger `data`: it stores, resends and drops entries.
 
-An *entry* is a transaction with one value. The program's *rule* validates it against all earlier entries, so their
-order matters. The base class retries an invalid payment (REP-5), but an entry that becomes invalid is given up.
+An *entry* is a transaction with one value. The *program*, which uses this library, may give a *rule* that validates
+each entry against all earlier ones: a move in a game, say, is valid only after the previous move. So pending entries
+must keep their order in the pool, on disk and in gossip. And while the base class retries an invalid payment (REP-5),
+an entry that becomes invalid is given up.
 
-An entry is *promised* if it is in the store, so that a restart restores it and the node sends it again. It is
-*contested* if it was dropped here but a peer may still mine it, and *lost* once that is ruled out (see `fates`). A
-*turn* is the handling of one event, and a *sweep* is the periodic maintenance of the mempool.
-
-A *record* is an entry in a block. To *revive* an entry is to clear its status as contested or lost.
+`Fates` tracks the program's own entries that were given up. Such an entry is *contested* while a peer may still mine
+it, and *lost* afterwards. `revive` clears both states when it is back in the pool.
 """
 
 from collections.abc import Iterator, Sequence
@@ -21,12 +20,20 @@ from raclette.node.node import Node
 from raclette.node.pool.transactions import SWEEP, TransactionHandler
 from raclette.primitives.errors import Refused
 
-# Promised entries that are sent again after a block. A peer may have refused them for lack of an earlier record.
+# After a block, the promised ones among this many entries at the pool's front are sent again: a peer may have refused
+# them because it lacked an entry of that block. REPEATED_MAX is the wider limit on any resending, as by a sweep.
 RESENT_MAX = 16
 
 
 class EntryHandler(TransactionHandler):
     """The handler of an `EntryPool`.
+
+    All public methods but `end_turn` and `give_up` override the base class, which also provides:
+
+    - `promises`: the *promised* entries, stored on disk to be restored after a restart and sent again until mined.
+      `keep_all` stores entries at the end of the order, and `settle` deletes them.
+    - `age`: the current time on the clock by which entries expire.
+    - The *sweep*: a periodic timer that expires old entries and sends waiting ones again.
 
     Invariant: each promised entry is either contested or in the pool, and the store keeps the pool's order.
     """
@@ -35,8 +42,8 @@ class EntryHandler(TransactionHandler):
         parts = node.store, node.decode, node.out, node.links, node.penalties, node.gossip, node.blocks
         super().__init__(node.chain, pool, *parts, node.sync.is_behind)
         self._node, self._pool, self._fates = node, pool, fates
-        self._has_new_records = False
-        # Entries that a proposer has skipped since the last sweep.
+        self._is_resend_due = False  # the chain has gained or lost entries since the last `end_turn`
+        # Hashes of the entries that were refused while a block was built, since the last sweep.
         self._skipped: set[bytes] = set()
         # Pending entries from peers that `submit_many` has yet to promise. It stays empty on a chain without a rule,
         # where no entry depends on another.
@@ -47,24 +54,22 @@ class EntryHandler(TransactionHandler):
         """Admit a peer's entries, except own ones that the program knows to be lost."""
         super().received(peer, [entry for entry in transactions if not self._fates.is_lost(entry.hash)])
         pooled = [entry for entry in transactions if entry.hash in self._pool]
-        # A contested entry is promised already, but must be stored again at its new position.
-        self._relayed_entries |= {
-            entry.hash: entry for entry in pooled if self._has_rule and self._needs_promise(entry)
-        }
+        if self._has_rule:  # before `revive`, which erases what `_needs_promise` reads
+            self._relayed_entries |= {entry.hash: entry for entry in pooled if self._needs_promise(entry)}
         self._fates.revive(pooled)
 
     def may_be_early(self, transaction: Transaction, refusal: Refused) -> bool:
-        """Return False: entries travel in their order, and their author sends the first ones again after a block."""
+        """Never hold a refused entry for a retry: entries travel in order, and their author resends after a block."""
         return False
 
     def _needs_promise(self, transaction: Transaction) -> bool:
+        """Return whether the entry is not stored, or is contested and so stored at its former position."""
         return transaction.hash not in self.promises or self._fates.is_contested(transaction.hash)
 
     def submit_many(self, transactions: Sequence[Transaction]) -> list[Refused | None]:
         """Submit the program's entries, and promise the pending ones before them, on which they may depend."""
         earlier, self._relayed_entries = self._relayed_entries, {}
-        # Store them in the pool's order. `age` is the current time on the clock by which transactions expire.
-        self.promises.keep_all(map(earlier.__getitem__, self._pool.in_order(earlier)), self.age)
+        self.promises.keep_all((earlier[entry_hash] for entry_hash in self._pool.in_order(earlier)), self.age)
         refusals = super().submit_many(transactions)
         self._fates.revive(entry for entry in transactions if entry.hash in self._pool)
         return refusals
@@ -75,10 +80,11 @@ class EntryHandler(TransactionHandler):
         `returned` are the entries of reverted blocks, and `included` those of the new blocks.
         """
         super().head_moved(returned, included)
-        self._has_new_records |= bool(returned or included)
-        for transaction in included if self._relayed_entries else ():
-            self._relayed_entries.pop(transaction.hash, None)
-        # Promise the returned entries, and rewrite the other promises with them to keep the pool's order.
+        self._is_resend_due |= bool(returned or included)
+        if self._relayed_entries:
+            for transaction in included:
+                self._relayed_entries.pop(transaction.hash, None)
+        # The pool puts returned entries first, but the base class has stored them last. Store all in the pool's order.
         if returned:
             returned_hashes = {transaction.hash for transaction in returned}
             promised = [
@@ -89,23 +95,23 @@ class EntryHandler(TransactionHandler):
             self.promises.keep_all(promised, self.age)
 
     def end_turn(self) -> None:
-        """Drop the entries that have become invalid; after new records, send the first ones again."""
+        """After each event of the node, drop the entries that have become invalid, and resend if that is due."""
         if self._pool.needs_check:
-            self._pool.check()
-        if self._has_new_records and len(self._node.links):
+            self._pool.check()  # runs the rule; each invalid entry ends in `give_up`
+        if self._is_resend_due and len(self._node.links):  # some peer is connected
             first = islice(self._pool.waiting(), RESENT_MAX)
             self.publish_again([entry.hash for entry, _ in first if entry.hash in self.promises])
-        self._has_new_records = False
+        self._is_resend_due = False
 
     def doubt(self, refused: Sequence[tuple[Transaction, str]]) -> None:
-        """Note the entries that a proposer has skipped, for the next sweep."""
+        """Note the (entry, reason) pairs that were skipped while a block was built, for the next sweep."""
         self._skipped.update(entry.hash for entry, _ in refused if entry.hash in self._pool)
 
     def fired(self, name: str) -> None:
         """Handle a timer. Before a sweep, run the rule again if a proposer has skipped an entry."""
         if name == SWEEP:
             if any(entry_hash in self._pool for entry_hash in self._skipped):
-                self._pool.check_again()
+                self._pool.check_again()  # discards the cached verdicts
             self._skipped.clear()
             self._relayed_entries = {
                 entry_hash: entry for entry_hash, entry in self._relayed_entries.items() if entry_hash in self._pool
@@ -114,11 +120,11 @@ class EntryHandler(TransactionHandler):
         super().fired(name)
 
     def give_up(self, transaction: Transaction, refusal: Refused) -> None:
-        """Stop trying to mine an entry."""
+        """Stop trying to mine an entry. It stays promised only if it is now contested."""
         self._pool.discard(transaction.hash)
-        self._node.gossip.lacks(Topic.TRANSACTIONS, [transaction.hash])  # its author may repeat it
+        self._node.gossip.lacks(Topic.TRANSACTIONS, [transaction.hash])  # lets gossip fetch it again if it is offered
         if self._node.chain.locate(transaction.hash) is None:  # it is not on the chain
-            super().dropped(transaction, refusal.reason)
+            super().dropped(transaction, refusal.reason)  # only reports it; `self.dropped` would recurse
             self._fates.dropped(transaction, refusal)
         if not self._fates.is_contested(transaction.hash):
             self.promises.settle([transaction.hash])  # deletes it from the store
@@ -140,13 +146,13 @@ class EntryHandler(TransactionHandler):
         return transaction
 
     def publish_again(self, ids: Sequence[bytes]) -> None:
-        """Send the first of these entries again, in their order."""
+        """Send the entries with these hashes again, in the pool's order, up to REPEATED_MAX."""
         super().publish_again(self._pool.in_order(ids)[:REPEATED_MAX])
 
     def sizes(self, ids: Sequence[bytes]) -> Sequence[int]:
-        """Return zeros, so that gossip sends whole entries, in order, instead of announcements."""
+        """Report each size as 0. Gossip sends small entries whole and in order, but only announces large ones."""
         return [0] * len(ids)
 
     def payloads(self, ids: Sequence[bytes]) -> list[tuple[bytes, str]]:
-        """Return the frames of these entries, in their order."""
+        """Return these entries for gossip as (encoded frame, kind of message), in the pool's order."""
         return super().payloads(self._pool.in_order(ids))

@@ -1,9 +1,15 @@
 """The connections (*links*) of a `Peer`: connecting, disconnecting, and waiting for the other peers' chain.
 
-One `PeerLinks` outlives restarts of the node; `new_transport` and `start` set it up for each run. A *tracker* is a
-server that introduces peers to each other. A *named* peer is one whose address the program has passed to `connect`.
-After the handshake (`hello`), each peer sends a *status* with its head. The transport's `obstacles` map each peer that
-it is still dialling to the last failure, or to "" if there has been none.
+A program that connects and then reads expects to see the network's chain. So `connect` and reads wait for missing
+blocks, and warn if the chain may be stale. A peer can lie about its head, so waiting for a mere claim draws on a time
+budget (`monitor`); waiting for the blocks of verified headers does not.
+
+Peers are found through a *tracker*, a server that introduces them, or are *named*: the program passes their address to
+`connect`. A link then goes through three stages:
+
+1. Dialling: `transport.obstacles()` maps the peer's id (its public key) to the last failure, or to "" if none.
+2. Linked: the handshake (`hello`) is done, and the peer is in `neighbours()`.
+3. The peer has sent a *status* with its head. Until then, its value in `node.links.statuses` is None.
 """
 
 import asyncio
@@ -63,7 +69,10 @@ def _aliases(peer: bytes, name: str) -> tuple[str | bytes, ...]:
 
 
 class PeerLinks:
-    """The network side of a peer. Call its methods on the peer's thread."""
+    """The network side of a peer. Call its methods on the peer's thread.
+
+    It outlives restarts of the node. For each run, call `new_transport` and then `start`: they set the other fields.
+    """
 
     def __init__(
         self,
@@ -81,7 +90,7 @@ class PeerLinks:
         self._has_host = has_host
         self._name, self._identity, self._chain = name, identity, chain
         self.tracker_at = tracker_address(tracker)
-        # True from `disconnect()` until `connect`.
+        # Whether all links are refused. `peer_node` sets it for `Peer.disconnect()` without a name; `connect` ends it.
         self.is_offline = False
         # The only key that is accepted of the tracker, if `connect` has named one.
         self._tracker_key: bytes | None = None
@@ -101,17 +110,20 @@ class PeerLinks:
 
     def new_transport(self, node: Node, listen: tuple[str, int]) -> PeerTransport:
         """Create the transport for the node's next run."""
-        self._node, self._has_caught_up = node, False
+        self._node = node
+        self._has_caught_up = False  # once true, `catch_up` waits no more until the next `connect`
         # True from `connect` until a peer reports a head on the node's branch.
         self._awaits_branch = False
         self.transport = PeerTransport(self._identity.seed, self._chain, listen=listen, name=self._name)
-        self.transport.is_offline, self.transport.follows_tracker = self.is_offline, not self._has_host
+        self.transport.is_offline = self.is_offline
+        self.transport.follows_tracker = not self._has_host
+        # Decides who may connect. The tracker's id is read lazily, since only `start` sets `_membership`.
         self.transport.admission = node_admission(node, self._configured, lambda: self._membership.tracker_id)
         return self.transport
 
     async def start(self, host: LiveHost, store: Store, cleanup: AsyncExitStack) -> None:
         """Start `host` with the bans of earlier runs, then the exchange of addresses; `cleanup` stops the latter."""
-        self._host = host
+        self._host = host  # the runtime that drives the node; elsewhere in this file, `host` is a network address
         host.finder = self._exchange = PeerExchange(self._chain.chain_id, self.transport, self._identity.signer)
         self._membership = TrackerMembership(self._identity, self._chain.chain_id, self.transport, host, store)
         self._named = NamedPeers(
@@ -141,28 +153,28 @@ class PeerLinks:
         announced = self._exchange.record_of(link.hello.node_id) or link.hello
         if not announced.host:
             return ""
-        return host_and_port(
-            hosts_to_dial(announced.host, "", self.transport.source(link.hello.node_id))[0], announced.port
-        )
+        # A loopback host in the announcement means the machine from which the peer has connected.
+        likeliest_host = hosts_to_dial(announced.host, "", self.transport.source(link.hello.node_id))[0]
+        return host_and_port(likeliest_host, announced.port)
 
     async def connect(self, host: str, port: int, node_id: bytes | None, timeout: float) -> str:
         """Go online and link with the peer at `host`, else with the tracker; return its name. Raises NotConnected.
 
         After linking, wait within `timeout` seconds for a restarted tracker's members, then for a first peer's status,
-        and then for the missing blocks.
+        and then for the missing blocks. These waits time out silently. `node_id`, if given, is the only key accepted.
         """
         deadline = time.monotonic() + timeout
         name = await self._link(host, port, node_id, timeout)
         self.has_connected |= bool(host or self.tracker_at)
         self._has_caught_up = self._has_warned = False
         self._awaits_branch = True
-        awaits_members = not host and self._membership.may_lack_members
-        rejoin_deadline = min(deadline, time.monotonic() + REJOIN_SECONDS) if awaits_members else 0
-        while not any(self._node.links.statuses.values()) and time.monotonic() < rejoin_deadline:
-            await asyncio.sleep(POLL_SECONDS)
+        if not host and self._membership.may_lack_members:
+            rejoin_deadline = min(deadline, time.monotonic() + REJOIN_SECONDS)
+            while not any(self._node.links.statuses.values()) and time.monotonic() < rejoin_deadline:
+                await asyncio.sleep(POLL_SECONDS)
         while self._lacks_expected_peer() and time.monotonic() < deadline:
             await asyncio.sleep(POLL_SECONDS)
-        self._has_caught_up = False  # another thread's read may have stopped waiting meanwhile
+        self._has_caught_up = False  # again, since a concurrent read may have set it during the waits above
         self.monitor.renew_wait()  # refills the budget for waiting
         await self.catch_up(deadline - time.monotonic())
         return name
@@ -226,7 +238,8 @@ class PeerLinks:
             waited_seconds = now - began
             is_fetching = lag is not None and lag.is_fetching
             if not is_fetching and not self._expects_headers(waited_seconds):
-                # A peer that is alone may still be dialled by one with a longer chain.
+                # If no peer has ever sent a status (`reports`), one with a longer chain may still dial in. The next
+                # `catch_up` then checks again, unless this call has already waited GREETING_SECONDS.
                 self._has_caught_up |= bool(node.links.reports()) or waited_seconds >= GREETING_SECONDS
                 return True
             if waited_seconds >= timeout:
@@ -246,10 +259,11 @@ class PeerLinks:
         return self._node.sync.may_be_shown_more() or (is_joining and self._awaits_status())
 
     def _awaits_status(self) -> bool:
-        is_dialling = "" in self.transport.obstacles().values()
-        return is_dialling or any(self._node.links.status(peer.node_id) is None for peer in self.neighbours())
+        is_on_first_dial = "" in self.transport.obstacles().values()
+        return is_on_first_dial or any(self._node.links.status(peer.node_id) is None for peer in self.neighbours())
 
     async def _link(self, host: str, port: int, node_id: bytes | None, timeout: float) -> str:
+        """Dial `host`, or else join the tracker, and return its name. With neither, only go online and return ""."""
         self.is_offline = self.transport.is_offline = False
         if host:
             return await self._dial(host, port, node_id, timeout)
@@ -257,13 +271,14 @@ class PeerLinks:
         self._membership.pin(self._tracker_key)
         if self.tracker_at is None:
             return ""
-        if not self._membership.is_member:
+        if not self._membership.is_member:  # joining anew undoes every `disconnect`
             for peer in tuple(self._disconnected):
                 self._readmit(peer)
         return await self._membership.join(*self.tracker_at, timeout)
 
     async def _dial(self, host: str, port: int, node_id: bytes | None, timeout: float) -> str:
-        is_pinned, deadline = node_id is not None, time.monotonic() + timeout
+        is_pinned = node_id is not None  # otherwise accept any key at this address, also a new one later
+        deadline = time.monotonic() + timeout
         try:
             async with asyncio.timeout(timeout):
                 node_id = node_id or await identify(self._identity.seed, host, port)
@@ -274,7 +289,7 @@ class PeerLinks:
             return await self._named.link(PeerAddress(node_id, host, port), deadline, is_pinned=is_pinned)
         except TimeoutError as obstacle:
             why = ""
-            if str(obstacle).startswith("refused-banned"):
+            if str(obstacle).startswith("refused-banned"):  # `NamedPeers.link` gives the last failure as the text
                 why = ": it has disconnected or banned this peer; after a disconnect, call connect there"
             raise NotConnected(f"no link with {host}:{port} after {timeout:g} s{why}") from None
         except (OSError, PeerFault) as error:
@@ -299,7 +314,8 @@ class PeerLinks:
         # A peer that is discovered but not linked yet would be dialled within a second. A linked peer answers only to
         # the name on its link, since it may have had another one before.
         absent = {*named, *self._exchange.named(who)} - {bytes(one.node_id) for one in linked}
-        for peer in {*to_close, *absent, *([who] if isinstance(who, bytes) else [])}:
+        given_id = [who] if isinstance(who, bytes) else []  # banned even if no such peer is known yet
+        for peer in {*to_close, *absent, *given_id}:
             self._ban(peer)
             self._disconnected.add(peer)
         self._named.forget_disconnected()

@@ -1,8 +1,12 @@
 """Hooks for pytest that restore chains when a scope ends. `plugin` registers them with the first chain of a run.
 
-A *node* is a node of pytest's collection tree: a test (`pytest.Item`), class, module, package or session. A *restore
-point* is the result of `chain.remember()`, of type `Return`: calling it puts the chain back into the saved state.
-A *scope* is a node that has a restore point; it is *narrower* than its ancestors in the tree.
+Tests share chains, but must not see each other's changes. If a module's fixture deploys a contract and a test calls it,
+the call is undone after the test, and the deployment after the module.
+
+- A *node* belongs to pytest's tree: a test (`pytest.Item`), class, module, package or session. It is *narrower* than
+  its ancestors. A fixture's `request.node` is the node of the fixture's scope.
+- A *restore point* (`Return`) comes from `chain.remember()`. Calling it puts the chain back into the saved state.
+- An *open scope* is a node that has a restore point, and has not ended.
 """
 
 from collections.abc import Callable, Iterator
@@ -21,9 +25,10 @@ class _Change:
     """The changes to a chain by a fixture whose scope is wider than one test.
 
     `undo` restores the state before the fixture. It is None if the fixture was set up during another one's setup.
+    The outer fixture's point then covers both.
     """
 
-    fixture: object
+    fixture: object  # pytest's FixtureDef, compared by identity
     undo: Return | None
     is_set_up: bool = False  # the fixture's setup has finished
     is_over: bool = False  # the fixture has been torn down
@@ -32,9 +37,15 @@ class _Change:
 class ChainRestorer:
     """Restores each open chain when a test, class, module, package or session ends.
 
-    Each chain has a stack of (node, restore point), with the widest scope first. A node's point is saved before its
-    first fixture runs, and is restored after its last fixture has ended. A fixture can also end before its scope, so
-    the changes of each fixture that is wider than a test are tracked separately.
+    `_stacks` has each chain's open scopes as (node, restore point), widest first. A node's point is saved before its
+    first fixture runs. Finalizers run in reverse order, so it is restored after the node's last fixture has ended.
+
+    Two kinds of fixture do not fit this nesting:
+
+    - One that starts late, such as a session fixture first used in the middle of a module. The module's point would
+      undo it too soon, so `_keep_until_end_of` replaces that point.
+    - One that ends early, such as a module fixture that moves to its next parameter. No scope ends then, so `_changes`
+      has a separate point for it, which `pytest_fixture_post_finalizer` restores.
     """
 
     def __init__(self) -> None:
@@ -48,10 +59,12 @@ class ChainRestorer:
     def pytest_fixture_setup(self, fixturedef: Any, request: pytest.FixtureRequest) -> Iterator[None]:
         """Save restore points before a fixture runs, and record afterwards which chains it has changed."""
         node, chains = request.node, tuple(open_chains)
-        # `_open_scope` saves the node's restore point on each chain, unless a narrower scope is open there.
-        in_narrower_scope = [chain for chain in chains if not self._open_scope(chain, node)]
+        in_narrower_scope = []  # the chains for which this fixture starts late
+        for chain in chains:
+            if not self._open_scope(chain, node):
+                in_narrower_scope.append(chain)
         if isinstance(node, pytest.Item):  # a function-scoped fixture is undone with its test
-            return (yield)
+            return (yield)  # pytest runs the fixture's setup at the `yield`
         # `chain.silent` is the underlying `InProcessChain`. Its `version` changes with anything that can be restored.
         tracked = [(chain, chain.silent.version, self._track_fixture(chain, fixturedef)) for chain in chains]
         try:
@@ -62,7 +75,6 @@ class ChainRestorer:
                 if chain.silent.is_closed or chain.silent.version == version_before:  # nothing to undo
                     self._changes[chain].remove(change)
                 elif chain in in_narrower_scope:
-                    # A fixture that was set up within a narrower scope, such as a test, must outlast that scope.
                     self._keep_until_end_of(chain, node)
 
     def _track_fixture(self, chain: Chain, fixture: object) -> _Change:
@@ -79,15 +91,17 @@ class ChainRestorer:
         """
         for chain, changes in tuple(self._changes.items()):
             for change in changes:
-                change.is_over |= change.fixture is fixturedef
+                if change.fixture is fixturedef:
+                    change.is_over = True
             # Pop the ended fixtures from the top. The oldest restore point among them undoes them all.
             undo = None
             while changes and changes[-1].is_over:
                 undo = changes.pop().undo or undo
             stack = self._stacks.get(chain, [])
-            if undo is None or any(isinstance(scope, pytest.Item) for scope, _ in stack):
-                continue  # nothing to undo, or a test is still running on this state
-            with suppress(ValueError):  # the chain was reset; the scope's finalizer will report that error
+            is_test_running = any(isinstance(scope, pytest.Item) for scope, _ in stack)
+            if undo is None or is_test_running:
+                continue  # a running test keeps its state; the popped changes are left to the scopes' points
+            with suppress(ValueError):  # a reset of the chain voids its points; the scope's finalizer reports that
                 undo()
                 now = chain.remember()
                 # The points of narrower scopes may include the undone changes, so they move to the present.
@@ -116,7 +130,7 @@ class ChainRestorer:
             stack = self._stacks.get(chain, [])
             ended = [point for scope, point in stack if scope is node or _is_within(scope, node)]
             if ended:
-                del stack[-len(ended) :]
+                del stack[-len(ended) :]  # the stack is widest first, so these are its top
                 restore_widest = ended[0]
                 restore_widest()
 
@@ -126,13 +140,13 @@ class ChainRestorer:
         """Keep the chain's present state until `node` ends, by moving the narrower scopes' points to the present."""
         stack = self._stacks[chain]
         narrower = [(scope, point) for scope, point in stack if _is_within(scope, node)]
-        del stack[-len(narrower) :]
+        del stack[-len(narrower) :]  # not empty: this is called only if a narrower scope is open
         if not stack or stack[-1][0] is not node:
             # `node` has no point yet. It takes over the earliest one, which is from before the fixture's changes.
             _, oldest_point = narrower[0]
             stack.append((node, oldest_point))
             node.addfinalizer(self._finalizer_for(chain, node))
-        # The narrower scopes keep their existing finalizers, which run after those of their fixtures.
+        # The narrower scopes need no new finalizers: theirs look up the point in the stack when they run.
         now = chain.remember()
         stack += [(scope, now) for scope, _ in narrower]
 

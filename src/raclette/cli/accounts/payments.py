@@ -1,11 +1,13 @@
 """Commands `raclette send`, `inbox`, `balance` and `register`.
 
-The *directory* is the chain's table of account names, and a *faucet* is a node's service that funds new accounts.
-`at_node` runs an async function with an RPC client, and `@signs` first waits until the node has caught up.
+Each command defines its RPC calls as an async function `work`, which `at_node` or a wrapper of it runs with a client.
+`@signs` first waits until the node has caught up. An account's name may come from the wallet, from the *directory*
+(the chain's table of names), or from a peer that announces it. Encrypted messages are called memos or letters.
 
-`Sender.send` keeps a repeated command from paying twice. Its tuple argument identifies the command, and the function
-after it submits the transaction, which `keep` records. The result is an *outcome*, a dictionary with the key `waits` if
-the transaction is still pending: see `cli.sending`. An encrypted message is called a *memo* or a *letter*.
+A repeated command must not pay twice. So `Sender.send` takes a tuple that identifies the request, and a callback that
+it skips if an earlier run has sent the transaction. The callback's `keep` saves the transaction before it is submitted.
+The result is an *outcome*: a dictionary with the transaction's "hash", and with "waits" if the wait for its block ended
+in vain. `report_outcome` prints it, and exits if it has "waits" or has failed.
 """
 
 import re
@@ -93,8 +95,9 @@ def send(
 
     Without arguments, lists recipients and prompts for the rest.
     """
-    user_wallet, sending = Wallet(wallet), Sender("send", wallet, wait, again, payment_id)
-    who: Recipient | str
+    user_wallet = Wallet(wallet)
+    sending = Sender("send", wallet, wait, again, payment_id)
+    who: Recipient | str  # already resolved by the prompt, or still as typed
     if name is None:
         prompts.require_terminal()
         acting_account(user_wallet, sender)  # fail on an ambiguous sender before prompting
@@ -108,6 +111,7 @@ def send(
         try:
             wei = _read_amount(" ".join(amount), rpc)
         except ConfigError as error:
+            # `amount` takes all remaining words, as in "30 gwei", so other typing mistakes surface here.
             _refuse_swapped_arguments([name, *amount])
             if message and len(amount) > 1:
                 raise ConfigError(f'{error}. A message of several words needs quotes: --message "…"') from None
@@ -117,6 +121,7 @@ def send(
     to = at_node(rpc, partial(_recipient, user_wallet, who)) if isinstance(who, str) else who
 
     async def work(client: RpcClient) -> tuple[str, dict[str, Any]]:
+        """Pay, and return (the payment's description, its outcome)."""
         # The name may come from a peer: `bare` trims it, and `readable` makes it safe to print.
         what = f"{show_money(wei, await currency_of(client))} to {readable(bare(to.name))}"
 
@@ -125,7 +130,7 @@ def send(
                 client, key, to, wei, message, await gas_price_at(client), again=keep.again, keep=keep
             )
 
-        # With `asks`, the user decides what to do if an earlier run's payment is still pending.
+        # `asks`: if an earlier run's payment is pending, `sending.run` offers to repeat `work` with `keep.again` set.
         return what, await sending.send(client, key, (to.address, wei, message), pay, asks=True)
 
     what, result = sending.run(rpc, work)
@@ -148,7 +153,8 @@ async def _recipient(user_wallet: Wallet, who: recipients.Payee | str, client: R
     if isinstance(who, str):
         return await names.resolve(who)
     address = parse_address(who.address)
-    return Recipient(address, who.public_key or await names.public_key(address), await names.label(who.name, address))
+    public_key = who.public_key or await names.public_key(address)  # needed to encrypt a message
+    return Recipient(address, public_key, await names.label(who.name, address))
 
 
 def _ask_amount(rpc: str) -> int:
@@ -162,7 +168,7 @@ def _ask_amount(rpc: str) -> int:
 
 
 def _refuse_swapped_arguments(words: list[str]) -> None:
-    """Raise ConfigError if the words look like an amount and then a recipient."""
+    """Raise ConfigError if the words look like an amount and then a recipient, as in "5 gwei to bob"."""
     first, *middle, last = words
     if _NUMBER_START.match(first) and not _NUMBER_START.match(last):
         meant = command_line([last, first, *(word for word in middle if word != "to")])
@@ -174,7 +180,7 @@ def _read_amount(text: str, rpc: str) -> int:
     try:
         return parse_amount(text)
     except ConfigError:
-        with suppress(Unreachable):
+        with suppress(Unreachable):  # without a node, the original parse error is reported
             unit = text.strip("+-.,0123456789 ")
             if unit and (currency := at_node(rpc, currency_of)):
                 return currency.parse(text)
@@ -226,10 +232,15 @@ def register(
         prompts.confirm(f"Register {name} for {checksum_address(key.address)} permanently?")
 
     async def work(client: RpcClient) -> dict[str, Any]:
-        """Get the faucet's payment if --fund asks for it, then register the name unless the account has it already."""
+        """Ask the node's faucet for money if --fund is given, and register the name.
+
+        Returns the registration's outcome, or the faucet's if no registration is sent: because the money is pending,
+        or the account has the name ("registered": "before"). With --fund, "funded" always has the faucet's outcome.
+        """
         if wei is None:
             return await publish(client)
-        registered = await operations.is_registered(client, key.address, name)  # may raise, so before the payment
+        # This raises if the account cannot get the name, so it comes before the faucet pays.
+        registered = await operations.is_registered(client, key.address, name)
         funded = await get_funds(client, key.address, wei, name)  # first, since the registration costs a fee
         if "waits" in funded:
             return funded | {"funded": funded}
@@ -262,8 +273,8 @@ def register(
     if result.get("registered") == "before" and not json:
         console.print(f"{name} is {checksum_address(key.address)} already", markup=False, soft_wrap=True)
         return
-    # The faucet's payment is still pending, so nothing was registered. Reporting a pending outcome exits.
-    if "waits" in result and result.get("funded", {}).get("hash") == result["hash"]:
+    is_funding_pending = "waits" in result and result.get("funded", {}).get("hash") == result["hash"]
+    if is_funding_pending:  # nothing was registered, and this report exits
         report_outcome(
             result, "first money from the faucet", json, ["Then type this command again: the faucet pays once."]
         )
@@ -279,12 +290,14 @@ async def _displaced_peers(client: RpcClient, user_wallet: Wallet, name: str, ad
 
 
 def _refuse_two_candidates(user_wallet: Wallet, name: str, rpc: str) -> None:
-    """Raise ConfigError if the default account, too, could take the name of the wallet's account `name`."""
-    # `has_choice` says whether the user has set a default account.
-    if not user_wallet.has_choice or (default := user_wallet.default()).address == user_wallet.find(name).address:
+    """Raise ConfigError if `register NAME` could mean either the wallet's account NAME or its default account."""
+    if not user_wallet.has_choice:  # the user has set no default account
         return
-    # The default account is a candidate unless it has a different name on the chain.
-    if at_node(rpc, lambda client: operations.name_of(client, checksum_address(default.address))) in (None, "", name):
+    default = user_wallet.default()
+    if default.address == user_wallet.find(name).address:
+        return
+    registered_name = at_node(rpc, lambda client: operations.name_of(client, checksum_address(default.address)))
+    if registered_name in (None, "", name):  # with any other name, the default account could not take this one
         raise ConfigError(
             f"both the account {name} and the default account {default.name} could get this permanent name; "
             f"choose one with --from {name} or --from {default.name}"
@@ -309,11 +322,12 @@ def inbox(
     user_wallet = Wallet(wallet)
     key = unlocked(user_wallet, name or sender)
     labels: dict[str, str] = {}  # address -> name to display
-    # If the node has pruned old blocks, this receives the number of the first block that could be read.
+    # `operations.letters` appends the number of the oldest readable block if the node has pruned; else it stays empty.
     first_blocks: list[int] = []
     removal_notes: list[str] = []
 
     async def work(client: RpcClient) -> tuple[list[operations.DecryptedMemo], Heights]:
+        """Return the messages and the chain's (final, head) heights; fill the three collections above."""
         await operations.capabilities_for(client, "inbox")  # raises if the ledger lacks this command
         heights = await heights_of(client)
         memos = await operations.letters(client, key, first_blocks.append)
@@ -322,7 +336,8 @@ def inbox(
             if memo := await operations.removed_letter(client, key, removal):
                 removal_notes.append(f"  {memo.text}")
         names = names_at(client, user_wallet, is_bulk=True)  # many names: save rate-limited queries
-        for who in () if json else sorted({who for letter in memos for who in (letter.sender, letter.receiver)}):
+        correspondents = {who for letter in memos for who in (letter.sender, letter.receiver)}
+        for who in () if json else sorted(correspondents):  # JSON shows addresses, so it needs no labels
             address = parse_address(who)
             known_name = await names.name_of(address)
             labels[who] = readable(await names.label(known_name, address)) if known_name else who
@@ -361,23 +376,23 @@ def balance(
     """Show balances."""
     user_wallet = Wallet(wallet)
     own_accounts = [] if names else accounts_of(user_wallet)
-    labels: dict[str, str] = {}
+    labels: dict[str, str] = {}  # name or address as given -> name to display; filled by `work`
 
     async def work(client: RpcClient) -> tuple[dict[str, int], Currency | None]:
         lookup = names_at(client, user_wallet)
-        # A balance needs no public key, hence the None.
-        accounts = {account.name: Recipient(account.address, None, account.name) for account in own_accounts}
+        accounts = {own.name: Recipient(own.address, public_key=None, name=own.name) for own in own_accounts}
         accounts |= {name: await lookup.resolve(name) for name in names or ()}
         balances = {}
         for name, to in accounts.items():
             labels[name] = to.name
             balances[name] = int(await client.call("eth_getBalance", "0x" + to.address.hex(), "latest"), 16)
-        return balances, await currency_of(client) if balances and not json else None
+        prints_table = balances and not json
+        return balances, (await currency_of(client) if prints_table else None)
 
     reader = Reader(rpc, wallet, verify, fingerprint)  # with --verify, it checks the node's answers by proofs
     balances, currency = reader.run(work)
     if json:
-        # `has_own_keys` says that the JSON keys are user data.
+        # `has_own_keys`: the keys are account names, so a warning key is added only if the node is certainly behind.
         reader.print_json({name: str(wei) for name, wei in balances.items()}, has_own_keys=True)
     elif balances:
         rows = ((labels[name], show_money(wei, currency)) for name, wei in balances.items())

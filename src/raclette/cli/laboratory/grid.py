@@ -1,11 +1,15 @@
 """Runs of a scenario over a grid of values and seeds, shared by `raclette sweep` and `lab testbed --over`.
 
-An *axis* is one --over option: scenario keys with their values. A *cell* is one combination of values with one seed,
-and its result is a *row*. The *plan* lists all cells. The *journal* stores finished rows in the output folder, so that
-an interrupted sweep can resume.
+`sweep` simulates; the testbed runs real processes. Each --over option is an *axis* of values, and a *cell* is one
+combination of values with one seed: axes of 2 and 3 values with 5 seeds make a *plan* of 30 cells. `read_grid` makes
+the plan. `run_grid` collects each cell's result, a *row*, in the output folder's *journal*, so that a sweep can resume.
 
-A folder must not mix rows that cannot be compared. So the names of plans and cells are hashes that include the *model*,
-a version of Raclette's defaults and metric definitions. The journal also has hashes of the user's code and data files.
+A folder must not mix rows that cannot be compared. If something has changed since its rows were measured:
+
+- The *model* (a version label of Raclette's defaults and metrics, hashed into the names of plan and cells): the old
+  rows are reported, but nothing is run.
+- The user's protocol, ledger or data files, whose hashes the journal has: the folder is refused.
+- Only Raclette's code: the sweep goes on, with a warning.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -29,34 +33,27 @@ if TYPE_CHECKING:
     from raclette.lab.sweep.results import Row
 
 SHOWN_ERRORS_MAX = 5
-_EARLIER = "measured by another version of Raclette, whose defaults and metric definitions may differ"
-_UNRECORDED = "measured by a version of Raclette that did not record the custom code, which may have changed since"
+# Why a folder is *frozen*: its rows are reported, but none may be added. Each completes "These runs were ...".
+_EARLIER_MODEL = "measured by another version of Raclette, whose defaults and metric definitions may differ"
+_UNRECORDED_CODE = "measured by a version of Raclette that did not record the custom code, which may have changed since"
 
 
 @dataclass(frozen=True)
 class Grid:
-    """A validated sweep: the scenario `source` over the axes `over`, both as typed on the command line.
-
-    `raw` is the parsed scenario file with --set applied. `former` holds its forms in earlier releases, by which old
-    folders are recognised. `is_revised` says that a feature in use gives other results than when the current model was
-    introduced (`lab.sweep.plan.REVISIONS`). `beyond` allows more Byzantine nodes than the protocol tolerates.
-
-    For the report, `metrics` are the columns to draw (empty for the defaults), `labels` are display names of keys and
-    metrics, and `title` is the heading.
-    """
+    """A validated sweep: the scenario `source` over the axes `over`, both as typed on the command line."""
 
     source: str
     over: Sequence[str]
     file: "ScenarioFile"
-    raw: Mapping[str, Any]
+    raw: Mapping[str, Any]  # the parsed file with --set applied
     axes: "Sequence[Axis]"
     plan: "Plan"
-    beyond: bool
-    metrics: Sequence[str]
-    labels: Mapping[str, str] = field(default_factory=dict)
-    former: Sequence[Mapping[str, Any]] = ()
-    is_revised: bool = False
-    title: str = ""
+    beyond: bool  # allows more Byzantine nodes than the protocol tolerates
+    metrics: Sequence[str]  # the columns that the report draws; empty for the defaults
+    labels: Mapping[str, str] = field(default_factory=dict)  # the report's names for keys and metrics
+    former: Sequence[Mapping[str, Any]] = ()  # `raw` as earlier releases shipped it, to recognise their folders
+    is_revised: bool = False  # whether the model's label has a suffix of revisions: see `read_grid`
+    title: str = ""  # the report's heading
 
     @property
     def keys(self) -> list[str]:
@@ -70,7 +67,7 @@ class Grid:
         return scenario_from(with_values(self.raw, values), beyond=self.beyond, folder=self.file.folder)
 
     def command(self, name: str, overrides: Sequence[str], options: Sequence[str]) -> str:
-        """Return the command that reproduces the rows."""
+        """Return the command line that reproduces the rows, for the subcommand `name` with --set `overrides`."""
         words = ["raclette", *name.split(), self.source]
         for axis in self.over:
             words += ["--over", axis]
@@ -96,7 +93,7 @@ def read_grid(
 ) -> Grid:
     """Build a grid from --over and --set. Raises ConfigError before anything runs.
 
-    `where` holds further settings that affect the rows and so identify the sweep.
+    `where` has a testbed's own settings, which are hashed into the plan's name. It is None for a simulation.
     """
     from raclette.lab.scenario import open_scenario, scenario_from, with_values
     from raclette.lab.scenario.metrics import METRICS
@@ -116,7 +113,6 @@ def read_grid(
             raise ConfigError(f"--set {key}: also given in --over; use only one of them")
     display_names = parse_labels(labels, [*keys, *(metrics or [*METRICS, "agreed"])])
     raw = with_values(opened.raw, override_values)
-    # Only a testbed, which runs real processes instead of a simulation, gives `where`.
     identity = {"scenario": raw, "folder": str(opened.folder.resolve()), "beyond": beyond, **(where or {})}
     check_size(axes, seeds)
     former = [with_values(form, override_values) for form in former_forms(file, opened.raw)]
@@ -135,13 +131,15 @@ def read_grid(
         files |= named_files(with_values(raw, dict(values)), scenario, opened.folder)
         if is_divided_among_voters(scenario):
             features.add("stake")
-        if where is None:  # simulated: a testbed has no fidelity and no liars
+        if where is None:  # only a simulation has a level of detail (`fidelity`) and Byzantine nodes (`liars`)
             features |= {scenario.fidelity, *(group.kind for group in scenario.liars)}
     check_axes(axes, scenario_of)
-    # `revisions` is a suffix for the model's name. It is empty unless one of these has changed its results since.
+    # If only one protocol or feature changes its results, it gets a revision number instead of a new model. A suffix
+    # such as ", senate 2" then changes the label only for the sweeps that use it.
     revisions = revisions_of([*protocols, *features])
-    code = measured_code(protocols, ledgers, files)
-    plan = replace(make_plan(identity, axes, seeds, MODELS[-1] + revisions), code=code)
+    user_file_hashes = measured_code(protocols, ledgers, files)
+    current_model = MODELS[-1] + revisions
+    plan = replace(make_plan(identity, axes, seeds, current_model), code=user_file_hashes)
     title = opened.heading(str(raw.get("title") or ""), override_values)
     return Grid(file, over, opened, raw, axes, plan, beyond, metrics, display_names, former, bool(revisions), title)
 
@@ -158,9 +156,10 @@ def run_grid(
     """Let `work` run the cells missing from the journal in `directory`, then write and print the results.
 
     Runs that did not finish count as missing. `command` reproduces the rows. Exits with VERDICT_FAILED if a run failed
-    or broke a property unexpectedly. A folder with other defaults or unrecorded custom code is only reported; if it
-    lacks runs, the exit code is USAGE. Raises ConfigError for a folder with rows of other custom code or data.
-    A testbed gives `skipped`, which returns notes on what a run left out.
+    or broke a property unexpectedly. Exits with USAGE if a frozen folder lacks runs, or the report cannot be written.
+    Raises ConfigError for a folder with rows of other custom code or data.
+
+    `skipped` returns notes on the settings that a run left out. Only a testbed gives it, so None means a simulation.
     """
     from raclette.lab.report.sweep import write_sweep_report
     from raclette.lab.sweep import Journal, write_parquet
@@ -168,26 +167,25 @@ def run_grid(
     from raclette.lab.sweep.scenario import check_found
 
     directory = report_for(directory, sweep=True) or directory  # raises if unrelated files would be overwritten
-    plan, is_earlier = _plan_for(directory, grid)
+    plan, is_earlier_model = _plan_for(directory, grid)
     header = {"plan": plan.name, "command": command, "cells": len(plan.cells)}
-    # A caveat is the reason why the folder's rows are only reported, and no new runs may be added.
-    caveat = _EARLIER if is_earlier else _check_custom_code(directory, header, plan)
+    why_frozen = _EARLIER_MODEL if is_earlier_model else _check_or_record_user_files(directory, header, plan)
     with Journal(directory, header) as journal:
-        if not caveat:
+        if not why_frozen:
             journal.forget_failures()
-            if journal.files:
+            if journal.files:  # the scenario names data files
                 _print_table_summaries(grid, plan)
         resumed_rows = len(journal.rows)
         try:
-            if not caveat:
+            if not why_frozen:
                 work(plan, journal)
         except KeyboardInterrupt:
             kept = f"{len(journal.rows)} of {len(plan.cells)} runs are kept in {directory}"
-            interrupted(f"{kept}, and the same command goes on from there")
+            interrupted(f"{kept}, and the same command goes on from there")  # exits
         rows = [journal.rows[cell.name] for cell in plan.cells if cell.name in journal.rows]
     check_found(grid.metrics, rows)  # raises for a nested metric, such as "messages.vote", that no row has
-    if caveat:
-        defaults, warnings = list[str](), [f"These {len(rows)} of {len(plan.cells)} runs were {caveat}."]
+    if why_frozen:
+        defaults, warnings = list[str](), [f"These {len(rows)} of {len(plan.cells)} runs were {why_frozen}."]
     else:
         defaults, warnings = _notes(grid, plan, journal, skipped)
     warnings += _origin_warnings(journal, plan)
@@ -217,10 +215,11 @@ def run_grid(
         _show(summary)
     if write_error:
         fail(write_error, USAGE)
-    # With a caveat nothing was run, so absent and failed runs both remain to be done.
-    if missing := len(plan.cells) - len(rows) + (summary["failed"] if caveat else 0):
+    # Only a frozen folder can lack rows here. Its failed runs count as missing too, since they cannot be repeated.
+    missing = len(plan.cells) - len(rows) + (summary["failed"] if why_frozen else 0)
+    if missing:
         fail(
-            f"--out {directory}: its runs were {caveat}, so the remaining {missing} of {len(plan.cells)} are not "
+            f"--out {directory}: its runs were {why_frozen}, so the remaining {missing} of {len(plan.cells)} are not "
             "added; give another --out to repeat all runs, or finish with the version that began them",
             USAGE,
         )
@@ -242,14 +241,15 @@ def _notes(
     no_effect_notes = sweep_notes(((scenarios[cell.values], row) for cell, row in runs), grid.keys)
     if skipped is not None:
         no_effect_notes += gather([(row, skipped(cell, row)) for cell, row in runs], grid.keys)
-    notes_of = default_notes if skipped is None else process_notes
-    return list(dict.fromkeys(note for scenario in scenarios.values() for note in notes_of(scenario))), no_effect_notes
+    notes_of = default_notes if skipped is None else process_notes  # simulation or testbed
+    distinct_notes = dict.fromkeys(note for scenario in scenarios.values() for note in notes_of(scenario))
+    return list(distinct_notes), no_effect_notes
 
 
-def _check_custom_code(directory: Path, header: Mapping[str, Any], plan: "Plan") -> str:
+def _check_or_record_user_files(directory: Path, header: Mapping[str, Any], plan: "Plan") -> str:
     """Compare the user's files with those of the folder's finished runs, or record them if there are none.
 
-    Returns why the folder takes no further rows, or "". Raises ConfigError if a file differs.
+    Returns why the folder is frozen, or "" if it is not. Raises ConfigError if a file differs.
     """
     from raclette.lab.sweep import Journal
     from raclette.sim.measured_code import changes
@@ -259,9 +259,9 @@ def _check_custom_code(directory: Path, header: Mapping[str, Any], plan: "Plan")
         if not journal.rows:
             journal.set_sources(plan.code.digests)
             journal.set_files(plan.code.files)
-    # `digests` and `sources` are hashes of the user's code; `files` are hashes of data files.
+    # `plan.code` has today's hashes, `journal` the stored ones: of code in `digests` and `sources`, of data in `files`.
     if plan.code.digests and not journal.sources:
-        return _UNRECORDED
+        return _UNRECORDED_CODE
     # An old journal has no hashes of data files. They pass as unchanged, and `_origin_warnings` reports that.
     files = plan.code.files if journal.files is None else journal.files
     if changed := changes({**journal.sources, **files}, {**plan.code.digests, **plan.code.files}):
@@ -308,15 +308,16 @@ def _plan_for(directory: Path, grid: Grid) -> "tuple[Plan, bool]":
     if name and name != grid.plan.name and (earlier := earlier_plan(grid.plan, grid.former, name)):
         with Journal(directory, {"plan": name}) as journal:
             if journal.rows:
-                # Rows under an earlier plan's name may still be current, which their columns reveal.
-                is_same = earlier.scenario == grid.plan.scenario and not grid.is_revised
-                return earlier, not (is_same and has_current_model(journal.rows.values()))
+                # Some folders have rows of the current model under an earlier label. Their columns reveal that.
+                has_same_inputs = earlier.scenario == grid.plan.scenario and not grid.is_revised
+                are_rows_current = has_same_inputs and has_current_model(journal.rows.values())
+                return earlier, not are_rows_current
         (directory / PLAN).unlink()
     return grid.plan, False
 
 
 def _summarise(rows: Sequence[Mapping[str, Any]], resumed_rows: int, table: Path, report: Path) -> dict[str, Any]:
-    """Summarise the rows. A run has "failed" if it ended in an error, and "agreed" if it violated no property."""
+    """Count the runs: "failed" with an error, "broken" by an unexpected violation, or "agreed" without any."""
     failed = [row for row in rows if row["error"]]
     return {
         "runs": len(rows),

@@ -1,8 +1,12 @@
 """Command `raclette demo`: an end-to-end run on local processes, then the same run in the simulator.
 
-A tracker and four nodes process transactions. One node is killed with SIGKILL under load and restarted; a fifth joins
-late and syncs. The ledger `bank` adds new accounts and encrypted messages; contracts add two tokens and an exchange.
-The demo passes if all five nodes have the same state and the supply of coins and tokens is conserved.
+1. Four validators find each other through a tracker, a server that lists peers.
+2. They process a load signed by *sample accounts*, which genesis funds and whose keys are known (`sample_key`). With
+   contracts, the load uses two tokens and an exchange. Meanwhile one node is killed and restarted, and a fifth joins.
+3. If the ledger has encrypted messages ("letters"), as `bank` does, five new users send some to each other.
+4. `report` compares the nodes, and `_failed_checks` gives the verdict on its result.
+
+The `Timeline` is the progress display: `print_event` adds a line, and `set_status` replaces the current status.
 """
 
 import asyncio
@@ -45,12 +49,12 @@ TRANSFERS = 300
 ACCOUNTS_MIN, ACCOUNTS_MAX = 100, 1_000
 # Users with their own keys, whom the last sample accounts fund, and the number of encrypted messages that they send.
 WRITERS = ("alice", "bob", "carol", "dave", "erin")
-MESSAGES = 10
-WALLET_MONEY = 10 * ETHER
+MESSAGES = 10  # must be a multiple of len(WRITERS), since `send_messages` sends whole rounds
+WALLET_MONEY = 10 * ETHER  # what each writer gets
 PASSPHRASE = "raclette"  # of the keystores in the folder of --keep
 # Transactions in flight: a fifth of all, so that the kill comes under load, and at most this many.
 OUTSTANDING_MAX = 200
-# How long after the last transfer all five must agree.
+# The longest wait for all five nodes to have the same block.
 AGREE_TIMEOUT_S = 30.0
 # The node that is killed.
 VICTIM_INDEX = 2
@@ -107,7 +111,7 @@ def kept_if_it_fails(keep: Path | None) -> Iterator[Path]:
     folder = Path(tempfile.mkdtemp(prefix="raclette-demo-"))
     try:
         yield folder
-    except (ConfigError, KeyboardInterrupt):
+    except (ConfigError, KeyboardInterrupt):  # a wrong option or Ctrl-C needs no logs
         delete_folder(folder)
         raise
     except BaseException:
@@ -117,12 +121,12 @@ def kept_if_it_fails(keep: Path | None) -> Iterator[Path]:
 
 
 def account_count(transfers: int) -> int:
-    """Return the number of sample accounts for a load."""
+    """Return the number of sample accounts: one for five transactions, within the bounds."""
     return max(ACCOUNTS_MIN, min(ACCOUNTS_MAX, transfers // 5))
 
 
 def sender_count(plan: NetworkPlan) -> int:
-    """Return how many sample accounts sign the load; the others fund the wallets."""
+    """Return how many sample accounts sign the load; each of the remaining ones funds one writer."""
     return plan.accounts - len(WRITERS)
 
 
@@ -172,11 +176,12 @@ async def run_steps(network: LocalNetwork, transfers: int, wallet: Wallet | None
 
 async def run_load(network: LocalNetwork, transfers: int, timeline: Timeline) -> tuple[ClosedLoop, LocalNode]:
     """Send the transactions, a fixed number in flight, during the faults. Return the generator and the late node."""
-    nodes, latecomer = network.nodes, network.members[-1]
+    nodes = network.nodes  # the four validators
+    latecomer = network.members[-1]  # `members` also has the plan's `late` node, which has not started yet
     ledger, senders = network.plan.ledger, sender_count(network.plan)
     timeline.set_status(f"signing {transfers:,} transactions")
     transactions = sample_transactions(network.genesis, Demand(count=transfers, seed=1, accounts=senders))
-    sender_indexes = sample_turns_of(ledger, transfers, senders)
+    sender_indexes = sample_turns_of(ledger, transfers, senders)  # for each transaction, the account that signed it
     outstanding = min(OUTSTANDING_MAX, transfers // 5)
     loop = ClosedLoop([node.client for node in nodes], transactions, sender_indexes, outstanding)
     milestones = {tenths: asyncio.Event() for tenths in (KILL_AT_TENTHS, JOIN_AT_TENTHS, RESTART_AT_TENTHS)}
@@ -190,17 +195,18 @@ async def run_load(network: LocalNetwork, transfers: int, timeline: Timeline) ->
     timeline.print_event(f"sending {transfers:,} signed {ledger} transactions to all nodes, {outstanding} at a time")
 
     def status() -> str:
+        # Once all are committed, only `inject_faults` can still be at work.
         waits = "; a node is starting" if len(loop.committed) == transfers else ""
         return f"{len(loop.committed):,} of {transfers:,} transactions committed{waits}"
 
     timeline.set_status(status)
-    running = asyncio.create_task(loop.run(nodes[0].client))
-    incidents = asyncio.create_task(inject_faults(loop, nodes[VICTIM_INDEX], latecomer, milestones, timeline))
+    load_task = asyncio.create_task(loop.run(nodes[0].client))  # commits are observed at node 0, which stays up
+    faults_task = asyncio.create_task(inject_faults(loop, nodes[VICTIM_INDEX], latecomer, milestones, timeline))
     try:
-        await asyncio.gather(running, incidents)
+        await asyncio.gather(load_task, faults_task)
     finally:
-        running.cancel()
-        incidents.cancel()
+        load_task.cancel()
+        faults_task.cancel()
     timeline.print_event(f"{len(loop.committed):,} transactions committed")
     return loop, latecomer
 
@@ -271,6 +277,7 @@ async def read_messages(node: LocalNode, keys: list[AccountKey], funder_index: i
     for key in keys:
         mine = [letter for letter in await operations.letters(node.client, key) if letter.receiver == address_of(key)]
         messages_read += sum(letter.text.startswith("message ") for letter in mine)
+    # Try two outsiders: a sender of the load, and the sample account that funded the first writer.
     for third_party in (sample_key(0), sample_key(funder_index)):
         if await operations.letters(node.client, third_party):
             raise RacletteError("a third party could read an encrypted message")
@@ -285,7 +292,8 @@ def address_of(key: AccountKey) -> str:
 async def await_agreement(nodes: list[LocalNode], min_height: int, timeline: Timeline) -> int:
     """Wait until all nodes have the same block at their lowest head, at `min_height` or above; return the height.
 
-    Heads may keep differing where blocks are never final. On timeout the height is returned anyway.
+    Heads may keep differing where blocks are never final. A timeout does not raise, but returns the lowest head's
+    height all the same: `report` judges the blocks there.
     """
     timeline.set_status("waiting until all five nodes have the same block")
     deadline = time.perf_counter() + AGREE_TIMEOUT_S
@@ -303,7 +311,7 @@ async def await_agreement(nodes: list[LocalNode], min_height: int, timeline: Tim
 
 
 async def block_at(node: LocalNode, number: int) -> dict[str, Any]:
-    """Return the block, or empty fields if the head has just moved below it."""
+    """Return the block, or empty fields if a reorganisation has just made the node's chain shorter than that."""
     found = await node.client.call("eth_getBlockByNumber", hex(number), False)
     return found or {"hash": "", "stateRoot": ""}
 
@@ -312,6 +320,7 @@ async def node_row(node: LocalNode, height: int, ledger: str) -> dict[str, Any]:
     """Return a table row: the block at the common height, and the supply at the node's own head."""
     block = await block_at(node, height)
     supply = await node.client.call("raclette_supply")
+    # One entry for each token: its declared "supply", and the sum of its balances, "held".
     tokens = await node.client.call("raclette_query", "market", []) if traits_of(ledger).contracts else []
     return {
         "name": node.name,
@@ -330,8 +339,10 @@ def report(loop: ClosedLoop, rows: list[dict[str, Any]], messages_read: int, net
     """Return the verdict and figures of the live run."""
     plan, ledger = network.plan, ledger_of(network.genesis)
     messages_sent = MESSAGES if _has_messages(plan.ledger) else 0
-    times = [when for when, _ in loop.committed]
-    duration_s = max(times) - min(when - latency for when, latency in loop.committed) if times else 0.0
+    # `committed` has (commit time, latency) in seconds. The duration runs from the first submission to the last commit.
+    commit_times = [when for when, _ in loop.committed]
+    submit_times = [when - latency for when, latency in loop.committed]
+    duration_s = max(commit_times) - min(submit_times) if commit_times else 0.0
     p50, p99 = percentiles([latency for _, latency in loop.committed])
     genesis_supply = ledger.supply(ledger.genesis(network.genesis.alloc).items())
     agreed = len({(row["head"], row["state_root"]) for row in rows}) == 1
@@ -355,6 +366,7 @@ def report(loop: ClosedLoop, rows: list[dict[str, Any]], messages_read: int, net
         "p99_ms": p99,
         "letters": messages_sent,
         "letters_read": messages_read,
+        # Amounts in wei are too large for the numbers of many JSON readers.
         "table": [row | {"supply": str(row["supply"]), "issued": str(row["issued"])} for row in rows],
     }
 
@@ -383,7 +395,7 @@ def show(result: dict[str, Any]) -> None:
             row["height"],
             row["head"][:14] + "…",
             row["state_root"][:14] + "…",
-            format_amount(int(row["supply"]) - int(row["issued"])),  # the same at every height
+            format_amount(int(row["supply"]) - int(row["issued"])),  # the genesis supply, if money is conserved
             row["peers"],
         )
         for row in result["table"]
@@ -410,7 +422,7 @@ def show(result: dict[str, Any]) -> None:
 
 
 def _failed_checks(result: dict[str, Any]) -> list[str]:
-    """List the failed checks."""
+    """Return a complaint for each failed check; an empty list means that the demo has passed."""
     passed_by_failure_text = {
         "the nodes differ": result["agreed"],
         "money appeared or vanished": result["supply_conserved"],

@@ -3,9 +3,11 @@
 Without JavaScript the page shows the outcome, the turning points and a diagram of the key moment. Every "<" in the
 embedded data is escaped, so user input cannot become markup.
 
-`Scenes` is the recorded run, and each `Step` is a sentence of its narration. Steps of at least `Weight.TURN` are
-*turning points*. A message goes from its `teller` to the receivers in `heard`; `passed_on` marks a relayed one.
-`Scenes.said` has the messages, and `Scenes.news` the log entries on faults. An *actor* is a node or a group of nodes.
+- `Scenes` is the recorded run, with times in nanoseconds. Blocks and *actors* (nodes or groups of nodes) are given by
+  their indexes in its lists, or -1 for none. `said` has the messages, and `news` the log entries on faults.
+- A message has a sender (`teller`), and its *deliveries* as (receiver, time) in `heard` and `lost`. `passed_on` marks
+  a relayed one. Its *role* is a category that all protocols share, such as BLOCK or PAYMENT.
+- A `Step` is a sentence of the narration. Those with an importance of at least `Weight.TURN` are *turning points*.
 """
 
 from base64 import b64encode
@@ -27,7 +29,7 @@ from raclette.primitives.units import MICROSECOND
 from raclette.sim import diagram
 from raclette.sim.log import Entry
 
-# Most messages in a film, counted per receiver (about 10 bytes each). The least informative are dropped first.
+# Most deliveries in a film, lost ones included (about 10 bytes each). The least informative messages are dropped first.
 HEARD_MAX = 80_000
 _DROP_ORDER: tuple[Callable[[SentMessage], bool], ...] = (
     lambda said: kind_of(said.kind).role is PAYMENT,
@@ -40,23 +42,18 @@ LISTED_MAX = 40
 
 @dataclass(frozen=True)
 class Film:
-    """The content of a film page.
-
-    `intro` says what to look at, `outcome` how the run ended, and `command` reproduces the film. `quorum` is the number
-    of votes that decide, where each validator has one. `broken` lists the violated properties, and `contents`
-    summarises the transactions of blocks.
-    """
+    """The content of a film page."""
 
     title: str
     scenes: Scenes
-    steps: Sequence[Step]
-    broken: Sequence[Broken] = ()
-    intro: str = ""
-    outcome: Sequence[str] = ()
-    command: str = ""
-    facts: Mapping[str, str] = field(default_factory=dict)
-    contents: Mapping[int, Contents] = field(default_factory=dict)
-    quorum: int = 0
+    steps: Sequence[Step]  # in order of time; must not be empty
+    broken: Sequence[Broken] = ()  # the violated properties
+    intro: str = ""  # what to look at
+    outcome: Sequence[str] = ()  # how the run ended
+    command: str = ""  # reproduces the film
+    facts: Mapping[str, str] = field(default_factory=dict)  # labels and values that the page lists about the run
+    contents: Mapping[int, Contents] = field(default_factory=dict)  # the transactions, by block index
+    quorum: int = 0  # the votes that decide, where each validator has one; otherwise 0
 
 
 # Script files in dependency order.
@@ -80,7 +77,7 @@ def draw_film(film: Film) -> str:
             more=max(0, len(turns) - LISTED_MAX),
             weight=Weight,
             moment=moment,
-            picture=_draw_still(film),
+            picture=_draw_static_diagram(film),
             missed=data["missed"],
             data=orjson.dumps(data).decode().replace("<", "\\u003c"),
             script=script,
@@ -91,20 +88,23 @@ def draw_film(film: Film) -> str:
     )
 
 
-# Data for the script: times are in microseconds, delta-encoded.
+# Data for the script: times are in microseconds. A "time delta" counts from the previous row, a "delay" from sending.
 
 
 def _script_data(film: Film) -> dict[str, Any]:
     """Return the data that `static/film-run.js` decodes. Rows are positional, so change both files together."""
     scenes = film.scenes
-    messages = _select_messages(scenes.said, [step.time for step in film.steps if step.weight >= Weight.TURN] or [0])
+    turn_times = [step.time for step in film.steps if step.weight >= Weight.TURN]
+    messages = _select_messages(scenes.said, turn_times or [0])  # without turning points, prefer the run's start
     return {
         "end": scenes.end // MICROSECOND,
-        "unit": scenes.unit / MICROSECOND,
+        "unit": scenes.unit / MICROSECOND,  # the film's time scale, derived from the typical network delay
         "quorum": film.quorum,
+        # A term is the period of one validator set; it begins after the height `above`.
         "terms": [[term.start // MICROSECOND, term.above, term.quorum, term.validators] for term in scenes.terms],
         "roles": [role._asdict() for role in ROLES],
         "actors": [actor._asdict() for actor in scenes.actors],
+        # `maker` is the actor that had the block first, at the time `born`.
         "blocks": [
             [block.height, block.parent, block.maker, block.born // MICROSECOND, block.hash.hex()[:8]]
             for block in scenes.blocks
@@ -112,12 +112,14 @@ def _script_data(film: Film) -> dict[str, Any]:
         "heads": _encode_positions(scenes.heads),
         "finals": _encode_positions(scenes.finals),
         "said": _encode_messages(messages),
+        # The deliveries that are not shown: those too many to record, and those dropped above.
         "missed": scenes.missed + _count_deliveries(scenes.said) - _count_deliveries(messages),
         "states": _outages(scenes),
         "sides": _partitions(scenes),
         "steps": _encode_steps(film.steps),
-        # The page opens at the first step with the highest rank for showing an attack.
+        # The step at which the page opens. `attack` scores how well a step shows an attack; the first best one wins.
         "opening": max(range(len(film.steps)), key=lambda number: film.steps[number].attack),
+        # For each block: [number of transactions, summaries of the first few].
         "contents": {str(number): [each.size, each.told] for number, each in film.contents.items()},
     }
 
@@ -128,7 +130,8 @@ def _encode_positions(positions: Sequence[ChainPosition]) -> list[list[Any]]:
     for position in positions:
         time = position.time // MICROSECOND
         counts = [number for pair in position.counts for number in pair]
-        rows.append([time - previous_time, position.actor, position.block, *([counts] if counts else [])])
+        row: list[Any] = [time - previous_time, position.actor, position.block]
+        rows.append([*row, counts] if counts else row)
         previous_time = time
     return rows
 
@@ -195,7 +198,7 @@ _OUTAGE_ENDS = {"restart": "down", "resume": "still"}
 
 def _outages(scenes: Scenes) -> list[list[Any]]:
     """Return outages as [from, to, node, "down" or "still"]."""
-    since: dict[tuple[int, str], int] = {}
+    since: dict[tuple[int, str], int] = {}  # the outages under way: (node, state) -> start
     states: list[list[Any]] = []
     for entry in scenes.news:
         if entry.what in _OUTAGE_BEGINS:
@@ -204,7 +207,8 @@ def _outages(scenes: Scenes) -> list[list[Any]]:
             began = since.pop((entry.node, _OUTAGE_ENDS[entry.what]), None)
             if began is not None:
                 states.append([began // MICROSECOND, entry.time // MICROSECOND, entry.node, _OUTAGE_ENDS[entry.what]])
-    states += [[began // MICROSECOND, scenes.end // MICROSECOND, *key] for key, began in since.items()]
+    for (node, state), start in since.items():  # these last until the run ends
+        states.append([start // MICROSECOND, scenes.end // MICROSECOND, node, state])
     return states
 
 
@@ -213,8 +217,11 @@ def _partitions(scenes: Scenes) -> list[list[Any]]:
     sides: dict[int, list[list[int]]] = {}
     for entry in scenes.news:
         time = entry.time // MICROSECOND
-        if entry.what == "partition" and (side := list(entry.detail["with"])) not in sides.setdefault(time, []):
-            sides[time].append(side)
+        if entry.what == "partition":
+            side = list(entry.detail["with"])  # each node logs the members of its own side, so sides repeat
+            known_sides = sides.setdefault(time, [])
+            if side not in known_sides:
+                known_sides.append(side)
         elif entry.what == "heal":
             sides[time] = []
     return [[time, groups] for time, groups in sides.items()]
@@ -223,22 +230,22 @@ def _partitions(scenes: Scenes) -> list[list[Any]]:
 # Fallback without JavaScript
 
 
-def _draw_still(film: Film) -> str:
+def _draw_static_diagram(film: Film) -> str:
     """Draw the space-time diagram of the first violation or turning point; "" if there are too many nodes."""
     scenes = film.scenes
     entries = sorted(_entries(scenes), key=lambda entry: entry.time)
     turns = [step.time for step in film.steps if step.weight >= Weight.TURN]
     located = [each for each in film.broken if each.node >= 0 and each.time >= 0]  # negative means unknown
     violation = min(located, key=lambda each: each.time, default=None)
-    moment = violation.time if violation is not None else min(turns, default=scenes.end // 2)
-    start, end = diagram.around(entries, moment, led_to=0.5)  # half of the messages come before the moment
+    key_time = violation.time if violation is not None else min(turns, default=scenes.end // 2)
+    start, end = diagram.around(entries, key_time, led_to=0.5)  # a window with half of its messages before that time
     labels = {number: "Byzantine" for number, actor in enumerate(scenes.actors) if actor.lie}
     marker = None if violation is None else diagram.Broken(violation.checker, violation.time, violation.node)
     try:
         return diagram.Diagram(
             entries, len(scenes.actors), start=start, end=end, title=film.title, liars=labels, broken=marker
         ).svg()
-    except Misuse:
+    except Misuse:  # too many nodes to draw
         return ""
 
 

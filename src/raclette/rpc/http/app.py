@@ -2,9 +2,15 @@
 
 `server.RpcServer` runs it under uvicorn. One port serves JSON-RPC, web pages, shared files and health probes.
 
-Each request counts against its client's quotas (`clients`): `arriving` counts buffered request bytes, and `leaving`
-unsent response bytes. `cut` is the callback that aborts the connection when another client needs its resources. Work
-runs through `loop_budget`, which limits RPC's CPU time on the event loop that it shares with consensus.
+No client may starve the others, or consensus, which shares the event loop. The *peer* is the socket's other end; the
+*client* is the IP network that is charged, which differs behind a trusted proxy. Two kinds of limit apply:
+
+- `clients` has quotas of slots and memory: `arriving` for buffered request bytes, `leaving` for unsent response bytes.
+  A holder registers a callback `cut`, which aborts its connection if another client needs the resource.
+- `loop_budget.run` runs a coroutine within RPC's share of CPU time. `is_large` queues it with the slowest requests.
+
+A JSON-RPC request passes `_http`, `_serve` and `answer`. As a fast path, `repeated_requests` calls `recognise` once,
+and then only `answer` while a connection repeats the same headers. A new header check must go into both paths.
 """
 
 import asyncio
@@ -55,19 +61,25 @@ class BadRequest(Exception):
 
 
 class RpcApp:
-    """The ASGI application; it needs the protocols of `bounded_protocols`. Shut it down with `close`, then `end`."""
+    """The ASGI application. To shut down, call `close`, and `end` once the server has stopped.
+
+    It needs the uvicorn protocol classes of `bounded_protocols`, which put the callback `cut` (key CUT) and a
+    WebSocket's connection (key WIRE) into `scope["state"]`.
+    """
 
     def __init__(self, backend: Backend, config: RpcConfig, methods: MethodTable, site: Site | None = None) -> None:
         self._limits, self._extra_data = config.limits, config.extra_data
         self._guard = Guard(config.origins, config.vhosts)
         self._dispatcher = Dispatcher(methods, config.limits)
         self.clients = Clients(config)
-        # Mempool changes are the measure of load for throttling long requests. A node without peers, such as a
-        # development chain, reports none, because no other node needs the processor.
+        # Long requests are throttled while the node is busy, which shows in a rising count of mempool changes
+        # (`version`). A node without peers reports a constant 0, because no other node needs the processor.
         self.loop_budget = LoopTimeBudget(changes=lambda: backend.view.pool.version if backend.view.peers() else 0)
-        self._feed = Feed(backend, self.loop_budget)
+        self._feed = Feed(backend, self.loop_budget)  # the chain's events, for subscriptions and filters
         filters = Filters(self._feed, config.limits.filters_max)
+        # What RPC methods work with; `_context_for` copies it for each client. `withheld` are the disabled methods.
         self._context = Context(backend, config.limits, Lookup(), filters, withheld=methods.withheld)
+        # The handlers of web pages and of file downloads. The first that accepts a request serves it.
         self._sites = [] if site is None else [SiteAdapter(site, self.loop_budget, self.clients.viewers)]
         if config.files is not None:
             self._sites.append(
@@ -114,7 +126,8 @@ class RpcApp:
                 return
             with self.clients.arriving.hold(context.client, cut) as arriving:
                 upload = Upload(receive, self._limits, self.loop_budget, arriving)
-                await self._serve(scope, headers, upload, Caller(context, _cors(origin), cut), receive, send)
+                caller = Caller(context, headers=_cors(origin), cut=cut)  # these headers are for the response
+                await self._serve(scope, headers, upload, caller, receive, send)
 
     async def _serve(
         self, scope: Scope, headers: dict[bytes, bytes], upload: "Upload", caller: Caller, receive: Receive, send: Send
@@ -157,8 +170,8 @@ class RpcApp:
     def recognise(self, scope: Scope) -> Caller | None:
         """Return the caller if requests with these headers may take the fast path (`repeated_requests`), else None."""
         headers = _headers_by_name(scope["headers"])
-        is_special = b"expect" in headers or b"transfer-encoding" in headers
-        if is_special or self._site_for(scope, headers) is not None:
+        needs_http_parser = b"expect" in headers or b"transfer-encoding" in headers
+        if needs_http_parser or self._site_for(scope, headers) is not None:
             return None
         try:
             self._check_host_and_origin(headers)
@@ -174,9 +187,9 @@ class RpcApp:
 
     async def _answer(self, body: bytes | bytearray, caller: Caller, send: Send) -> None:
         with self.clients.leaving.hold(caller.context.client, caller.cut) as leaving:
-            answer, is_admitted = await self._dispatcher.respond(body, caller.context, leaving)
+            answer, queue_had_room = await self._dispatcher.respond(body, caller.context, leaving)
             headers = [(b"content-type", b"application/json"), *caller.headers]
-            await _respond(send, 200 if is_admitted else 503, answer, headers)
+            await _respond(send, 200 if queue_had_room else 503, answer, headers)
 
     def _probe_response(self, path: str) -> tuple[int, bytes]:
         """Return status and body of a liveness probe, or of the readiness probe at `/ready`. Raises BadRequest."""
@@ -188,11 +201,12 @@ class RpcApp:
             raise BadRequest(
                 404, "not found: the probes are /live and /ready; /metrics is on the port of metrics.listen"
             )
-        host = self._context.backend.host_info()
-        blockers = [condition for condition in host.get("conditions", ()) if not condition["ready"]]
+        health = self._context.backend.host_info()  # a backend that reports no health counts as ready
+        blockers = [condition for condition in health.get("conditions", ()) if not condition["ready"]]
         # Name the first health condition that prevents readiness. LEVEL is the state of a healthy, synced node.
-        probe_text = f"{blockers[0]['name']}: {blockers[0]['detail']}" if blockers else host.get("condition", LEVEL)
-        return 200 if host.get("ready", True) else 503, f"{probe_text}\n".encode()
+        probe_text = f"{blockers[0]['name']}: {blockers[0]['detail']}" if blockers else health.get("condition", LEVEL)
+        status = 200 if health.get("ready", True) else 503
+        return status, f"{probe_text}\n".encode()
 
     def _site_for(self, scope: Scope, headers: dict[bytes, bytes]) -> SiteAdapter | None:
         """Return the site that serves this request, or None for JSON-RPC."""
@@ -202,8 +216,8 @@ class RpcApp:
         peer = _peer_of(scope)
         client = self.clients.proxies.client_of(peer, headers) if peer else ""
         # Whether a block's `extraData` is sent in full may depend on the client program (`rpc.extra_data`).
-        whole = is_whole_for(self._extra_data, headers.get(b"user-agent", b""))
-        return replace(self._context, client=client, whole_extra_data=whole)
+        whole_extra_data = is_whole_for(self._extra_data, headers.get(b"user-agent", b""))
+        return replace(self._context, client=client, whole_extra_data=whole_extra_data)
 
     def _check_host_and_origin(self, headers: dict[bytes, bytes]) -> None:
         host, origin = headers.get(b"host"), headers.get(b"origin")
@@ -242,15 +256,16 @@ class Upload:
     ) -> None:
         """Count the body's bytes in `reservation`."""
         self._receive, self._limits, self._loop_budget, self._reservation = receive, limits, loop_budget, reservation
-        self._has_ended = False
-        # Nanoseconds spent waiting for the client. This is the clock of `_progress`, a deadline that each received byte
-        # postpones.
+        self._has_ended = False  # the body is complete, or the client has disconnected or timed out
+        # Nanoseconds spent waiting for the client. This is the clock of `_progress`, a deadline that received bytes
+        # postpone at the slowest accepted rate, to at most `delivery_s` from the present.
         self._waited_ns = 0
         self._progress = Progress(0, int(limits.delivery_s * SECOND))
 
     async def read(self) -> bytearray:
         """Read the whole body. Raises BadRequest if it is too large or too slow."""
         body = bytearray()  # grows in place: to join the parts of a large one takes milliseconds
+        # The first part, often the whole body, skips the CPU budget's queue. Further parts count as large work.
         self._add(body, await self._next_part())
         while not self._has_ended:
             part = await self._next_part()
@@ -280,12 +295,13 @@ class Upload:
     async def _next_part(self) -> bytes:
         """Return the next part of the body. Raises BadRequest if the client sends too slowly or disconnects."""
         loop = asyncio.get_running_loop()
-        started_at, seconds = loop.time(), (self._progress.deadline - self._waited_ns) / SECOND
+        started_at = loop.time()
+        seconds_left = (self._progress.deadline - self._waited_ns) / SECOND
         try:
-            async with asyncio.timeout(seconds):
+            async with asyncio.timeout(seconds_left):
                 message = await self._receive()
         except TimeoutError:
-            if was_paused(loop, started_at + seconds):
+            if was_paused(loop, started_at + seconds_left):
                 # This process was suspended, which is not the client's fault: start a new deadline.
                 self._progress = Progress(self._waited_ns, int(self._limits.delivery_s * SECOND))
                 return await self._next_part()
@@ -344,7 +360,7 @@ _BUSY_HEADERS: Headers = [(b"content-type", HTML.encode()), (b"connection", b"cl
 
 
 def _preflight(headers: dict[bytes, bytes]) -> Headers:
-    """Return CORS preflight headers that allow all requested headers."""
+    """Return CORS preflight headers that allow all requested headers. For an unsupported method they name POST."""
     method = headers.get(b"access-control-request-method", b"")
     return [
         (b"access-control-allow-methods", method if method in PREFLIGHT_METHODS else PREFLIGHT_METHODS[0]),
@@ -361,7 +377,7 @@ def _cors(origin: bytes | None) -> Headers:
 async def _respond(send: Send, status: int, pieces: Pieces, headers: Headers) -> None:
     head: Headers = [(b"content-length", str(size_of(pieces)).encode()), *headers]
     await send({"type": "http.response.start", "status": status, "headers": head})
-    parts = in_parts(pieces)
+    parts = in_parts(pieces)  # regroups the body's byte strings into chunks of bounded size, at least one
     # Look one part ahead, since only the last is sent without `more_body`.
     part = next(parts)
     for following in parts:

@@ -1,9 +1,13 @@
-"""Helpers for the organiser's commands: unlocking the key, reading saved links, and finding voters.
+"""Helpers for the commands of a secret election's organiser, which match people to the accounts on the chain.
 
-A *link* is the personal invitation URL of a voter or trustee, and holds the key of an account. The chain lists the
-voters only by these accounts, in the election's *roll*. Their names are in the organiser's folder of links
-(`LinkFiles`), in numbered CSV files (*batches*). An `Invitation` is one row there: a person and a link. A person has
-several invitations if a link was replaced.
+Each voter and each trustee (who holds a share of the decryption key) gets a *link*: a personal URL with the private key
+of an account. Who may vote is thus recorded in two places:
+
+- The *roll*, on the chain, has the accounts of the valid links, without names. A `Session` queries it by RPC.
+- The organiser's folder (`LinkFiles`) has the names, in CSV files such as `voters-1.csv`. Each row is an `Invitation`:
+  a person (`member`) and a link. `LinkFiles.batches` maps a file's number, from 1, to its rows.
+
+A person whose link was replaced has several invitations; the one whose account is on the roll is valid.
 """
 
 import re
@@ -32,17 +36,17 @@ R = TypeVar("R")
 
 @dataclass
 class OrganiserOptions:
-    """The options that the organiser's commands share. `name` is the election's, and `links` its folder of links."""
+    """The options that the organiser's commands share."""
 
-    name: str
-    links: Path | None
-    sender: str | None
+    name: str  # of the election
+    links: Path | None  # the folder of links; None means NAME-links
+    sender: str | None  # --from, the organiser's account; None means the wallet's default
     rpc: str
     wallet: Path | None
-    yes: bool = False
+    yes: bool = False  # skip confirmation prompts
 
     def files(self, role: str, *, must_exist: bool = True) -> LinkFiles:
-        """Read the saved links. Raises ConfigError."""
+        """Read the saved links of the voters or of the trustees, as `role` says. Raises ConfigError."""
         saved = LinkFiles(self.links or Path(f"{self.name}-links"), self.name, role)
         if must_exist and not saved.batches:
             advice = "set --links to the folder that `raclette election open` wrote"
@@ -56,11 +60,13 @@ class OrganiserOptions:
         account = checksum_address(key.address)
 
         async def wait_then_work(client: RpcClient) -> R:
-            session, nonce = Session(client, self.name), await operations.next_nonce(client, key.address)
+            session = Session(client, self.name)
+            # The next nonce counts pending transactions too, while the count at "latest" has only those in blocks.
+            next_nonce = await operations.next_nonce(client, key.address)
             wait = BlockWait(session)
-            while int(await client.call("eth_getTransactionCount", account, "latest"), 16) < nonce:
-                # The arguments are the subject and reason code of the error that is raised if the wait fails.
-                await wait.pause(f"an earlier transaction of {account}", "waits-already")
+            while int(await client.call("eth_getTransactionCount", account, "latest"), 16) < next_nonce:
+                # Sleeps for one poll. On a timeout or a stalled node, it raises Refused with these texts.
+                await wait.pause(what=f"an earlier transaction of {account}", reason="waits-already")
             return await work(session, key)
 
         return at_node(self.rpc, wait_then_work)
@@ -85,8 +91,8 @@ async def require_phase(session: Session, key: AccountKey, *phases: str) -> dict
 
 
 async def read_roll(session: Session, files: LinkFiles) -> dict[str, dict[str, Any]]:
-    """Return the election's current links by account. Raises ConfigError if the folder is another election's."""
-    block = hex((await session.status())["height"])
+    """Return the chain's voter entries by account. Raises ConfigError if the folder is another election's."""
+    block = hex((await session.status())["height"])  # all pages are read at one block, so that they are consistent
     roll = {voter["account"]: voter for voter in await session.pages("voters", block)}
     if roll and not any(account_of(one) in roll for batch in files.batches.values() for one in batch):
         raise ConfigError(f"no link in {files.folder} is enrolled in {session.name} on this chain; check --links")
@@ -100,10 +106,13 @@ def find_person(files: LinkFiles, who: str) -> list[Invitation]:
 
 def find_among(people: dict[tuple[str, str], list[Invitation]], who: str, source: Path) -> list[Invitation]:
     """Do as `find_person` on invitations grouped by normalised (name, email). `source` is named in errors."""
+    # `plain` normalises case and spaces as in the keys, and `member_of` splits "Name <address>".
     matches = [
-        links for identity, links in people.items() if identity == member_of(who).identity or plain(who) in identity
+        invitations
+        for (name, email), invitations in people.items()
+        if (name, email) == member_of(who).identity or plain(who) in (name, email)
     ]
-    if len(matches) == 1 and who.strip():
+    if len(matches) == 1 and who.strip():  # a blank `who` would select a person who lacks a name or an address
         return matches[0]
     if matches:
         message = f"{who!r} could be {listing(links[0].member for links in matches)}"
@@ -118,19 +127,21 @@ def current_link(history: Sequence[Invitation], roll: dict[str, dict[str, Any]])
 
 
 class EarlierElection(NamedTuple):
-    """What a run-off or the next election takes from an earlier one. `page` is the base URL of its links."""
+    """What a run-off or the next election takes from an earlier one."""
 
-    members: list[Member]
-    trustees: list[str]
-    threshold: int
-    page: str
+    members: list[Member]  # the voters
+    trustees: list[str]  # their names
+    threshold: int  # how many trustees are needed to decrypt the result
+    page: str  # the base URL of the links
 
 
 def earlier_election(source: str, rpc: str) -> EarlierElection:
-    """Read the election of this name, or with this folder of links. Removed voters are left out. Raises ConfigError."""
+    """Read the election that --like gives by name or folder, without its removed voters. Raises ConfigError."""
     folder = Path(source) if (Path(source) / "voters-1.csv").exists() else Path(f"{source}-links")
     first_batch = folder / "voters-1.csv"
-    if not (name_match := first_batch.exists() and re.search(r"/elections/([a-z0-9-]+)/vote", read_text(first_batch))):
+    # The folder may have any name, so the election's name is taken from the URL of a link.
+    name_match = first_batch.exists() and re.search(r"/elections/([a-z0-9-]+)/vote", read_text(first_batch))
+    if not name_match:
         raise ConfigError(
             f"--like {source}: {first_batch} has no links; give an election's name or its folder of links"
         )
@@ -145,7 +156,7 @@ def earlier_election(source: str, rpc: str) -> EarlierElection:
                 f"--like {source}: {folder} has only {len(members)} of the {len(roll)} voters; use --voters"
             )
         trustees = [trustee["name"] for trustee in status["trustees"]]
-        # Batches are numbered from 1, so the URL is that of the very first invitation.
-        return EarlierElection(members, trustees, status["threshold"], files.batches[1][0].page)
+        first_invitation = files.batches[1][0]
+        return EarlierElection(members, trustees, status["threshold"], first_invitation.page)
 
     return at_node(rpc, work)

@@ -1,13 +1,16 @@
 """Formats the output of `raclette validators`: terms, proposals, and warnings about a change.
 
-A *term* is the period of one validator set, and its last block is the *border*. Its *record* has the validators, their
-weights (*seats*), the parameters, and the version of the consensus *rules*. A *proposal* is a record for the next term
-that collects approvals. A *silent* validator does not sign, for example after losing its stored votes; a *renewal* in a
-record lets it sign again. The *tolerance* is the number of validators that may be offline. A *reset* begins a term
-without approvals, after the quorum was lost. A *withdrawal* takes an approval back. A *link* is a connection to a peer.
+A *term* is the period of one validator set. Its *record* has the validators, their weights (counted in *seats*), the
+parameters, and the version of the consensus *rules*. A *proposal* is a record for the next term; once enough validators
+approve it, a last block (the *border*) ends the term. A *reset* begins a term without approvals, after a lost quorum.
+A validator that has lost its stored votes is *silent*: it signs nothing until a new record *renews* it.
 
-A `Standing` is what one node reports about terms, proposals and peers. `terms_json` is its JSON form, which
-`rpc.methods.terms` defines. That form also has all keys of the current term's record.
+The warnings read a `Standing`, which is one node's view of all this. The listings read JSON (`rpc.methods.terms`):
+
+- `record` is a result of `describe_record`. Its "may_be_offline", the *tolerance*, is in addition to the silent ones.
+- `terms_json` is `Standing.described()`: the current record's keys, plus others such as "above" (the last height before
+  the term), "trust" (a recent final block as NUMBER:HASH) and "stopped" (the reason, or None).
+- Each of its "proposals" is a record plus "id", "approved_by" and "lacks" (what it waits for, or None).
 """
 
 from collections.abc import Iterator, Mapping
@@ -27,9 +30,10 @@ from raclette.rpc.methods.terms import describe_record
 from raclette.wallet.terms import KnownNode, Standing
 
 Json = Mapping[str, Any]
-# Digits of a proposal's id that are shown. With half as many, its author could find two records with one id.
+# Hex digits shown of a proposal's id, the record's hash. With half as many, its author could find a collision.
 ID_DIGITS = 32
 INACTIVE = "node.active is false, so this node neither approves by itself nor votes; set it to true and restart it"
+# The module `signing` prints these two when an operator withdraws an approval. A "link" is a connection to a peer.
 UNDER_WAY = (
     "the approvals were complete, so a border may be under way, and a withdrawal cannot stop it; until they expire, "
     "a leader that lacks the withdrawal, runs an earlier release or is Byzantine can still complete the change; "
@@ -73,35 +77,38 @@ def names_of(terms_json: Json) -> dict[str, str]:
 
 def validator_set_lines(record: Json, names: Mapping[str, str], before: Json | None = None) -> Iterator[str]:
     """Yield the record's validators and tolerance, with every difference from the record `before`."""
-    seats, old_seats = (
-        {validator["id"]: validator["weight"] for validator in source["validators"]}
-        for source in (record, before or record)
-    )
-    new_codes = _renewal_codes(record) - _renewal_codes(before or record)
+    baseline = before or record  # compared with itself, a record shows no differences
+    weights = {validator["id"]: validator["weight"] for validator in record["validators"]}
+    old_weights = {validator["id"]: validator["weight"] for validator in baseline["validators"]}
+    new_codes = _renewal_codes(record) - _renewal_codes(baseline)
     silent = record.get("silent", ())
-    for node_id, weight in (old_seats | seats).items():
-        change = "added" if node_id not in old_seats else "removed" if node_id not in seats else ""
-        change = change or (f"was {old_seats[node_id]}" if weight != old_seats[node_id] else "")
-        is_renewed = any(code.names(parse_node_id(node_id)) for code in new_codes)
-        state = "renewed" if is_renewed else "does not sign" if node_id in silent else ""
+    for node_id, weight in (old_weights | weights).items():  # a removed validator is listed with its old weight
+        if node_id not in old_weights:
+            change = "added"
+        elif node_id not in weights:
+            change = "removed"
+        else:
+            change = f"was {old_weights[node_id]}" if weight != old_weights[node_id] else ""
+        if any(code.names(parse_node_id(node_id)) for code in new_codes):
+            state = "renewed"
+        else:
+            state = "does not sign" if node_id in silent else ""
         yield "  ".join(filter(None, (f"  {node_id}", f"weight {weight}", change, state, names.get(node_id, ""))))
     if before is not None:
         new_values, old_values = record["parameters"], before["parameters"]
-        for key in sorted(
-            key
-            for key in {*new_values, *old_values}
-            if _parameter_text(new_values, key) != _parameter_text(old_values, key)
-        ):
-            yield f"  parameter {key}: {_parameter_text(new_values, key)}, was {_parameter_text(old_values, key)}"
+        for key in sorted({*new_values, *old_values}):
+            new_text, old_text = _parameter_text(new_values, key), _parameter_text(old_values, key)
+            if new_text != old_text:
+                yield f"  parameter {key}: {new_text}, was {old_text}"
         if record["rules"] != before["rules"]:
             yield f"  rules: {record['rules']}, was {before['rules']}"
     quorum = f"a quorum is {record['quorum']} of {record['seats']} seats"
-    validators = f"the {len(seats) - len(silent)} signing validators" if silent else f"{len(seats)} validators"
+    validators = f"the {len(weights) - len(silent)} signing validators" if silent else f"{len(weights)} validators"
     yield f"  {record['may_be_offline']} of {validators} may be offline; {quorum}."
 
 
 def _renewal_codes(record: Json) -> set[Code]:
-    """Return the record's renewals. `code.names(node_id)` tells whether a code renews that validator."""
+    """Return the codes in the parameter "renewal". Each renews the validator for which `code.names(id)` is true."""
     return set(codes_in(str(record["parameters"].get("renewal", ""))))
 
 
@@ -138,8 +145,10 @@ def proposal_lines(terms_json: Json, record: Json, proposal_id: str) -> Iterator
     yield f"Proposal {short_id(proposal_id)} for term {record['term']}:"
     yield from validator_set_lines(record, names, terms_json)
     # A record that has not been submitted yet matches no open proposal, so no approvals are shown.
-    for signers in (one["approved_by"] for one in terms_json["proposals"] if one["id"] == proposal_id):
-        yield "  Approved by: " + ", ".join(f"{one[:10]}… {names.get(one, '')}".rstrip() for one in signers)
+    for proposal in terms_json["proposals"]:
+        if proposal["id"] == proposal_id:
+            signers = (f"{node_id[:10]}… {names.get(node_id, '')}".rstrip() for node_id in proposal["approved_by"])
+            yield "  Approved by: " + ", ".join(signers)
 
 
 def progress_text(shortfall: str | None) -> str:
@@ -169,7 +178,7 @@ def withdrawal_warning(standing: Standing) -> str:
 
 
 def _without_alternate(record: TermRecord) -> TermRecord:
-    """Drop the parameter `alternate`, which sets the order of leaders and which newer releases add by themselves."""
+    """Drop the parameter `alternate` (the order of leaders). `settings` is the encoded form of `parameters`."""
     others = {name: value for name, value in record.parameters.items() if name != "alternate"}
     return replace(record, settings=encode_parameters(others))
 
@@ -177,10 +186,10 @@ def _without_alternate(record: TermRecord) -> TermRecord:
 def warnings_about(standing: Standing, record: TermRecord) -> Iterator[str]:
     """Yield the risks of replacing the current term's record with `record`."""
     term, nodes = standing.terms.current, standing.nodes  # `nodes`: the queried node and its connected peers, by id
-    tolerance_now, tolerance_after = (
-        describe_record(term, one, standing.silent)["may_be_offline"] for one in (term.record, record)
-    )
-    committee = term.committee_of(record)
+    tolerance_now = describe_record(term, term.record, standing.silent)["may_be_offline"]
+    tolerance_after = describe_record(term, record, standing.silent)["may_be_offline"]
+    committee = term.committee_of(record)  # the proposed validators, with their seats and quorum
+    # A validator that this record renews cannot sign before the change takes effect, so it counts as silent here.
     non_signing_seats = seats_of(committee, {*standing.silent, *term.renewed(record)})
     if committee.seats - non_signing_seats < committee.quorum:
         yield NEEDS_SILENT
@@ -195,6 +204,7 @@ def warnings_about(standing: Standing, record: TermRecord) -> Iterator[str]:
     # Of the protocol's warnings about risky parameters, show only those that the change adds.
     current_cautions = set(term.protocol.cautions(term.record.parameters))
     yield from (caution for caution in term.protocol.cautions(record.parameters) if caution not in current_cautions)
+    # Only newer releases add `alternate`, so the same command can make two proposals that split the approvals.
     for other in (proposal.record for proposal in standing.proposals):
         if other != record and _without_alternate(other) == _without_alternate(record):
             name = short_id(other.hash.hex())

@@ -1,7 +1,12 @@
 """Guesses which sheet, header row and columns of a spreadsheet hold a list of voters.
 
-A *title* is a cell of the header. Each column gets a *role*: name, mail address, weight (number of votes) or unused. An
-ambiguous guess is marked as uncertain, and the module `choices` turns it into a question for the organiser.
+Organisers bring lists in any layout and several languages. `likely_sheets`, `guess_header` and `guess_layout` narrow
+one down in turn. A *title* is a cell of the header. The titles "First name, Surname, Mail, Area", with numbers in the
+last column, give the *roles* ("name", "name", "address", "weight?"). A weight is a number of votes, and "?" marks an
+uncertain role, which the module `choices` turns into a question for the organiser.
+
+Columns count from 0. A row's `line` is its number in the file, from 1; its `cells` omit the empty ones at the end.
+`webapp/static/booth/lists` has the same rules for the browser, so change both together.
 """
 
 import re
@@ -15,9 +20,10 @@ from raclette.store.workbooks import Sheet, SheetRow
 NAME, ADDRESS, WEIGHT, UNUSED = "name", "address", "weight", "unused"
 # The header is searched among this many rows at the top.
 HEAD_ROWS = 12
-# Patterns of whole cells, in lower case and with spaces for punctuation. "first", "last" and "full" are titles of name
-# columns, and "vague" ones may be. "code" is for numbers that are not weights. "standing" and "status" are for columns
-# that may say who can vote, and "no" matches the negative values in them.
+# Patterns of whole cells, in lower case and with spaces for punctuation. The less obvious kinds:
+# - "first", "last", "full": titles of names. A "vague" title may stand above names, or above something else.
+# - "code": titles of numbers that are not weights.
+# - "standing", "status": titles of columns that may say who can vote, and "no": their negative values (for `entries`).
 WORDS = {
     "first": "(first|given|fore) ?names?|vornamen?|pr[ée]noms?|nombres?|nome|voornaam",
     "last": "(last|family|sur|nach|familien|zu) ?name|nom de famille|(.* )?apellidos?( .*)?|cognome|achternaam",
@@ -54,7 +60,7 @@ class Layout(NamedTuple):
     roles: tuple[str, ...]
 
     def columns(self, role: str) -> list[int]:
-        """Return the columns with this role."""
+        """Return the columns with exactly this role: "name" does not match "name?"."""
         return [column for column, one in enumerate(self.roles) if one == role]
 
 
@@ -81,12 +87,12 @@ def is_address(cell: str) -> bool:
 
 
 def is_comment(row: SheetRow) -> bool:
-    """Return whether the row is a single cell that begins with #, except one such as "#12" or "#REF!"."""
+    """Return whether the row is a single cell that begins with #, but no number ("#12") or error ("#REF!")."""
     return len(row.cells) == 1 and re.match(r"#(?![0-9]|[A-Z/0]+[!?]|N/A)", row.cells[0]) is not None
 
 
 def likely_sheets(sheets: Sequence[Sheet]) -> list[Sheet]:
-    """Return the visible sheets that look like a list of people; if none does, all visible ones."""
+    """Return the visible sheets that look like a list of people; else all visible ones; else try hidden ones."""
     visible = [sheet for sheet in sheets if not sheet.is_hidden] or list(sheets)
     return [sheet for sheet in visible if _has_people(sheet.rows)] or visible
 
@@ -100,17 +106,23 @@ def _has_people(rows: Sequence[SheetRow]) -> bool:
 def guess_header(rows: Sequence[SheetRow]) -> tuple[int, bool]:
     """Return the header's line (0: none), and whether that is sure."""
     head = [row for row in rows if not is_comment(row)][:HEAD_ROWS]
-    address_row = next((index for index, row in enumerate(head) if any(map(is_address, row.cells))), len(head))
-    # A header needs one known title. From the first mail address on, which may be in a letterhead, it needs two.
-    titled = [row for index, row in enumerate(head) if _count_titles(row, rows) >= (2 if index >= address_row else 1)]
+    first_address_index = next((index for index, row in enumerate(head) if any(map(is_address, row.cells))), len(head))
+    # A header needs one known title. Rows from the first mail address on are probably data, so they need two: that
+    # address may also be the club's own, above the table.
+    titled = []
+    for index, row in enumerate(head):
+        titles_needed = 2 if index >= first_address_index else 1
+        if _count_titles(row, rows) >= titles_needed:
+            titled.append(row)
     if titled:
         # Prefer a row with several cells: a single cell may be the sheet's heading.
         return next((row for row in titled if len(row.cells) > 1), titled[0]).line, True
-    if not address_row:  # no row precedes the first address, so there is no header
+    if first_address_index == 0:  # the data begins at once, or there are no rows
         return 0, True
     # No title is known. Suggest the first row with several cells above the first address, or else the very first row.
-    has_address = address_row < len(head)
-    return next((row for row in head[:address_row] if len(row.cells) > 1 and has_address), head[0]).line, False
+    has_address = first_address_index < len(head)
+    above_address = head[:first_address_index] if has_address else []
+    return next((row for row in above_address if len(row.cells) > 1), head[0]).line, False
 
 
 def _count_titles(row: SheetRow, rows: Sequence[SheetRow]) -> int:
@@ -135,7 +147,7 @@ def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
     """
     titles = titles_of(rows, header)
     roles = [UNUSED] * len(titles)
-    if titles[:4] == ["name", "email", "weight", "link"]:  # a mail-merge file
+    if titles[:4] == ["name", "email", "weight", "link"]:  # Raclette's own file of voters' links
         return Layout(header, (NAME, ADDRESS, WEIGHT, *roles[3:]))
     body = [row for row in rows if row.line > header and not is_comment(row)]
 
@@ -156,8 +168,9 @@ def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
     with_addresses = holding(lambda cell: "@" in cell)
     addresses = [one for one in titled("address") if one in with_addresses] or with_addresses or titled("address")
     assign(addresses, ADDRESS, is_sure=len(addresses) == 1)
-    # Without titles, three columns are name, address and weight.
-    is_untitled_triple = roles == [UNUSED, ADDRESS, UNUSED] and not any(titles[1:]) and 2 in holding(_NUMBER.fullmatch)
+    has_titles = any(titles[1:])  # a first cell alone may be the sheet's heading
+    # Without titles, a row such as "Ann, ann@example.org, 3" has its weight in column 2.
+    is_untitled_triple = roles == [UNUSED, ADDRESS, UNUSED] and not has_titles and 2 in holding(_NUMBER.fullmatch)
     weights = [2] if is_untitled_triple else titled("weight")
     assign(weights, WEIGHT, is_sure=len(weights) == 1)
 
@@ -165,20 +178,21 @@ def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
     # "Nombre" is Spanish for first name but French for number, so columns of numbers are excluded.
     first_names = [column for column in titled("first") if column not in holding(_NUMBER.fullmatch)]
     names = first_names + titled("last")
-    if not (first_names and titled("last")):
+    if not (first_names and titled("last")):  # "Name" may be the whole name, or the missing half
         names += titled("full")
     text_columns = holding(lambda cell: cell[0].isalpha() and "@" not in cell)
-    if any(titles[1:]):  # a column without a title has remarks, unless it is the first
-        text_columns = [column for column in text_columns if titles[column] or not column]
+    if has_titles:  # a column without a title is then taken for remarks, unless it is the first
+        text_columns = [column for column in text_columns if titles[column] or column == 0]
     vague = [one for one in titled("vague") if one in holding(bool)]  # `holding(bool)`: the non-empty columns
     is_guess = not (names or vague) and len(text_columns) > 1
     names = names or vague[:1] or text_columns
-    if not names and not addresses:
+    if not names and not addresses:  # voters need some identifier, even a number
         names = holding(bool)[:1]
     name_titles = [titles[column] for column in names if titles[column]]
     # A title that occurs twice, or two columns of full names, may mean several lists side by side.
-    is_repeated = len(set(name_titles)) < len(name_titles) or len(set(titled("full")) & set(names)) > 1
-    assign(names, NAME, is_sure=not (is_guess or is_repeated))
+    repeats_title = len(set(name_titles)) < len(name_titles)
+    may_be_several_lists = repeats_title or len(set(titled("full")) & set(names)) > 1
+    assign(names, NAME, is_sure=not (is_guess or may_be_several_lists))
     if not weights:
         codes = titled("code") + [column for column, title in enumerate(titles) if title == "#"]
         assign([one for one in holding(_NUMBER.fullmatch) if one not in codes], WEIGHT, is_sure=False)
@@ -188,6 +202,7 @@ def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
 def repeats_names(layout: Layout, titles: Sequence[str]) -> bool:
     """Return whether the name column is uncertain because several have a name's title, as in lists side by side."""
     name_titles = [titles[column] for column in layout.columns(f"{NAME}?") if titles[column]]
+    # The other cause of doubt is a guess among columns of text. A known title shows that this was not the cause.
     return len(set(name_titles)) < len(name_titles) or any(map(is_title, name_titles))
 
 
