@@ -601,9 +601,10 @@ RULES = (
     Rule(
         "replaced",
         _replaced,
-        "This node neither signs nor takes transactions. Stop it and disable its service. If no other machine has its "
-        "key, run `raclette db mark-lost data` and start it again: `raclette status` then says how to get the vote "
-        "back. To make it a standby, see `raclette docs backup-and-upgrade#keep-a-standby-machine`.",
+        "This node neither signs nor takes transactions. Stop it and disable its service. If the other copy no longer "
+        "exists, you can instead run `raclette db mark-lost data`, which keeps the blocks, and start this node again: "
+        "`raclette status` then says how to get the vote back. "
+        "To make it a standby, see `raclette docs backup-and-upgrade#keep-a-standby-machine`.",
         is_ready=False,
     ),
     Rule(
