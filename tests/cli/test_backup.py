@@ -287,7 +287,7 @@ def test_restore_refuses_a_reset_that_differs_from_the_operators(shell: Shell) -
     final = header_at(FINALIZED_KEY)
     own = write_reset(Path("new"), header_at(GENESIS_KEY).hash, reset_at(final, b"\x22" * 32))
     rewrite({RESET_ROW: reset_at(final).encode()})
-    assert f"another reset of term 1 than {own}" in shell.refusal(3, *RESTORE)
+    assert f"{own} record different resets of the validators for term 1" in shell.refusal(3, *RESTORE)
     assert list(Path("new").iterdir()) == [own.parent]
 
 

@@ -88,7 +88,9 @@ def test_bench_all_runs_a_real_benchmark_and_rejects_unknown_rows(shell: Shell) 
     outcome = shell("bench", "all", "--only", "version", "--json")
     (row,) = outcome.json["rows"]
     assert row["figure"] > 0
-    assert "'fast' is not a row; accepted are live," in shell.refusal(2, "bench", "all", "--only", "fast")
+    assert "'fast' is not the name of a benchmark; accepted are live," in shell.refusal(
+        2, "bench", "all", "--only", "fast"
+    )
 
 
 def test_bench_all_gives_the_medians_of_three_live_runs(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -265,11 +265,14 @@ def test_mail_warns_of_an_outdated_file_and_continues_with_the_new_one(voting, t
     Path("list.csv").write_bytes(old)
     Path("list (1).csv").write_bytes(old + new.partition(b"\n")[2])
     with mail_server(tmp_path) as box:
-        assert "list lacks: 1;" in voting("election", "mail", "list.csv", *box.options, "--yes", **box.environment).err
+        assert (
+            "missing from this list: 1;"
+            in voting("election", "mail", "list.csv", *box.options, "--yes", **box.environment).err
+        )
         start = time.monotonic()
         resumed = voting("election", "mail", "list (1).csv", *box.options, "--yes", "--pause=1", **box.environment)
         assert time.monotonic() - start >= 1
-    assert "list lacks" not in resumed.err
+    assert "missing from this list" not in resumed.err
     assert received_links(box)[4:] == links("voters-2")
 
 

@@ -82,7 +82,10 @@ def test_each_sealed_vote_has_a_salt_of_its_own(shell: Shell, people: Wallet, bo
     assert kept.stat().st_mode & 0o077 == 0
     assert shell("vote", "board", "Ann", "--from", "bob").code == 0
     kept.rename(people.folder / "elsewhere")
-    assert "has no salt for this vote; use the same --wallet" in shell.refusal(5, "reveal", "board")
+    assert (
+        "has no salt for this vote (the random number that hid your choice and is needed to reveal it); use the same "
+        "--wallet" in shell.refusal(5, "reveal", "board")
+    )
     (people.folder / "elsewhere").rename(kept)
     assert shell("reveal", "board", "--json").json["succeeded"]
 

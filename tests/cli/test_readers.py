@@ -19,4 +19,4 @@ def test_readers_ask_again_and_again_until_they_are_stopped() -> None:
 
 def test_bench_live_refuses_an_unsupported_ledger_before_starting(shell: Shell) -> None:
     said = shell.refusal(2, "bench", "live", "--ledger", "poll")
-    assert said == "nothing is measured on the ledger 'poll'; accepted: bank, evm, community"
+    assert said == "this benchmark sends transfers, and cannot run on the ledger 'poll'; accepted: bank, evm, community"

@@ -273,7 +273,7 @@ def test_repeated_commands_neither_cancel_nor_double_links(chain: Shell) -> None
         ((*THREE, "--lasting=0", "--until=2020-01-01 12:00"), "has passed"),
         ((*THREE, "--lasting=0", "--until=2999-01-01"), "date and time"),
         ((*THREE, "--page=vote.example.org"), "such as https://"),
-        ((*THREE, "--id=x"), "--id is not for secret ballots"),
+        ((*THREE, "--id=x"), "--id cannot be used with secret ballots"),
     ],
 )
 def test_open_refuses_bad_terms_before_it_saves_links(

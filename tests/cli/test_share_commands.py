@@ -249,7 +249,7 @@ def test_password_of_node_address_is_not_sent_for_files(monkeypatch: pytest.Monk
 
 def test_share_refuses_direct_link_for_encrypted_file(shell: Shell, people: Wallet, scan: Path) -> None:
     for link in ("https://example.org/s/scan.dcm", "https://example.org/?file=scan", "https://example.org/files"):
-        assert "links are public even with --for" in shell.refusal(
+        assert "everyone can read this URL on the chain, even with --for" in shell.refusal(
             2, "share", str(scan), "--for", "bob", "--link", link
         )
 

@@ -427,7 +427,11 @@ class Mempool:
             raise Refused("fee-below-base", detail)
         if same_id is not None:
             # `_entries` holds one transaction per short id. Two that collide can be made with about 2**32 hashes.
-            raise Refused("short-id", "already known: another transaction has the same short id")
+            raise Refused(
+                "short-id",
+                "already known: another transaction has the same short id (an abbreviated hash); change the fee and "
+                "sign again",
+            )
         try:
             standing = self._admit_now(transaction, state)
         except Early as early:  # a kind of Refused: it depends on the unconfirmed transactions `early.needs`

@@ -52,7 +52,10 @@ def begin(
         newest = records.FORMAT_WITH_MOVES
         raise StoreRefused(f"the chain is stored in format {version}, but this Raclette reads formats 1 to {newest}")
     if stored_hash != genesis.hash:
-        raise StoreRefused(f"the database was made from genesis {stored_hash.hex()}, not {genesis.hash.hex()}")
+        raise StoreRefused(
+            f"the database was made from genesis {stored_hash.hex()}, not {genesis.hash.hex()}; use the original "
+            "genesis file, or another data folder"
+        )
     stored_id = int.from_bytes(store.get(Table.META, records.CHAIN_ID_KEY) or b"", "big")
     if stored_id != chain_id:
         raise StoreRefused(f"the database belongs to chain {stored_id}, not {chain_id}; use another data folder")

@@ -59,7 +59,11 @@ def do_action(
     async def work(client: RpcClient) -> dict[str, Any]:
         ledger = await operations.ledger_of(client)
         if ledger in LEDGERS:
-            raise Refused("no-actions", f"the ledger of this chain is {ledger}; actions are for ledgers of your own")
+            raise Refused(
+                "no-actions",
+                f"the ledger of this chain is {ledger}, which is built in; `raclette do` works only with ledgers of "
+                "your own (`raclette new ledger NAME`)",
+            )
         chain_id = await operations.chain_id(client)
 
         async def submit(keep: StepRecorder) -> Sent:

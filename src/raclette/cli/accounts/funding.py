@@ -50,7 +50,9 @@ async def get_funds(client: RpcClient, address: bytes, wei: int, name: str) -> d
                 dropped.add(grant["hash"])
         if (stall := await stall_of(client)) or now() >= deadline:
             why = f". The node sees no new blocks: {stall}" if stall else ""
-            raise Refused("faucet-busy", f"{_BUSY}; repeat the command later: the faucet pays once{why}")
+            raise Refused(
+                "faucet-busy", f"{_BUSY}; repeat the command later, which will not make the faucet pay twice{why}"
+            )
         if not is_repeating:
             errors.print("the faucet's payment has not gone through; asking again", markup=False, soft_wrap=True)
             is_repeating = True

@@ -69,7 +69,8 @@ def pin(
         raise ConfigError("--reset and --node apply to one chain; also give its HASH or --genesis FILE")
     if forget:
         if pins.chain_at(forget) is None:
-            warn(f"{pins.folder.parent} knows no chain at {node_of(forget)}")  # the URL as pins store it
+            # `node_of` gives the URL as pins store it.
+            warn(f"nothing to forget: the wallet {pins.folder.parent} knows no chain at {node_of(forget)}")
         else:
             pins.forget_address(forget)
     rows = [

@@ -119,7 +119,7 @@ def _decoded_fields(proven: "ProvenTransaction") -> dict[str, Any]:
     try:
         decoded, traits = ledger_of(proven.rules).decode(proven.raw), traits_of(proven.rules.ledger)
     except (ConfigError, DecodeError, Refused) as error:
-        warn(f"the transaction is proven, but not decoded: {error}")
+        warn(f"the transaction is proven to be in the chain, but this machine cannot decode its fields: {error}")
         return {}
     if OUTPUTS in traits.capabilities:  # a UTXO ledger
         return {key: value for key, value in utxo_fields(proven.raw, proven.rules.chain_id).items() if key != "fee"}

@@ -93,8 +93,8 @@ def share(
     is_direct = bool(link) and not link.endswith("/")
     if names and is_direct:
         raise ConfigError(
-            "--link names a file, and links are public even with --for; give a URL that ends with /, "
-            "to which the encrypted file's hash is appended"
+            "--link names a file, but everyone can read this URL on the chain, even with --for; give a folder's URL "
+            "that ends with /, to which the encrypted file's hash is appended"
         )
     key = signing_key(user_wallet, sender, rpc)
 

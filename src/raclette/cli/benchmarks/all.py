@@ -112,7 +112,7 @@ def everything(only: Only = None, json: bool = Json) -> None:
     """
     chosen = only or list(ROWS)
     if unknown := [name for name in chosen if name not in ROWS]:
-        raise ConfigError(f"--only: {unknown[0]!r} is not a row; accepted are {', '.join(ROWS)}")
+        raise ConfigError(f"--only: {unknown[0]!r} is not the name of a benchmark; accepted are {', '.join(ROWS)}")
     machine_info, measure = machine(), cache(run)  # the cache lets rows share a command's measurement
     rows = [measure_row(name, measure) for name in ROWS if name in chosen]
     if json:

@@ -272,7 +272,9 @@ def live(
 
     supported = [name for name in BUILT_IN if traits_of(name).has_transfers]
     if ledger not in supported:
-        raise ConfigError(f"nothing is measured on the ledger {ledger!r}; accepted: {', '.join(supported)}")
+        raise ConfigError(
+            f"this benchmark sends transfers, and cannot run on the ledger {ledger!r}; accepted: {', '.join(supported)}"
+        )
     cores = usable_cores()
     if not json:
         console.print(f"{nodes} replicas on {cores} cores")

@@ -113,7 +113,10 @@ def measure(
         raise ConfigError(f"fidelity: {fidelity!r} is unknown; accepted are {', '.join(RATIO_TARGETS)}")
     kernel_name = choose_kernel(kernel)
     if fidelity == "model" and kernel_name != "fast":
-        raise ConfigError("fidelity: the model runs on the fast kernel only")
+        raise ConfigError(
+            f"fidelity: 'model' runs on the fast kernel only, but this run uses the {kernel_name} kernel; choose "
+            "another kernel or fidelity"
+        )
     if nodes > NODES_MAX[fidelity]:
         hint = "" if fidelity == "model" else f"; up to {NODES_MAX['model']:,} with fidelity model"
         raise ConfigError(

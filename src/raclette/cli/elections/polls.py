@@ -121,7 +121,8 @@ def _refuse_sending_options(context: typer.Context) -> None:
     for name in sorted(given(context) & set(_SENDING_OPTIONS)):
         if name != "wait" or not context.params[name]:  # an explicit --wait is accepted
             raise ConfigError(
-                f"{_SENDING_OPTIONS[name]} is not for secret ballots: the command waits, and can be repeated"
+                f"{_SENDING_OPTIONS[name]} cannot be used with secret ballots; remove it: the command always waits "
+                "for its result, and is safe to repeat"
             )
 
 
@@ -217,7 +218,10 @@ def vote(
     if election == "-" or re.search("[/#]", election):  # a link: no election's name contains / or #
         _refuse_sending_options(context)
         if "sender" in given(context):
-            raise ConfigError("--from is not for a link, which has an account of its own")
+            raise ConfigError(
+                "--from cannot be used with a voting link, because the link contains the key that signs your ballot; "
+                "remove --from"
+            )
         node_url, link = read_link(context, election, VOTER, rpc)
         vote_secret(node_url, link, choice or (), credential, wallet, json)
         return
@@ -295,7 +299,9 @@ def reveal(
             deadline = await ending_of(client, details)
             # Only an election that ends at a time, not at a height, has "closes_at".
             until = "" if "closes_at" in details else f" until height {details['closes']}"
-            raise Refused("election-open", f"voting in {election} goes on{until}: {deadline}")
+            raise Refused(
+                "election-open", f"it is too early to reveal your vote; voting in {election} goes on{until}: {deadline}"
+            )
         chain_id, name = await operations.chain_id(client), election.encode()
         folder = Wallet(wallet).folder
         # The wallet does not store the choice, so try each choice until the commitment matches. The salts to try are
@@ -306,7 +312,8 @@ def reveal(
                     return Reveal(name, number, salt)
         raise Refused(
             "wrong-reveal",
-            f"{folder} has no salt for this vote; use the same --wallet as for `raclette election vote`",
+            f"{folder} has no salt for this vote (the random number that hid your choice and is needed to reveal it); "
+            "use the same --wallet as for `raclette election vote`",
         )
 
     async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:

@@ -201,7 +201,9 @@ def _parts(name: str, overrides: Mapping[str, Any], seed: int, without: Sequence
             yield Part("ledger", parameters, variant.questions(), custom_module)
     if not (is_protocol or is_ledger):
         known = [*protocol_names(), *ledger_names()]
-        raise ConfigError(f"no protocol and no ledger: {extensions.unknown(extensions.PROTOCOL, name, known)}")
+        raise ConfigError(
+            f"this name is neither a protocol nor a ledger: {extensions.unknown(extensions.PROTOCOL, name, known)}"
+        )
 
 
 def _fork_questions(name: str, overrides: Mapping[str, Any], seed: int, without: Sequence[str]) -> Iterator[Question]:

@@ -192,7 +192,7 @@ def _hunt(config: "HuntConfig", json: bool) -> None:
     if report.interrupted:
         interrupted(f"{report.coverage.seeds:,} seeds had ended")
     if not report.coverage.seeds:
-        fail("no seed ended in this time, so nothing was tested; raise --minutes or give --seeds")
+        fail("no simulated run finished within the time limit, so nothing was tested; raise --minutes or give --seeds")
     # With a planted bug, success means finding a violation; without one, it means finding none.
     if report.caught != bool(config.mutant):
         raise typer.Exit(VERDICT_FAILED)

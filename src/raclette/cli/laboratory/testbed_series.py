@@ -121,7 +121,8 @@ def refuse_skipped_axes(grid: "Grid", neighbours: str, *, emulates: bool) -> Non
         reasons = {each.why: each.what for one in configs for each in not_done(one, neighbours, emulates=emulates)}
         explanation = "; ".join(f"{what}: {why}" for why, what in reasons.items())
         raise ConfigError(
-            f"--over {','.join(axis.keys)}: different values give the same run on processes"
+            f"--over {','.join(axis.keys)}: a testbed of real processes ignores this setting, so different values "
+            "give the same run"
             f"{f' (not done: {explanation})' if explanation else ''}; simulate them with `raclette sweep`"
         )
 

@@ -268,7 +268,10 @@ def _new_resets(file: Path, restored: CheckedChain, data_dir: Path) -> list[Bord
     for (path, own), reset in product(reset_by_file.items(), resets):
         # `record.number` is the number of the term that the reset begins.
         if own.record.number == reset.record.number and own != reset:
-            raise StoreRefused(f"{file}: has another reset of term {own.record.number} than {path}")
+            raise StoreRefused(
+                f"{file}: this file and {path} record different resets of the validators for term "
+                f"{own.record.number}; use a backup from a node that applied the same reset"
+            )
     return [reset for reset in resets if reset not in reset_by_file.values()]
 
 

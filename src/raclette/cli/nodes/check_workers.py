@@ -141,7 +141,10 @@ class _Worker:
         tempfile.tempdir = str(self.scratch)  # the read-only store creates its scratch folder there
         store = RocksStore(self.database, read_only=True)
         if _fingerprint(store) != self.fingerprint:
-            raise StoreRefused("a running node has changed the database; stop it to use all cores")
+            raise StoreRefused(
+                "a running node has changed the database during the check; stop the node so that the check can use "
+                "all cores"
+            )
         # The command that started this worker has written the file, into its own temporary folder.
         open_chain: OpenChain = pickle.loads((self.scratch / _OPEN_CHAIN_FILE).read_bytes())
         return range_verifier(open_chain(store))

@@ -322,7 +322,10 @@ def _decide_recoveries(
     if not accounts:
         return False
     if cancel is None and yes:
-        raise ConfigError("the backup has open recoveries; add --cancel-recoveries or --keep-recoveries")
+        raise ConfigError(
+            "the backup has open recoveries (unfinished requests to recover an account whose key is lost); add "
+            "--cancel-recoveries or --keep-recoveries"
+        )
     if cancel is None:
         cancel = typer.confirm("Cancel these recoveries? They can be proposed again.", default=True, err=True)
     if not cancel:

@@ -82,7 +82,7 @@ def remove(
                     "not-enrolled", f"{history[0].member} has no valid link in {election}, or is removed already"
                 )
             if roll.pop(account_of(current))["ballots"]:  # `roll` keeps only the voters who remain
-                raise Refused("link-used", f"the link of {current.member} has voted, so it cannot be removed")
+                raise Refused("link-used", f"{current.member} has voted already, so their link cannot be removed")
             leaving.append(current)
         lines = [f"remove {one.member}" for one in leaving]
         if len(roll) < minimum:

@@ -94,11 +94,17 @@ def _fetch_unused_links(
     unused = {voter["account"] for voter in enrolled if not voter["ballots"]}
     _, _, pinned_chain = first.link.pin.partition("-")
     if not pinned_chain:
-        warn("these links name no chain, so title, end and who has voted are not proven; use a node that you trust")
+        warn(
+            "these voting links lack the chain's fingerprint, so the node's answers (title, end time, who has voted) "
+            "are not proven; use a node that you trust"
+        )
     if status["closes_at"] <= time.time():
         warn(f"by this computer's clock, voting ended on {local_end(status['closes_at'])}; check clock and node")
     if absent := len(unused - links.keys()):
-        warn(f"unused links that this list lacks: {absent:,}; to mail those too, give the newest, complete list")
+        warn(
+            f"voters who have not voted and whose current link is missing from this list: {absent:,}; to mail those "
+            "too, give the newest, complete list"
+        )
     return status, {account: one for account, one in links.items() if account in unused}
 
 
@@ -202,7 +208,7 @@ def mail(
     if user and no_login:
         raise ConfigError(f"--user {user!r} contradicts --no-login; use only one of them")
     if round_ and not remind:
-        raise ConfigError(f"--round {round_} counts reminders; add --remind")
+        raise ConfigError(f"--round {round_} says which reminder to send, so it works only for reminders; add --remind")
     if not (yes or test or prompts.is_terminal()):
         raise ConfigError("there is no terminal to ask on; add --test for a test message, or --yes to send all")
     letter, invitations = _load_letter(message, language, remind), read_source(links)
@@ -225,4 +231,4 @@ def mail(
         finally:
             _report(mailing, len(invitations) - len(unused), json)
     if not test and (undelivered := len(mailing.remaining()) + len(mailing.in_state(UNCERTAIN))):
-        fail(f"messages that are refused or uncertain: {undelivered:,}")
+        fail(f"messages that the mail server refused or did not confirm: {undelivered:,}")

@@ -78,7 +78,9 @@ def listed_members(typed: Sequence[str] | None, file: Path | None, choices: Choi
     if file is not None:
         members += read_members(file, choices, command)
     elif list_flags := choices.options_beyond(Choices()):
-        raise ConfigError(f"{list_flags[0]} describes a list; add --voters FILE")
+        raise ConfigError(
+            f"{list_flags[0]} says how to read a file of voters, but no file was given; add --voters FILE"
+        )
     if not members:
         raise ConfigError("no voters were given; add --voter NAME or --voters FILE")
     if len({member.identity for member in members}) < len(members):
@@ -158,7 +160,10 @@ def open_secret(
             announced = on_chain["title"], [*map(Question.of, on_chain["questions"])]
             if announced != (title, list(questions)):
                 raise Refused("election-exists", f"{options.name} exists with other questions; choose another name")
-            warn(f"{options.name} is announced already and keeps its end, threshold and minimum")
+            warn(
+                f"the election {options.name} is announced already; repeating the command does not change its end "
+                "time, the number of trustees needed to decrypt, or the minimum number of ballots"
+            )
         # `session.ask` finds only secret elections; the second query finds other kinds with this name.
         elif on_chain is not None or await session.client.call("raclette_query", "election", [options.name]):
             message = f"there is an election {options.name} already; to add voters: raclette election add-voters"
@@ -184,7 +189,10 @@ def open_secret(
     if status["threshold"] == 1:
         warn("one trustee alone can read every ballot")
     if quorum > status["voters"]:
-        warn(f"the minimum of {quorum} ballots exceeds the {status['voters']} voters; without more, there is no count")
+        warn(
+            f"the minimum of {quorum} ballots exceeds the {status['voters']} voters; unless you add voters, the "
+            "ballots can never be counted"
+        )
     current = {one["link"] for one in status["trustees"]}  # a restart changes them
     trustee_links = [one for batch in files[TRUSTEE].batches.values() for one in batch if account_of(one) in current]
     paths = [
@@ -244,7 +252,7 @@ def _correct_from_list(options: OrganiserOptions, files: LinkFiles, rows: Sequen
     members, corrections = match_rows(files, rows)
     for row, member in zip(rows, members, strict=True):
         if row.identity != member.identity:
-            warn(f"the list's {row} is the voter {member}, and gets no second link")
+            warn(f"{row} in the list is the same person as the existing voter {member}, and gets no second link")
     if corrections:
         print_notes(map(str, corrections))
         if prompts.is_terminal() and not options.yes:
@@ -284,7 +292,10 @@ def add_secret(options: OrganiserOptions, members: Sequence[Member], json: bool)
         raise ConfigError(f"{message}; delete those rows, or invite them again in a list without the earlier voters")
     for member in members:
         if member.identity in invited and (saved := invited[member.identity][-1].member).weight != member.weight:
-            raise ConfigError(f"{member} has a link of weight {saved.weight}; a weight cannot change without a removal")
+            raise ConfigError(
+                f"{member} has a link of weight {saved.weight}; to change the weight to {member.weight}, remove this "
+                "voter and then add them again"
+            )
     _refuse_second_links([links[0].member for links in invited.values()], members)
     if new := [member for member in members if member.identity not in invited]:
         weights = [one.weight for one in (*new, *(links[-1].member for links in invited.values()))]
@@ -324,7 +335,11 @@ def _make_correction(
 ) -> Correction:
     """Apply --name and --email to a person's valid link, without saving. Raises Refused, ConfigError."""
     if (current := current_link(history, roll)) is None:
-        raise Refused("not-enrolled", f"no saved link of {history[0].member} is enrolled in {files.name}")
+        raise Refused(
+            "not-enrolled",
+            f"no saved link of {history[0].member} is enrolled in {files.name}: the voter was removed or never added, "
+            f"or their current voting link is not in {files.folder}",
+        )
     member = current.member
     if name is not None:
         member = member._replace(name=" ".join(name.split()))
@@ -381,7 +396,9 @@ def replace(
         raise ConfigError(f"--name and --email correct one voter, and {len(voters)} are named; name only one")
     if keep_link:
         if not is_correction:
-            raise ConfigError("--keep-link leaves nothing to change; add --email or --name")
+            raise ConfigError(
+                "--keep-link only corrects a voter's mail address or name, but neither was given; add --email or --name"
+            )
         _correct_only(options, voters[0], name, email, json)
         return
     files = options.files(VOTER)
@@ -397,7 +414,7 @@ def replace(
         for history, correction in zip(people, corrections, strict=True):
             current = correction.saved
             if roll[account_of(current)]["ballots"]:
-                message = f"the link of {current.member} has voted, so it cannot be replaced"
+                message = f"{current.member} has voted already, so their link cannot be replaced"
                 raise Refused("link-used", message + "; to correct only the list, add --keep-link" * is_correction)
             is_original = current == history[0]
             is_newest = current == history[-1]
@@ -406,7 +423,7 @@ def replace(
             if is_latest_replacement and not (again or correction.is_change):
                 path, _slips = await _files_to_send(session, files, [current])
                 message = f"{current.member} has a new link already, in {path}"
-                raise Refused("replaced-already", f"{message}; to cancel that one too, add --again")
+                raise Refused("replaced-already", f"{message}; to cancel that new link and make another, add --again")
             # Create a new link, unless an interrupted run has saved one that the chain has never seen.
             if correction.is_change or is_newest or await session.ask("voter", account_of(history[-1])):
                 need_new_link.append(correction)
@@ -507,7 +524,10 @@ def turnout(election: Named, links: Links = None, rpc: Rpc = DEFAULT_RPC, json: 
     if unlinked := sum(voted is None for _, _, _, voted in rows):
         warn(f"people whose link was removed, replaced elsewhere or never enrolled, listed with weight 0: {unlinked}")
     if roll:
-        warn(f"enrolled links that are not in {files.folder}, listed without a name: {len(roll)}")
+        warn(
+            f"voters whose voting links are not in {files.folder}, and who are therefore listed without a name: "
+            f"{len(roll)}"
+        )
     rows += [("", "", voter["weight"], voter["ballots"] > 0) for voter in roll.values()]
     if csv is not None:
         write_file(csv, to_csv([columns, *rows], notes=lag_notes()), 0o600)

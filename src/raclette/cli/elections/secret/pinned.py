@@ -21,7 +21,10 @@ def warn_unless_proven(pin: str, source: str, remedy: str = "use a node that you
     """Warn if the pin names no chain. `source` is where it comes from."""
     _, _, chain = pin.partition("-")
     if not chain:
-        warn(f"{source} names no chain, so the node's answers are not proven and it could learn choices; {remedy}")
+        warn(
+            f"{source} names no chain (it lacks the chain's fingerprint), so the node's answers are not proven, and a "
+            f"dishonest node could learn how people vote; {remedy}"
+        )
 
 
 def in_session(

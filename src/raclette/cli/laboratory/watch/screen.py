@@ -48,7 +48,7 @@ class WatchApp(App[SimReport]):
         """Raise Misuse if the simulation does not record."""
         super().__init__()
         if simulation.record is None:
-            raise Misuse("only a simulation that records can be watched")
+            raise Misuse("only a simulation that records can be watched; create it with record=True")
         self.title = title
         self.simulation = simulation
         self.record: RunRecord = simulation.record

@@ -103,7 +103,8 @@ class Change:
         seats = {node_id: seats[node_id] for node_id in (*positions, *joining) if node_id is not None}
         if self.rules is not None and self.rules < term.record.rules:
             raise ConfigError(
-                f"--rules {self.rules}: the chain already has rules {term.record.rules}; give a higher number"
+                f"--rules {self.rules}: the chain already uses version {term.record.rules} of the rules, and cannot "
+                "go back; give a higher number"
             )
         record = term.successor(seats, self.parameters, self.rules)
         # `successor` may add the parameter `alternate`, which sets the order of leaders (TERM-9). That alone is not a

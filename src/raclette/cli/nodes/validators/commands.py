@@ -250,5 +250,8 @@ def reset(
     from raclette.cli.nodes.validators.signing import load_settings
 
     if bool(ids) + (file is not None) + same != 1:
-        raise ConfigError("give either the ids of all new validators, or --same, or --file with another node's reset")
+        raise ConfigError(
+            "give either the ids of all new validators, or --same to keep the current ones, or --file with the file "
+            "that this command wrote on another node"
+        )
     reset_node(load_settings(config), parse_seats(ids or ()), file, yes=yes, json=json)
