@@ -64,7 +64,11 @@ def test_two_protocols_are_compared_in_every_case(tmp_path: Path) -> None:
     ("put", "said"),
     [
         ({"pbft": {"view_timout_ms": 500}}, r'pbft\.view_timout_ms: unknown key; did you mean "view_timeout_ms"\?'),
-        ({"nakamoto": {"reward": 1}}, r"nakamoto\.reward: nakamoto is not compared; accepted are pbft, simplex"),
+        (
+            {"nakamoto": {"reward": 1}},
+            r"nakamoto\.reward: nakamoto is not compared in this run, so its parameters cannot be set; accepted are "
+            r"pbft, simplex",
+        ),
     ],
 )
 def test_a_parameter_that_would_change_nothing_is_refused(put: dict[str, dict[str, int]], said: str) -> None:

@@ -93,7 +93,9 @@ def _check_writable(folder: Path, error_prefix: str, target: Path) -> None:
     except OSError as error:
         raise ConfigError(f"{error_prefix}: {error.strerror}") from None
     if free < REPORT_BYTES:
-        raise ConfigError(f"{error_prefix}: the disk is full: {free // MEBIBYTE} MiB are free, a report takes up to 8")
+        raise ConfigError(
+            f"{error_prefix}: the disk is full: {free // MEBIBYTE} MiB are free, a report takes up to 8 MiB"
+        )
 
 
 def write_report(folder: Path, make: Callable[[], object], *, again: bool = False) -> str:

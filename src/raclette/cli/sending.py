@@ -82,7 +82,10 @@ class Sender:
 
     def __post_init__(self) -> None:
         if self.payment_id is not None and self.again:
-            raise ConfigError("--id prevents a second transaction, and --again sends one; use only one of them")
+            raise ConfigError(
+                "--id prevents a second transaction when you repeat a command, but --again asks for a second one; "
+                "use only one of them"
+            )
 
     def run(self, rpc: str, work: Callable[[RpcClient], Awaitable[R]]) -> R:
         """Run `work` with a client of the node at `rpc`.

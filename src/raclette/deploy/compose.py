@@ -33,11 +33,12 @@ def containers(name: str, port: int, rpc_port: int) -> list[Machine]:
 def check_compose(machines: Sequence[Machine], has_tracker: bool, manual: Path) -> None:
     """Raise ConfigError if the machines cannot run in containers, or the folder `manual` lacks BUILD_FILES."""
     if has_tracker:
-        raise ConfigError("--compose writes no service for a tracker; run the command without --tracker")
+        raise ConfigError("--compose cannot set up a container for a tracker; run the command without --tracker")
     for machine in machines:
         if is_loopback(machine.host):
             raise ConfigError(
-                f"--compose: {machine.host} would point each container to itself; give the machines' network "
+                f"--compose: {machine.host} would point each container to itself, so the nodes could not reach each "
+                "other; give the machines' network "
                 f"addresses, or omit --hosts to run {NODES} containers on this machine"
             )
     for name in BUILD_FILES:

@@ -132,7 +132,10 @@ def _is_address(text: str) -> bool:
 def _convert_geth_account(address: str, entry: Any) -> Any:
     """Convert an account of `geth dump`, whose storage has hex digits without 0x."""
     if address.startswith("pre("):  # geth writes pre(HASH) for an unknown address
-        raise ConfigError(f"{quoted(address)}: geth did not know this address: {PREIMAGES}")
+        raise ConfigError(
+            f"{quoted(address)}: geth did not know this address: it wrote only its hash; for a complete dump, "
+            f"{PREIMAGES}"
+        )
     if not isinstance(entry, dict):
         return entry
     account = {key: value for key, value in entry.items() if key not in _IGNORED_GETH_FIELDS}

@@ -39,7 +39,8 @@ class Founding(NamedTuple):
             raise ConfigError(f"--currency: the ledger {ledger} has no treasury; accepted: {known}")
         if find_protocol(protocol).seals or find_protocol(protocol).enrolls:  # proof of work, or of stake
             raise ConfigError(
-                f"--currency: {protocol} pays miners or weighs votes by money, which treasurers would control; "
+                f"--currency: {protocol} pays miners or weighs votes by money, so the treasurers, who issue the "
+                "money, would control the chain; "
                 f"choose a protocol with a list of validators, such as {DEFAULT_PROTOCOL}"
             )
 
@@ -72,7 +73,8 @@ def with_treasury(genesis: Genesis, founding: Founding | None) -> Genesis:
         return genesis
     if RESERVE in owners_of(genesis.alloc):
         raise ConfigError(
-            f"the first accounts include the reserve, {checksum_address(RESERVE)}; remove this entry from the "
+            "the initial balances (--alloc) include the treasury's own account, the reserve, "
+            f"{checksum_address(RESERVE)}; remove this entry from the "
             "output of `raclette db alloc`. Every other account becomes a member, even if it was suspended"
         )
     ledger, format_money = ledger_of(genesis), founding.settings.currency.show

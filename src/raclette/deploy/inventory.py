@@ -90,7 +90,9 @@ class Host(BaseModel):
     def _ssh_parts(self) -> re.Match[str]:
         found = _SSH.fullmatch(self.ssh)
         if found is None:
-            raise ConfigError(f"{self.ssh}: no host for ssh")
+            raise ConfigError(
+                f"{self.ssh}: no host for ssh is found in this value; write HOST, USER@HOST or USER@HOST:PORT"
+            )
         return found
 
 
@@ -172,7 +174,10 @@ def place_nodes(hosts: Sequence[Host], nodes: int) -> list[tuple[Host, int]]:
     """Assign a host and a first port to each node, round-robin within the slots. Raises ConfigError."""
     total_slots = sum(host.slots for host in hosts)
     if total_slots < nodes:
-        raise ConfigError(f"hosts: {total_slots} slots for {nodes} nodes are too few; add hosts, or raise `slots`")
+        raise ConfigError(
+            f"hosts: {total_slots} slots for {nodes} nodes are too few; add hosts, or raise `slots`, the number of "
+            "nodes that a host may run"
+        )
     placements: list[tuple[Host, int]] = []
     slot = 0
     while len(placements) < nodes:

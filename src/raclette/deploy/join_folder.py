@@ -145,7 +145,10 @@ def join_network(
         joined = _load_node(folder, chain)
         _check_unchanged(joined, wallet, name, account, trusted, mines=mines)
         if not {*resets} <= {*joined.resets}:
-            raise ConfigError(f"{folder} has a node that lacks a reset of this chain: see `raclette validators reset`")
+            raise ConfigError(
+                f"{folder} has a node that lacks a reset of this chain (the operators have replaced its validators by "
+                "hand); to apply the reset to this node, see `raclette validators reset`"
+            )
         _check_resets(source, joined.resets, f"give it to `raclette validators reset --file` for {folder}")
         joined = _update_moved_addresses(joined, source, user)
         _restore_pin(joined, wallet, user)

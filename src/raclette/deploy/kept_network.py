@@ -307,7 +307,10 @@ def _share_resets(plan: NetworkPlan) -> list[str]:
                 notes.append(f"node-{index} lacked the reset {file}, and has a copy now")
             elif copy.read_bytes() != file.read_bytes():
                 remedy = f"delete one, and at its node {GIVE_UP_DATABASE}"
-                raise ConfigError(f"{copy} and {file} are different resets; {remedy}")
+                raise ConfigError(
+                    f"{copy} and {file} are different resets of the validators, but all nodes need the same one; "
+                    f"{remedy}"
+                )
     return notes
 
 

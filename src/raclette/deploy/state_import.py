@@ -51,7 +51,9 @@ def imported(document: Any, cap: int | None = None) -> tuple[Accounts, list[str]
     Raises ConfigError if the state is partial, ambiguous or differs from the root that it states.
     """
     if isinstance(document, dict) and document.keys() == {"root"}:
-        raise ConfigError(f"the dump has a root but no account: {PREIMAGES}")
+        raise ConfigError(
+            f"the dump has a root but no account: geth omits accounts whose addresses it has not stored; {PREIMAGES}"
+        )
     if isinstance(document, dict) and isinstance(document.get("alloc"), dict):
         document = {"alloc": document["alloc"], "config": document.get("config")}  # a genesis: ignore its other keys
     raw_accounts = accounts_in(document)  # in genesis format; for a bare `alloc`, the document itself
@@ -148,7 +150,10 @@ def _kind_and_root(document: Mapping[str, Any]) -> tuple[str, bytes | None]:
         )
         # Only block 0 has a parent hash of all zeros.
         if not headers or any(_parse_hash(headers[0]["parentHash"], "parentHash")):
-            raise ConfigError("Anvil's state lacks the first block: a fork has only the accounts that it has fetched")
+            raise ConfigError(
+                "Anvil's state lacks the first block: it seems to be from a fork of another chain, and a fork has "
+                "only the accounts that it has fetched; use the state of an Anvil that runs without --fork-url"
+            )
         # Anvil's first block states the root of an empty state, so only a later block's root can be verified.
         root = _parse_hash(headers[-1]["stateRoot"], "stateRoot") if len(headers) > 1 else None
         return "a state of Anvil", root
@@ -178,7 +183,9 @@ def _clean_account(address: str, entry: Mapping[str, Any], is_foreign_genesis: b
         raise ConfigError(f"the storage of {quoted(address)} is not a JSON object; accepted: {{SLOT: VALUE}}")
     distinct_slots = {slot.lower().removeprefix("0x").lstrip("0") for slot in storage}  # "0x0A" and "a" are one slot
     if len(distinct_slots) < len(storage):
-        raise ConfigError(f"the storage of {quoted(address)} has one slot in two spellings; remove one of them")
+        raise ConfigError(
+            f"the storage of {quoted(address)} has one slot in two spellings, such as 0x1 and 0x01; remove one of them"
+        )
     return account
 
 
@@ -217,7 +224,8 @@ def _verify_root(accounts: Accounts, root: bytes, document: Mapping[str, Any]) -
         storage = {slot: encode_integer(word) for slot, word in words.items() if word}
         if "root" in stated and _parse_hash(stated["root"], "root") != root_of_mapping(storage):
             raise ConfigError(
-                f"the storage of {address} differs from its root; dump without --nostorage, or {PREIMAGES}"
+                f"the storage of {address} differs from its root (the hash that the dump states for it); dump without "
+                f"--nostorage, or {PREIMAGES}"
             )
     raise ConfigError(f"{differs}: the dump is truncated or edited, or geth left accounts out; if so, {PREIMAGES}")
 

@@ -180,7 +180,8 @@ async def _reopen_origin(options: StartOptions, genesis: Genesis, cache_file: Pa
         return None
     if options.block not in (None, fork_block.number):
         raise ConfigError(
-            f"the stored chain continues {fork_block.description}, not {options.block}; remove --fork-block"
+            f"the stored chain continues {fork_block.description}, not {options.block} as you asked, "
+            "and an existing fork cannot move to another block; remove --fork-block"
         )
     from raclette.dev.fork.disk_cache import DiskCache, shared_file
 

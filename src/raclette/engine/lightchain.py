@@ -112,7 +112,9 @@ class LightChain:
 
     def build(self, parent: Header, draft: Draft) -> Block:
         if parent.hash not in self._blocks:
-            raise Misuse(f"building on unknown block {parent.number}")
+            raise Misuse(
+                f"building on unknown block {parent.number}: build() needs a parent that this chain has stored"
+            )
         # The draft holds the engine's choices. It lists transactions only if consensus has already ordered them.
         if draft.transactions is None:
             transactions = tuple(self._candidates(parent, draft.transactions_max or LIGHT_BLOCK_TRANSACTIONS))
@@ -185,7 +187,10 @@ class LightChain:
         """Mark this adopted block as final and store its certificate. Raises Misuse if it is not canonical."""
         header = self._blocks[block_hash].header
         if not self._is_canonical(header):
-            raise Misuse(f"finalising block {header.number}, which is not on the head's branch")
+            raise Misuse(
+                f"finalising block {header.number}, which is not on the head's branch; adopt a block before you make "
+                "it final"
+            )
         self._certificates[block_hash] = certificate
         if header.number > self.finalized.number:
             self.finalized = header

@@ -42,7 +42,7 @@ def read_form(body: bytes) -> Form:
         if part.startswith(b"--"):  # the closing boundary ends with "--"
             return form
         _read_part(part, form)
-    raise ConfigError("the form ends before its last boundary")
+    raise ConfigError("the upload is incomplete: the form ends before its last boundary; send the files again")
 
 
 def _read_part(part: bytes, form: Form) -> None:

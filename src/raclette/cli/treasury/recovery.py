@@ -56,7 +56,11 @@ def recover(
     successor = _address_of(user_wallet, new)
     treasury, member = _look_up(rpc, user_wallet, old)
     if (seconds := treasury.recovery_seconds) is None:
-        raise Refused("recovery-off", f"{treasury.name} was founded without recovery; restore the key from a backup")
+        raise Refused(
+            "recovery-off",
+            f"{treasury.name} was founded without recovery, so its administrators cannot move an account to a new "
+            "key; restore the key from a backup",
+        )
     lines = [
         f"This proposes to move {_holdings(member, treasury)} to the key {checksum_address(successor)}.",
         f"That key can claim the account after {format_duration(seconds)}. Check in person that it is the owner's.",
@@ -184,7 +188,9 @@ def claim(
     recovery = _require_open_recovery(new_member)
     if (left := math.ceil(recovery["due"] - time.time())) > 0:
         raise Refused(
-            "too-early", f"the waiting time ends in {format_duration(left)}; claim from {format_utc(recovery['due'])}"
+            "too-early",
+            f"the waiting time ends in {format_duration(left)}; repeat this command after "
+            f"{format_utc(recovery['due'])}",
         )
     treasury, member = _look_up(rpc, user_wallet, recovery["old"])
     lines = [
@@ -205,7 +211,11 @@ def _look_up(rpc: str, wallet: Wallet, who: str) -> tuple[Treasury, dict[str, An
         treasury = await read_treasury(client)
         member = await read_member(client, (await names_at(client, wallet).resolve(who)).address)
         if member["successor"]:
-            raise Refused("account-moved", f"{member['address']} is retired: it has moved to {member['successor']}")
+            raise Refused(
+                "account-moved",
+                f"{member['address']} is retired: it has moved to {member['successor']}, the account's new address; "
+                "use that address",
+            )
         return treasury, member
 
     return at_node(rpc, work)

@@ -51,7 +51,10 @@ def server_settings(folder: Path) -> NodeConfigFile:
     paths = {DATA: settings.node.data_dir, f"{DATA}/{KEY}": settings.key_path, "genesis.json": settings.node.genesis}
     for expected, path in paths.items():
         if path.resolve() != (folder / expected).resolve():
-            raise ConfigError(f"{path}: expected at {folder / expected}; for other places, use `raclette db backup`")
+            raise ConfigError(
+                f"{path}: expected at {folder / expected}, the only place from which this command copies it; for "
+                "other places, use `raclette db backup`"
+            )
     return settings
 
 

@@ -97,7 +97,7 @@ def renewed(text: str, host: str, export: Path) -> str:
     """
     lines = text.splitlines(keepends=True)
     if (site := _find_site(lines, host)) is None:
-        raise ConfigError(f"it has no block for {host}")
+        raise ConfigError(f"it has no block for {host} (a section of the Caddyfile that begins with this host name)")
     body = lines[site.start + 1 : site.end - 1]
     present = {entry.name: entry for entry in _entries(body)}
     proxy = present.get(("reverse_proxy",))
@@ -107,7 +107,10 @@ def renewed(text: str, host: str, export: Path) -> str:
     if proxy is None or proxy.words not in generated or any("#" in line for line in body[proxy.start : proxy.end]):
         if "@raclette_files" in site.words:  # the operator has added our directives by hand
             return text
-        raise ConfigError(f"the block of {host} lacks the directive reverse_proxy as Raclette wrote it")
+        raise ConfigError(
+            f"the block of {host} lacks the directive reverse_proxy as Raclette wrote it: that line was edited or "
+            "removed, so the block cannot be updated safely"
+        )
     current = _directives(listen, export)
     for new in _entries(current):
         # Parse the body again each time, since a replacement shifts its line numbers.

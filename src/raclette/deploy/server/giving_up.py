@@ -46,7 +46,10 @@ def read_marks(data_dir: Path) -> set[str]:
     match read_json(file):
         case {"format": int(number), "marks": list(marks)} if number == FORMAT:
             return set(map(str, marks))
-    raise ConfigError(f"{file}: expected: format {FORMAT} and a list of marks; delete the file if it is damaged")
+    raise ConfigError(
+        f"{file}: cannot be read: expected JSON with `format` {FORMAT} and a list `marks`; delete the file if it is "
+        "damaged"
+    )
 
 
 def add_marks(data_dir: Path, marks: Iterable[str]) -> None:

@@ -142,7 +142,10 @@ class Repository:
             raise
         except StoreRefused as unopened:
             if "wrong password" in str(unopened):
-                raise StoreRefused(f"{unopened}; it exists, so set RESTIC_PASSWORD or name a new one") from None
+                raise StoreRefused(
+                    f"{unopened}; this backup repository exists already, so set RESTIC_PASSWORD to its password, or "
+                    "name a new repository"
+                ) from None
             self._run("init")
 
     def upload(self, folder: Path, content: Snapshot) -> Snapshot:

@@ -194,5 +194,9 @@ async def cancel_recoveries(folder: Path, key: AccountKey, accounts: Sequence[by
             )
             while is_open(account):
                 if time.monotonic() > deadline:
-                    raise Refused("not-cancelled", f"no block has ended the recovery of {checksum_address(account)}")
+                    raise Refused(
+                        "not-cancelled",
+                        f"no block has ended the recovery of {checksum_address(account)}: the request to move this "
+                        f"account to a new key was not cancelled within {_BLOCK_TIMEOUT_SECONDS} s",
+                    )
                 await asyncio.sleep(_POLL_SECONDS)

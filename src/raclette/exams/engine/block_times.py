@@ -143,15 +143,23 @@ def check_false_clocks(
         # `run_actions` calls its condition before each event, and returns whether it came true in time.
         world.run_actions(RUN_EVENTS, partial(_keep_busy_until, honest, target_height))
         if tolerates_one_failure and not world.run_actions(RECOVERY_EVENTS, partial(_keep_busy_until, honest, 1)):
-            fail(f"the chain has no block where one replica {name}")
+            fail(
+                f"the chain has no block in a test where one replica {name}; the other replicas must still make blocks"
+            )
         if is_behind:
             _check_pause(honest, liar, limit_s)
         for header, adopted_s in _adopted_headers(honest):
             if header.timestamp > adopted_s + ahead_max_s + TOLERANCE_S:
                 excess = f"{header.timestamp - adopted_s} s ahead, at most {ahead_max_s}"
-                fail(f"block {header.number} is dated {excess}, where one replica {name}")
+                fail(
+                    f"block {header.number} is dated {excess} s are allowed; the engine must refuse such a timestamp "
+                    f"(in this test, one replica {name})"
+                )
             if header.timestamp < _earliest_time_s(honest, header, limit_s):
-                fail(f"block {header.number} is dated before its ancestors, where one replica {name}")
+                fail(
+                    f"block {header.number} is dated before its ancestors; the engine must refuse such a timestamp "
+                    f"(in this test, one replica {name})"
+                )
 
 
 def _check_pause(honest: RecordedReplica, liar: RecordedReplica, limit_s: int | None) -> None:
@@ -166,7 +174,10 @@ def _check_pause(honest: RecordedReplica, liar: RecordedReplica, limit_s: int | 
     world.run_actions(RUN_EVENTS, partial(_keep_busy_until, honest, first_checked + RUN_BLOCKS // 2))
     for header in filter(None, map(chain.canonical, range(first_checked, chain.head.number + 1))):
         if limit_s is not None and header.timestamp < resumed_s and not _is_proposed_by(header, liar):
-            fail(f"block {header.number} of an honest proposer is dated back, where one replica is behind")
+            fail(
+                f"block {header.number} of an honest proposer is dated back (its timestamp is too old) in a test "
+                "where one replica's clock is behind; one wrong clock must not hold back the others' timestamps"
+            )
 
 
 def _keep_busy_until(replica: RecordedReplica, count: int) -> bool:
@@ -220,7 +231,10 @@ def check_old_headers(world: ExamWorld, limit_s: int | None) -> None:
         # Redo the proof of work, so that the header is not refused for that. The answer "taken" means accepted.
         answer = header_verdict(replica.engine, world.sealed_again(old), parent, replica.chain.header, world.now)
         if answer == "taken" and old.timestamp < earliest:
-            fail(f"a header that is dated {parent.timestamp - old.timestamp} s before its parent is accepted")
+            fail(
+                f"a header that is dated {parent.timestamp - old.timestamp} s before its parent is accepted; the "
+                "engine must refuse such an old timestamp"
+            )
 
 
 def check_candidates(world: ExamWorld, refresh_ms: int) -> None:
@@ -235,4 +249,7 @@ def check_candidates(world: ExamWorld, refresh_ms: int) -> None:
     seals = [effect for effect in world[0].effects() if isinstance(effect, Seal)]  # one for each candidate
     age = world.now // SECOND - seals[-1].header.timestamp if seals else 0
     if age > refresh_ms // 1_000 + TOLERANCE_S:
-        fail(f"a miner's candidate is {age} s old, and `time_refresh_ms` is {refresh_ms}: a timer is not restarted")
+        fail(
+            f"a miner's candidate is {age} s old, and `time_refresh_ms` is {refresh_ms}: a timer is not restarted; "
+            "rebuild the block being mined with the current time at this interval"
+        )

@@ -60,7 +60,10 @@ def _check_chains(world: ExamWorld) -> None:
         if _plain_signatures(message.claims()) & _plain_signatures(
             _decode_claims(engine, replica.engine.encode(message))
         ):
-            fail(f"{message.kind}: its signature is also valid on a chain with another id")
+            fail(
+                f"{message.kind}: its signature is also valid on a chain with another id; include the chain id in the "
+                "signed data"
+            )
     header = replica.chain.canonical(1)
     certificate = replica.chain.certificate(header.hash) if header is not None else b""
     if header is None or not certificate:
@@ -96,7 +99,10 @@ def _check_kinds(world: ExamWorld) -> None:
             # Compare the payloads without their byte for the kind.
             shorter, longer = sorted((encode(other)[1:], encode(message)[1:]), key=len)
             if shorter not in longer:
-                fail(f"{message.kind}: its signature is also valid for a {other.kind}")
+                fail(
+                    f"{message.kind}: its signature is also valid for a {other.kind}; include the kind of message in "
+                    "the signed data"
+                )
 
 
 class WatchedWorld(ExamWorld):
@@ -188,8 +194,15 @@ def _require_signature_invalid(
     # ROUNDS lists attribute names such as "view" and "height". A message's first claim is its author's.
     is_other_period = any(getattr(decoded, name, None) != getattr(message, name, None) for name in ROUNDS)
     if is_other_period and decoded.claims()[:1] == message.claims()[:1]:
-        fail(f"{message.kind}: its author's signature is also valid in another period: {changed.hex()}")
+        fail(
+            f"{message.kind}: its author's signature is also valid in another period (height, view or round); include "
+            f"these numbers in the signed data. The changed message: {changed.hex()}"
+        )
     # A closed message is an undecoded envelope for a nested engine that is not running; it has no claims.
     original = None if is_closed(decoded) else genuine.get(decoded.claims())
     if original is not None and engine.encode(decoded) != original:
-        fail(f"{message.kind}: its signature is also valid in another period: {original.hex()} and {changed.hex()}")
+        fail(
+            f"{message.kind}: its signature is also valid in another period (committee, height, round or phase); "
+            f"include these in the signed data. Two messages with the same signature: {original.hex()} and "
+            f"{changed.hex()}"
+        )

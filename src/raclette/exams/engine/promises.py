@@ -59,7 +59,10 @@ def check_promises(world: ExamWorld, remembers: Remembers | None) -> None:
                 else:
                     is_remembered = not _needs_later_record(snapshot, effects[index:], message, event.now)
                 if not is_remembered:
-                    fail(f"{message.kind}: a node that crashes right after sending it (on {_cause(event)}) forgets it")
+                    fail(
+                        f"{message.kind}: a node that crashes right after sending it (on {_cause(event)}) forgets it, "
+                        "and could contradict it after the restart; store a record of the message before you send it"
+                    )
 
 
 def _cause(event: Event) -> str:

@@ -101,7 +101,10 @@ def check_reorganisations(make: Callable[[], ForkedWorld], limit_s: int | None) 
                 _compare(reorganised, reference)
     reasons = reorganised.accusations - straight[0].accusations - straight[1].accusations
     if reasons:
-        fail(f"an engine accuses honest peers of {', '.join(sorted(reasons))} only if it has another branch")
+        fail(
+            f"an engine accuses honest peers of {', '.join(sorted(reasons))} only if it has another branch stored; "
+            "judge each block by its own ancestors, not by the engine's current head"
+        )
     _check_finality(make, grown, first_length)
     return compared
 
@@ -119,7 +122,10 @@ def _check_finality(make: Callable[[], ForkedWorld], grown: ExamWorld, first_len
             follower.receive(now, *sent)
         final, expected = (follower.node.chain.finalized.number for follower in (reorganised, straight))
         if reorganised.heads == straight.heads and final > expected:
-            fail(f"block {final} is final after a reorganisation, but not at an engine that went straight to that head")
+            fail(
+                f"block {final} is final after a reorganisation, but not at an engine that went straight to that head "
+                "(it saw only the winning branch); blocks of the abandoned branch must not count for finality"
+            )
 
 
 def _delivery_time_ns(message: Message, limit_s: int | None, grown: ExamWorld) -> int:
@@ -264,7 +270,10 @@ def _compare(reorganised: _Follower, straight: _Follower) -> None:
         reorganised.observations(probes), straight.observations(probes), strict=True
     ):
         if actual != expected:
-            fail(f"an engine has another {name} after a reorganisation than one that went straight to that head")
+            fail(
+                f"an engine has another {name} after a reorganisation than one that went straight to that head (it "
+                "saw only the winning branch); recompute this value when the head moves to another branch"
+            )
     # The straight engine must judge the other's candidate as it judges its own.
     verdicts = [
         straight.verdict(miner.node.search.header, miner)

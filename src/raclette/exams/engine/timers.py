@@ -138,7 +138,10 @@ def _check_steady_load(world: ExamWorld, timeouts: Sequence[Expiry]) -> None:
             # A periodic timer is set again by its own expiry.
             is_periodic = expiry.name in _timers_after([replica.history[expiry.step]]).running
             if expiry.kind in kinds and blocks >= RESTART_BLOCKS and not is_periodic:
-                fail(f"timer {expiry.name!r} is not restarted: it causes a {expiry.kind} after {blocks} final blocks")
+                fail(
+                    f"timer {expiry.name!r} is not restarted: it causes a {expiry.kind} after {blocks} final blocks, "
+                    "although the chain works; restart or cancel the timer when a block becomes final"
+                )
 
 
 def _check_second_timeout(world: ExamWorld, kinds: Collection[str]) -> None:
@@ -160,7 +163,10 @@ def _check_second_timeout(world: ExamWorld, kinds: Collection[str]) -> None:
     world.submit(b"never proposed")
     has_begun = world.run_actions(STEADY_EVENTS // 4, until=partial(have_given_up, 1))
     if has_begun and not world.run_actions(STEADY_EVENTS, until=partial(have_given_up, 2)):
-        fail(f"the second leader has no timer: no {' or '.join(sorted(kinds))} follows its lost proposal")
+        fail(
+            f"the second leader has no timer: no {' or '.join(sorted(kinds))} follows its lost proposal; after a "
+            "change of leader, replicas must start their timeout again, since the new leader may fail too"
+        )
 
 
 def _check_views(replica: RecordedReplica) -> None:
@@ -189,7 +195,11 @@ def _check_views(replica: RecordedReplica) -> None:
             and view == previous_view
             and not (signed or _shows_progress(event, effects))
         ):
-            fail(f"timer {min(restarted)!r} is restarted by one replica's {event.message.kind}, without progress")
+            fail(
+                f"timer {min(restarted)!r} is restarted by one replica's {event.message.kind}, without progress, so "
+                "one faulty replica could delay the timeout for ever; restart the timer only for a new block, "
+                "certificate or view"
+            )
         for effect in effects:
             if isinstance(effect, SetTimer) and effect.name in timeout_names:
                 last_timeout, view_changes = effect.name, 0
@@ -387,7 +397,10 @@ class _Attack:
             for name, timer in self._timers.running.items():
                 if name in names and timer.delay > LONGER_MAX * max(longest[name], MILLISECOND):
                     times = f"{timer.delay // MILLISECOND} ms instead of {longest[name] // MILLISECOND} ms"
-                    fail(f"timer {name!r} is lengthened by the messages of one replica: {times}")
+                    fail(
+                        f"timer {name!r} is lengthened by the messages of one replica: {times}; a single replica may "
+                        "be faulty, so it must not be able to raise the others' timeouts"
+                    )
 
 
 def _longest_delays(steps: Sequence[Step]) -> dict[str, int]:

@@ -101,7 +101,8 @@ class Comparison:
         if protocol not in self.protocols:
             compared = ", ".join(self.protocols)
             raise ConfigError(
-                f"{protocol}.{next(iter(overrides))}: {protocol} is not compared; accepted are {compared}"
+                f"{protocol}.{next(iter(overrides))}: {protocol} is not compared in this run, so its parameters "
+                f"cannot be set; accepted are {compared}"
             )
         known = find_protocol(protocol).parameters.model_fields
         for key in overrides:

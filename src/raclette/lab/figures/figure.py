@@ -146,7 +146,10 @@ class Figure:
         for layer in self.layers:
             lengths = {len(column) for _, column in columns(layer)}
             if len(lengths) > 1:
-                raise Misuse(f"figure {self.name}: the columns of {layer.name!r} have lengths {sorted(lengths)}")
+                raise Misuse(
+                    f"figure {self.name}: the columns of {layer.name!r} have lengths {sorted(lengths)}; all columns "
+                    "must have the same length"
+                )
 
 
 def merge_identical_lines(figure: Figure) -> list[Layer]:

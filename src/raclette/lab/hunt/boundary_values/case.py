@@ -80,7 +80,10 @@ class Case:
 
         def make(setup: EngineSetup) -> Engine:
             if not isinstance(setup.chain, LightChain):
-                raise Misuse("the hunt's engines run on light chains")
+                raise Misuse(
+                    "the hunt's engines run on light chains: setup.chain must be a LightChain, not a "
+                    f"{type(setup.chain).__name__}"
+                )
             setup.chain.roll, setup.chain.rolls = roll, rolls  # the registry at genesis, and by later height
             return protocol.make(setup, seal)
 

@@ -50,7 +50,10 @@ class LateNetwork:
         """Return the running instance of a node."""
         node = self.world.hosts[index].node
         if not isinstance(node, Node):
-            raise Misuse(f"node {index} is not running as a whole node")
+            raise Misuse(
+                f"node {index} is stopped, or is a simplified model; this test needs a running instance of the class "
+                "Node"
+            )
         return node
 
     def advance(self, duration_ns: int = POLL_NS) -> None:
