@@ -1,13 +1,14 @@
 """Moves a development chain's head between branches, when `DevChain` reverts or restores a snapshot.
 
-Two things make that more than `Chain.adopt`:
+`Chain.adopt` can make any block the head that the chain *holds* on some branch (`held_header`). Two things need more:
 
 1. A block may have *inputs* that it does not contain: state edits, a base fee or a PREVRANDAO value set by RPC. The
    ledger files them under the parent's hash, which sibling blocks share, so they are swapped with the branch.
 2. An *idle run* is a long sequence of empty blocks, which is appended and deleted in bulk. A deleted run and the blocks
    on top of it are *detached*: the chain no longer holds them, but they can be rebuilt from here.
 
-The chain *holds* a block (`held_header`) if it has the block on any branch, and so can `adopt` it as its head.
+Example: the branch is A, an idle run R, then B. Switching to A detaches two *segments*, R and B. Switching back to B
+regenerates R's blocks from its description, puts B back, restores B's inputs and adopts it.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -26,19 +27,22 @@ from raclette.store.contract import Store
 # keeps, so that pruning is rare.
 INPUTS_PRUNED_ABOVE = 4_096
 
-# A deleted idle run, or a block on top of one with its reward.
+# A segment: a whole deleted idle run, or one block that was built on it, with the block's reward.
 Detached: TypeAlias = IdleRun | tuple[Block, Reward]
 
 
 class BlockInputs(NamedTuple):
-    """What was set for a block by RPC: state edits with the base fee (`by_hand`), and the PREVRANDAO value."""
+    """What was set for a block by RPC: state edits with the base fee (`by_hand`), and PREVRANDAO. Default: nothing."""
 
     by_hand: Edits = Edits({})
     random: bytes | None = None
 
 
 def _parent_of(segment: Detached) -> bytes:
-    return segment.parent.hash if isinstance(segment, IdleRun) else segment[0].header.parent_hash
+    if isinstance(segment, IdleRun):
+        return segment.parent.hash
+    block, _ = segment
+    return block.header.parent_hash
 
 
 class Branches:
@@ -47,6 +51,7 @@ class Branches:
     def __init__(self, chain: Chain, ledger: DevLedger, store: Store) -> None:
         self._chain, self._ledger, self._store = chain, ledger, store
         # Idle runs on the head's branch, oldest first, each with the count of its blocks that were appended in bulk.
+        # Those are its last blocks; the count is below `run.blocks` if `append` found the first ones already held.
         self._runs: list[tuple[IdleRun, int]] = []
         # Detached blocks by their hash, and detached runs by the hash of their last block.
         self._detached: dict[bytes, Detached] = {}
@@ -64,7 +69,7 @@ class Branches:
         if held_count:
             self._move_head(headers[held_count - 1].hash)
         if held_count < len(headers):
-            self._forget_inputs(self._chain.head.hash)
+            self._forget_inputs(self._chain.head.hash)  # the head's next block is idle, and so has no inputs
             self._chain.append_idle(headers[held_count:], recorder.changes[held_count:] if recorder else ())
             self._runs.append((run, len(headers) - held_count))
         return headers
@@ -75,7 +80,8 @@ class Branches:
         Returns the removed blocks, newest first. An idle run is represented by its last block alone.
         """
         # Walk back through the detached segments to a block that the chain holds. They are rebuilt oldest first.
-        missing, ancestor = list[Detached](), head
+        missing: list[Detached] = []
+        ancestor = head
         while self._chain.held_header(ancestor) is None and (segment := self._detached.get(ancestor)) is not None:
             missing.append(segment)
             ancestor = _parent_of(segment)
@@ -86,13 +92,14 @@ class Branches:
                 removed += self._move_head(segment.parent.hash)
                 self.append(segment)
             else:
-                self._chain.put_back(*segment)
+                block, reward = segment
+                self._chain.put_back(block, reward)  # the chain holds it again, but the head does not move
         return removed + self._move_head(head)
 
     def prune(self, heads: Callable[[], Iterable[bytes]]) -> None:
-        """Drop what `switch_to` does not need to reach one of `heads`, which is called only if blocks are detached."""
+        """Forget what is not needed to reach `heads()`, the hashes of the blocks that snapshots can restore."""
         needed: dict[bytes, Detached] = {}
-        for cursor in heads() if self._detached else ():
+        for cursor in heads() if self._detached else ():  # `heads` is called only if blocks are detached
             # Keep an entry even if the chain holds that block again. It may now be inside a longer run, whose deletion
             # would leave no entry for it.
             while cursor in self._detached and cursor not in needed:
@@ -100,48 +107,57 @@ class Branches:
                 cursor = _parent_of(needed[cursor])
         self._detached = needed
         if len(self._reverted_inputs) > INPUTS_PRUNED_ABOVE:
-            inputs, held_header = self._reverted_inputs.items(), self._chain.held_header
-            self._reverted_inputs = {block: each for block, each in inputs if block in needed or held_header(block)}
+            saved, held_header = self._reverted_inputs.items(), self._chain.held_header
+            self._reverted_inputs = {block: inputs for block, inputs in saved if block in needed or held_header(block)}
 
     def _detach_runs(self, common_height: int) -> list[Header]:
         """Delete the idle runs above `common_height` in bulk. Return the removed blocks as `switch_to` does."""
         removed: list[Header] = []
         while self._runs:
-            run, appended = self._runs[-1]
+            run, bulk_count = self._runs[-1]
             last = self._chain.canonical(run.parent.number + run.blocks)
             if last is None or last.number <= common_height:
                 break
             self._runs.pop()
             # If the branches part within the run, it is not deleted, and its blocks count as ordinary ones from now on.
-            if last.number - appended >= common_height:
+            height_before_bulk = last.number - bulk_count
+            if height_before_bulk >= common_height:
+                # `remove_idle` deletes from the head downwards, so first make the run's last block the head.
                 removed += [*self._move_head(last.hash), last]
                 self._forget_inputs(self._chain.head.hash)
                 self._detached[last.hash] = run
-                blocks_on_top = self._chain.remove_idle(appended)  # these are deleted along with the run
+                blocks_on_top = self._chain.remove_idle(bulk_count)  # these are deleted along with the run
                 self._detached.update((block.hash, (block, reward)) for block, reward in blocks_on_top)
         return removed
 
     def _move_head(self, head: bytes) -> list[Header]:
-        """Adopt a known block, and return the blocks that left the branch, newest first."""
+        """Adopt a held block, and return the blocks that left the branch, newest first."""
         self._switch_inputs(head)
         removed = [executed.header for executed in self._chain.adopt(head).removed]
         for header in removed:
-            # The same block may be mined again, and must not inherit what was set after it.
+            # The same block may be mined again, with the same hash. Its new child must not get the old child's inputs.
             self._forget_inputs(header.hash)
         return removed
 
     def _branch_to(self, head: bytes) -> tuple[int, list[Header]]:
-        """Return the height at which `head`'s branch leaves the current one, and its later headers, newest first."""
-        incoming, cursor = list[Header](), self._chain.held_header(head)
+        """Return the height of the last block shared with `head`'s branch, and that branch's later headers.
+
+        The headers are newest first. If the held blocks do not lead back to a shared one, the height is the head's.
+        """
+        incoming: list[Header] = []
+        cursor = self._chain.held_header(head)
         while cursor is not None and not self._chain.is_canonical(cursor):
             incoming.append(cursor)
             cursor = self._chain.held_header(cursor.parent_hash)
-        return self._chain.head.number if cursor is None else cursor.number, incoming
+        common_height = self._chain.head.number if cursor is None else cursor.number
+        return common_height, incoming
 
     def _switch_inputs(self, head: bytes) -> None:
         """Save the inputs of blocks that leave and restore those of `head`'s branch, for re-execution."""
-        ledger, (common_height, incoming) = self._ledger, self._branch_to(head)
-        for header in filter(None, map(self._chain.canonical, range(common_height + 1, self._chain.head.number + 1))):
+        ledger = self._ledger
+        common_height, incoming = self._branch_to(head)
+        leaving_heights = range(common_height + 1, self._chain.head.number + 1)
+        for header in filter(None, map(self._chain.canonical, leaving_heights)):
             parent = header.parent_hash
             inputs = BlockInputs(ledger.edits.get(parent, Edits({})), ledger.randoms.get(parent))
             if inputs != BlockInputs():
@@ -149,10 +165,11 @@ class Branches:
         for header in incoming:
             self._set_inputs(header.parent_hash, self._reverted_inputs.get(header.hash, BlockInputs()))
 
-    def _forget_inputs(self, after: bytes) -> None:
-        """Drop the edits, base fee and PREVRANDAO value that were set after the block with this hash."""
-        self._set_inputs(after, BlockInputs())
+    def _forget_inputs(self, parent_hash: bytes) -> None:
+        """Drop the inputs for the child of this block."""
+        self._set_inputs(parent_hash, BlockInputs())
 
-    def _set_inputs(self, after: bytes, inputs: BlockInputs) -> None:
-        write_edits(self._ledger, self._store, after, inputs.by_hand.entries, inputs.by_hand.fee)
-        write_random(self._ledger, self._store, after, inputs.random)
+    def _set_inputs(self, parent_hash: bytes, inputs: BlockInputs) -> None:
+        """Replace the inputs for the child of this block, in both the ledger and the store."""
+        write_edits(self._ledger, self._store, parent_hash, inputs.by_hand.entries, inputs.by_hand.fee)
+        write_random(self._ledger, self._store, parent_hash, inputs.random)

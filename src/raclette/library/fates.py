@@ -1,8 +1,12 @@
 """Tracks what becomes of each value that a program has added, for `Peer.outcome`, `wait` and `close`.
 
-A value travels in a transaction (an *entry*). The program's *rule* validates it against the earlier entries, so a new
-block can make the node drop a pending value. A connected (*linked*) peer may hold the entries in another order and
-still mine it. The dropped value is therefore *contested* until one of these things happens:
+A *program* embeds a node through the class `Peer`, and stores values on the chain. Each value travels in one
+transaction, which the ledger `Data` calls an *entry*. On other ledgers, "value" means the program's transaction itself.
+
+The program's *rule* validates each entry against the earlier ones, so a new block can make the node drop a pending
+value: say, a booking for a seat that the block has given away. Reporting it as lost at once could be wrong, since a
+connected (*linked*) peer may hold the entries in another order and still mine it. The value is therefore *contested*
+until one of these things happens:
 
 1. It returns to the mempool, or appears in a block.
 2. All linked peers report this node's head, and the rule refuses the value there: it is *lost*. This does not apply
@@ -10,8 +14,10 @@ still mine it. The dropped value is therefore *contested* until one of these thi
 3. `CONTEST_MAX` passes, and the node submits the value again. If the rule refuses it, it is lost, unless older entries
    are pending: then the contest starts again once they are mined.
 
-A *named* peer is one whose address the program has passed to `connect`. `Deliveries` records the height up to which
-each peer has this node's chain. The `author` is the program's account, which signs its entries.
+`close` also needs to know whether the values have reached other peers, above all the *named* ones, whose addresses the
+program has passed to `connect`. For that, `Deliveries` records the height up to which each peer has this node's chain.
+
+The node reports to the methods under "Events", and calls `resolve_contests`. `node.out` has its clock, timers and log.
 """
 
 from collections.abc import Iterable, Iterator
@@ -46,7 +52,7 @@ CONTEST_MAX = 5 * SECOND
 CONTESTS_CHANGED = "contests-ended"
 # Most blocks of other miners that are searched for undelivered values.
 OTHERS_BLOCKS_MAX = 1_000
-# An entry that arrives this soon after a value was dropped may stand before it at another peer.
+# An entry that arrives this soon after a value was dropped may precede it in another peer's mempool.
 _IN_FLIGHT = 1 * SECOND
 _PREVIEW_LENGTH = 80
 _AT_LINKED_PEER = "A linked peer has them."
@@ -63,7 +69,7 @@ class Fate(Enum):
     PENDING = auto()
     # In a block of the head's branch.
     MINED = auto()
-    # Mined, and a linked peer, or without links a former one, has that block; that peer mines it again after a fork.
+    # Mined, and a linked peer has that block. While there are no links, a former peer counts too.
     DELIVERED = auto()
     # Dropped here, while a linked peer may still be mining it; the program is not told yet.
     CONTESTED = auto()
@@ -75,38 +81,35 @@ class Fate(Enum):
 
 @dataclass
 class _Contest:
-    """A dropped value with the rule's refusal. `began` is on the mempool's clock, and `end` on the node's.
-
-    `end` is None while older entries wait for a block. A value that `is_restored` was dropped at the node's start.
-    `has_new_link`: a peer has joined since the drop, or had not yet shared the node's head before it.
-    """
+    """A dropped value whose fate is still open."""
 
     transaction: Transaction
-    why: str
-    began: int
-    end: int | None
-    is_restored: bool
-    has_new_link: bool
+    why: str  # the reason for the drop, which the program is told if the value is lost
+    began: int  # time of the drop on the clock of the mempool's arrival times, `node.transactions.age`
+    end: int | None  # deadline on another clock, `node.out.now`; None while older entries wait for a block
+    is_restored: bool  # dropped during the node's start, before it could link to a peer
+    has_new_link: bool  # rules out case 2: a peer has linked since the drop, or had not yet caught up by then
 
 
 class Fates:
     """The fates of one program's values. It outlasts a restart of `node`; call it on the node's thread."""
 
-    node: Node
+    node: Node  # set by `attach`, which must be called first
 
     def __init__(self, name: str, author: bytes, store: Store, deliveries: Deliveries | None = None) -> None:
+        """`name` is the peer's name in the log, and `author` the address of the account that signs its entries."""
         self._name, self._author = name, author
         self._lost = LostValues(store)
         # By transaction hash. These values stay in the store (the node's `promises`), so a restart tries them again.
         self._contested: dict[bytes, _Contest] = {}
         # Hashes of the contested values that were submitted again on the present head.
         self._resubmitted: set[bytes] = set()
-        # The head against which the contested values were last checked.
+        # The head against which the contested values were last checked for case 2; b"" forces a new check.
         self._checked_head = b""
-        # Recent raw transactions from `submit`, by hash, except the author's entries.
+        # The program's latest raw transactions, by hash. Entries that the author has signed are known by their sender.
         self._submitted: dict[bytes, bytes] = {}
         self.deliveries = deliveries or Deliveries()
-        self.has_linked = False
+        self.has_linked = False  # whether any peer has ever reported its head; only other modules read it
 
     def attach(self, node: Node) -> None:
         """Attach to a newly opened node. Open contests are forgotten, since the node restores their values."""
@@ -122,7 +125,8 @@ class Fates:
 
     def fate(self, tx_hash: bytes) -> Fate:
         """Return what has become of the transaction with this hash."""
-        if (location := self.node.chain.locate(tx_hash) if tx_hash else None) is not None:
+        location = self.node.chain.locate(tx_hash) if tx_hash else None  # an `Answer` may have an empty hash
+        if location is not None:
             header, _ = location
             return Fate.DELIVERED if header.number <= self.deliveries.best_height(self.node) else Fate.MINED
         if tx_hash in self.node.mempool:
@@ -134,16 +138,19 @@ class Fates:
     def outcome(self, answer: Answer) -> Answer:
         """Return the present answer for the transaction or block of an earlier one."""
         node, tx_hash = self.node, bytes(answer.hash)
-        # An `Answer` is true if it says ACCEPTED. If it is about a block, `tx_hash` is that block's hash.
-        fate, is_refusal = self.fate(tx_hash), not answer and not isinstance(answer, Undecided)
-        if fate in (Fate.MINED, Fate.DELIVERED) or (tx_hash and answer and node.chain.header(tx_hash) is not None):
+        fate = self.fate(tx_hash)
+        was_accepted = bool(answer)
+        is_refusal = not was_accepted and not isinstance(answer, Undecided)
+        if fate in (Fate.MINED, Fate.DELIVERED):
+            return Answer(Status.ACCEPTED, "", tx_hash)
+        if tx_hash and was_accepted and node.chain.header(tx_hash) is not None:  # the answer is about a block
             return Answer(Status.ACCEPTED, "", tx_hash)
         if fate in (Fate.LOST, Fate.UNKNOWN) and is_refusal:
             return answer
         if fate is Fate.LOST:
             return Answer(Status.INVALID, self._lost.reasons[tx_hash], tx_hash)
         if node.ledger.name != Data.name and tx_hash in self._submitted:
-            # The node retries a payment for hours (REP-5), so only the head tells that it is impossible now.
+            # On other ledgers the node retries a transaction for hours (REP-5), so test it against the head's state.
             objection = validation.objection_after_head(node, self._submitted[tx_hash])
             if objection is not None and objection.status is Status.INVALID:
                 return objection
@@ -207,13 +214,16 @@ class Fates:
         node = self.node
         yield from filter(self._is_own, (transaction for transaction, _ in node.mempool.waiting()))
         yield from (contest.transaction for contest in self._contested.values())
-        block, others = node.chain.block(node.chain.head.hash), 0
-        while block is not None and block.number > height and others < OTHERS_BLOCKS_MAX:
+        block = node.chain.block(node.chain.head.hash)
+        foreign_blocks = 0
+        while block is not None and block.number > height and foreign_blocks < OTHERS_BLOCKS_MAX:
             yield from filter(self._is_own, map(node.decode, block.transactions))
-            others += not self._is_made_here(block.header)
+            if not self._is_made_here(block.header):
+                foreign_blocks += 1
             block = node.chain.block(block.parent_hash)
 
     def _is_made_here(self, header: Header) -> bool:
+        """Return whether this peer may have made the block. One without a beneficiary proves no other maker."""
         return header.beneficiary in (self._author, ZERO_ADDRESS)
 
     def _is_own(self, transaction: Transaction) -> bool:
@@ -226,10 +236,10 @@ class Fates:
         if transaction.sender != self._author or self.node.ledger.name != Data.name:
             self._submitted[transaction.hash] = transaction.raw
             if len(self._submitted) > PROMISES_MAX:
-                del self._submitted[next(iter(self._submitted))]
+                del self._submitted[next(iter(self._submitted))]  # the oldest
 
     def dropped(self, transaction: Transaction, refusal: Refused) -> None:
-        """Note that the node has given up an entry. One that is too old has no contest."""
+        """Open a contest if the dropped entry is the program's. One that has expired is lost at once."""
         if not self._is_own(transaction):
             return
         now, why = self.node.out.now, Answer.refused(refusal).reason
@@ -275,7 +285,8 @@ class Fates:
         self._has_new_link = self._has_new_link and not self._peers_share_head()
         if not self._contested:
             return False
-        node, head, count_before = self.node, self.node.chain.head.hash, len(self._resubmitted)
+        node, head = self.node, self.node.chain.head.hash
+        resubmitted_before = len(self._resubmitted)
         # Case 2 of the module's docstring. It needs an empty mempool, since a pending entry could make the value valid
         # again at another peer.
         if len(node.links) and self._peers_share_head() and not len(node.mempool) and head != self._checked_head:
@@ -284,12 +295,12 @@ class Fates:
                 if self._head_forbids(contest.transaction):
                     self._mark_lost(contest.transaction.hash)
         for contest in list(self._contested.values()):
-            if contest.transaction.hash in self._contested:
+            if contest.transaction.hash in self._contested:  # a resubmission in this loop may have called `revive`
                 self._check_timeout(contest)
         # Wake the node when the next contest expires.
         if ends := [contest.end for contest in self._contested.values() if contest.end is not None]:
             node.out.set_timer(OWNER, "contest", max(0, min(ends) - node.out.now))
-        return len(self._resubmitted) > count_before
+        return len(self._resubmitted) > resubmitted_before
 
     def _peers_share_head(self) -> bool:
         """Return whether each linked peer has reported this node's head."""
@@ -302,10 +313,13 @@ class Fates:
         is_linked, oldest_arrival = len(node.links) > 0, node.mempool.oldest()
         # A pending entry from before the drop, or from just after it, must be mined before the value counts as lost.
         awaits_block = is_linked and oldest_arrival is not None and oldest_arrival <= contest.began + _IN_FLIGHT
-        if contest.end is None and not awaits_block:
+        if contest.end is None:
+            if awaits_block:
+                return
             contest.end = node.out.now + CONTEST_MAX
-        # A node without links decides at once, unless the value was dropped during its start.
-        if contest.end is None or (node.out.now < contest.end and (is_linked or contest.is_restored)):
+        # Without links there is nobody to wait for, unless the node has only just started.
+        may_hear_from_peer = is_linked or contest.is_restored
+        if node.out.now < contest.end and may_hear_from_peer:
             return
         if not self._resubmit(contest.transaction):
             if awaits_block:

@@ -1,11 +1,17 @@
 """Stores which chains a wallet trusts, much as SSH's `known_hosts` does for servers.
 
-A chain's *fingerprint* is the hash of its block 0. A *pin* is the file `chains/FINGERPRINT.json`. The wallet trusts
-only pinned chains, and expects each node address (an RPC URL) to stay with the same chain. A wallet without pins pins
-the first chain that it uses, unless that is a *sample chain*: a throwaway chain, such as that of `raclette up`.
+A proof from a node, or in a *receipt* (a file that proves a transaction), is only as good as the block 0 from which it
+starts. So the wallet *pins* that block's hash, the chain's *fingerprint*. A wallet without pins pins the first chain
+that it uses; further pins need the user. It also expects each *address* (a node's RPC URL) to stay with one chain.
 
-The file `chains/addresses` lists the node addresses of unpinned chains for which the wallet has signed. That does not
-make those chains trusted.
+The folder `chains` holds:
+
+- `FINGERPRINT.json`: a `Pin`, including the chain's addresses.
+- `FINGERPRINT.sample`: an empty marker for a *sample chain*, a throwaway such as that of `raclette up`, whose genesis
+  has SAMPLE_MARK. It is not pinned on first use, but its receipts are accepted while the wallet has no pin.
+- `addresses`: the addresses of unpinned chains for which the wallet has signed. That does not make them trusted.
+
+A verifying command gets a pin from `expect`, extends it with what it verifies, and stores that with `remember`.
 """
 
 import asyncio
@@ -24,7 +30,8 @@ from raclette.system.locks import lock, lockable_folder
 from raclette.wallet.chain_facts import SAMPLE_MARK, is_sample_chain
 from raclette.wallet.client import RpcClient, as_url
 
-FOLDER, FORMAT = "chains", 1
+FOLDER = "chains"
+FORMAT = 1  # version of a pin's file
 # Timeout of the requests in `pin_first_use`.
 FIRST_USE_S = 2.0
 
@@ -38,8 +45,8 @@ class Pin:
     """What the wallet knows of a trusted chain.
 
     - `rules`: its genesis without the accounts; None until the wallet has verified the genesis.
-    - `nodes`: its RPC addresses.
-    - `borders`: the encoded changes of its validator set that the wallet has verified.
+    - `nodes`: its addresses, as `node_of` normalises them. A `node` in this module is always such a string.
+    - `borders`: the encoded changes of its validator set that the wallet has verified, oldest first.
     - `resets`: encoded changes that operators made without a vote, and that the user has accepted.
     """
 
@@ -78,7 +85,7 @@ class Pins:
         return not self._files()
 
     def all(self) -> list[Pin]:
-        """Return the pins, by fingerprint."""
+        """Return the pins, sorted by fingerprint."""
         return [self._read(file) for file in self._files()]
 
     def file(self, fingerprint: bytes) -> Path:
@@ -92,7 +99,8 @@ class Pins:
     def chain_at(self, url: str) -> bytes | None:
         """Return the fingerprint of the chain that the wallet knows at this address, pinned or not."""
         node = node_of(url)
-        return next((pin.fingerprint for pin in self.all() if node in pin.nodes), None) or self._addresses().get(node)
+        pinned_chain = next((pin.fingerprint for pin in self.all() if node in pin.nodes), None)
+        return pinned_chain or self._addresses().get(node)
 
     def keeps_for_another(self, url: str, fingerprint: bytes) -> bool:
         """Return whether `url` belongs to another chain, and so only the user may reassign it.
@@ -133,9 +141,10 @@ class Pins:
 
         `shown` comes from the node at `url`, or from a receipt file if `url` is empty. If the user has `given` a
         fingerprint, the two must be equal. Otherwise the chain must be pinned, and if `url` belongs to a pin, it must
-        be that one. A wallet without pins accepts any node. Raises OtherChain.
+        be that one. A wallet without pins accepts any node. Nothing is stored. Raises OtherChain.
         """
-        claim = f"{f'the node at {node_of(url)} is on' if url else 'the receipt is of'} chain 0x{shown.hex()}"
+        source = f"the node at {node_of(url)} is on" if url else "the receipt is of"
+        claim = f"{source} chain 0x{shown.hex()}"
         if given is not None:
             if shown != given:
                 raise OtherChain(f"{claim}, not that of --fingerprint, 0x{given.hex()}")
@@ -143,12 +152,14 @@ class Pins:
         pins = self.all()
         if not pins and (url or self.trusts(shown)):  # any node, or a receipt of a remembered sample chain
             return Pin(shown)
-        expected = [pin for pin in pins if url and node_of(url) in pin.nodes] or pins
+        pins_of_url = [pin for pin in pins if url and node_of(url) in pin.nodes]
+        expected = pins_of_url or pins
         for pin in expected:
             if pin.fingerprint == shown:
                 return pin
         pinned = ", ".join(f"0x{pin.fingerprint.hex()}" for pin in expected) or "no chain"
-        where, option = ("", "") if expected is pins else (" for this node", f" --node {node_of(url)}")
+        where = " for this node" if pins_of_url else ""
+        option = f" --node {node_of(url)}" if pins_of_url else ""
         raise OtherChain(
             f"{claim}, but {self.folder.parent} has pinned {pinned}{where}. Get the fingerprint from an operator, and "
             f"add --fingerprint HASH, or pin it: `raclette wallet pin HASH{option}`"
@@ -164,39 +175,41 @@ class Pins:
                 if self.chain_at(node) != fingerprint:
                     self._remove_address(node)
             pin = self.find(fingerprint) or Pin(fingerprint)
-            self.save(Pin(fingerprint, rules or pin.rules, (*pin.nodes, *nodes), pin.borders, (*pin.resets, *resets)))
+            self.save(replace(pin, rules=rules or pin.rules, nodes=(*pin.nodes, *nodes), resets=(*pin.resets, *resets)))
 
     def remember(self, before: Pin, after: Pin, url: str, *, is_given: bool = False) -> None:
         """Merge what a command has verified at `url` into the stored pin, which other commands may have changed.
 
         The command began with the pin `before` and extended it to `after`. A new pin is created only in a wallet
-        without pins. `is_given` says that the user chose the chain with --fingerprint; `url` is then added only to a
-        new pin. A sample chain gets neither a new pin nor the address.
+        without pins. `is_given` says that the user chose the chain with --fingerprint; that choice holds for one
+        command, so `url` is then not added to an existing pin. A sample chain gets neither a new pin nor the address.
         """
         with self._locked():
-            stored, is_first, node = self.find(after.fingerprint), self.is_empty, node_of(url)
-            if stored is None and not is_first:
+            stored = self.find(after.fingerprint)
+            has_no_pins = self.is_empty
+            node = node_of(url)
+            if stored is None and not has_no_pins:
                 return
             is_sample = after.rules is not None and after.rules.extra_data == SAMPLE_MARK
             if stored is None and is_sample:
                 self.remember_sample(after.fingerprint)
                 return
             current = stored or Pin(after.fingerprint)
-            adds_address = (is_first or not is_given) and not is_sample and self.chain_at(node) is None
+            adds_address = (has_no_pins or not is_given) and not is_sample and self.chain_at(node) is None
             # True if another command has stored borders meanwhile, and has got at least as far as this one.
             has_newer_borders = current.borders != before.borders and len(current.borders) >= len(after.borders)
             merged = Pin(
-                current.fingerprint,
-                current.rules or after.rules,
-                (*current.nodes, node) if adds_address else current.nodes,
-                current.borders if has_newer_borders else after.borders,
-                tuple(dict.fromkeys((*current.resets, *after.resets))),
+                fingerprint=current.fingerprint,
+                rules=current.rules or after.rules,
+                nodes=(*current.nodes, node) if adds_address else current.nodes,
+                borders=current.borders if has_newer_borders else after.borders,
+                resets=tuple(dict.fromkeys((*current.resets, *after.resets))),  # the union, in order
             )
             if merged != stored:
                 self.save(merged)
 
     def save(self, pin: Pin) -> None:
-        """Write a pin into the existing folder."""
+        """Write a pin into the existing folder, without duplicate addresses and resets. It takes no lock."""
         content = {
             "format": FORMAT,
             "rules": pin.rules and replace(pin.rules, alloc={}).to_json(),
@@ -261,10 +274,12 @@ class Pins:
 async def pin_first_use(client: RpcClient, wallet: Path) -> None:
     """Pin the node's chain if an existing wallet has no pin and the chain can be verified. Ignores failures."""
     pins = Pins(wallet)
+    # The last four errors come from an answer that is malformed or has no proof.
     with suppress(RacletteError, OSError, LookupError, TypeError, ValueError, AttributeError):
         if wallet.is_dir() and pins.is_empty:
             async with asyncio.timeout(FIRST_USE_S):
-                answer = await client.call("raclette_terms")  # has a "proof" if the chain can be verified
+                # The node's validator set. Its "proof", if the chain can be verified, names the fingerprint.
+                answer = await client.call("raclette_terms")
                 is_sample = await is_sample_chain(client)
             pin = Pin(parse_fingerprint(answer["proof"]["genesis"]))
             if is_sample:

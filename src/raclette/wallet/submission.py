@@ -1,14 +1,18 @@
 """Submission of one transaction, and the decision whether another may be signed in its place.
 
-A proxy may deliver a request twice, even to two nodes, and return the second answer. So a refusal alone never shows
-that a transaction will not be executed.
+If two programs use one account, a node may refuse our transaction because of a *rival*: another one with the same nonce
+or coins (UTXOs). The cure is to sign a new one. But a proxy may deliver a request twice and return the second answer.
+"Nonce too low" can then be caused by our own first copy, and signing again would pay twice. So a new transaction is
+signed only once a rival has demonstrably won.
 
-A *rival* is another transaction with the same nonce or the same coins (UTXOs). A new transaction is signed only once
-the rival has won. `Sent` is a dict with the "hash" and "nonce" of a signed transaction, whose bytes are in `raw`.
-`keep` is the calling command's record on disk: `keep.keep` saves a transaction there, and `keep.drop` gives it up.
+`send_next` picks the nonce, `send_in_turn` retries, and `hand_over` makes one attempt. Its RpcError is of three kinds:
 
-Only an RpcError that passes `is_refusal` proves that the answering node did not accept the transaction. One that
-`is_of_repetition` may answer a second copy, so the first copy may still be executed.
+- `is_refusal(error)`: the node definitely did not accept the transaction.
+- `error.is_of_repetition`: the error may answer a second copy, so the first may still be executed.
+- neither, as for a timeout: the error alone does not tell what has become of it.
+
+`Sent` is a dict with the "hash" and "nonce" of a signed transaction, submitted or not; its bytes are in `raw`. A `Keep`
+lets an interrupted command resume: `keep.keep` saves the transaction on disk, and `keep.drop` gives it up.
 """
 
 import asyncio
@@ -41,6 +45,7 @@ _NONCE_USED = ("nonce too low", "already known", "replacement transaction underp
 _COIN_USED = ("conflict", "unknown-output")
 
 # Tasks take turns with an account, so that they do not compete for a nonce or coin.
+# The key is (event loop, address), since a lock works in only one loop. An entry vanishes once no task uses it.
 _account_locks: WeakValueDictionary[tuple[asyncio.AbstractEventLoop, bytes], asyncio.Lock] = WeakValueDictionary()
 
 
@@ -68,8 +73,8 @@ async def send_next(
 ) -> Sent:
     """Sign with the account's next nonce and submit; sign again only if a rival is proven to have that nonce.
 
-    Returns and raises as `hand_over` does. `equal` tests whether a pending transaction makes the same request; if such
-    a duplicate is stuck in the mempool, AlreadyPending is raised.
+    Returns and raises as `hand_over` does. `sign(nonce)` returns the raw transaction. `equal` tests whether a pending
+    transaction makes the same request; if such a duplicate is stuck in the mempool, AlreadyPending is raised.
     """
 
     async def sign_next() -> Sent:
@@ -91,8 +96,9 @@ async def send_in_turn(
             try:
                 return await hand_over(client, sent.raw, sent["nonce"], keep, sender=address)
             except RpcError as error:
-                # Sign again only if a rival caused the refusal, and no copy of this transaction can still be executed.
-                if not tries_left or error.is_of_repetition or not has_rival(error):
+                # `_submit` has marked the refusal as `is_of_repetition` if it could not confirm the rival's win.
+                has_rival_won = not error.is_of_repetition and has_rival(error)
+                if not tries_left or not has_rival_won:
                     raise
     raise AssertionError("unreachable: the last try returns or raises")
 
@@ -102,11 +108,12 @@ async def hand_over(
 ) -> Sent:
     """Record a signed transaction in `keep` and submit it. `nonce` is None for formats without nonces.
 
-    Returns {"hash", "nonce"}. The result also has `already_known` if the node refused the transaction but has it, and
-    `waits` (an explanation) and `unanswered` if the node may have received it but does not answer. With the `sender`'s
-    address, the call can find out whether a rival has won.
+    Without the `sender`'s address, it cannot confirm that a rival has won. The result may have further keys:
 
-    Raises RpcError, and Unreachable if the node did not receive it. A CancelledError gets a note with the hash.
+    - "already_known": the node answered with a refusal, but has the transaction.
+    - "unanswered", and "waits" with a text for the user: the node may have received it, but has stopped answering.
+
+    Raises RpcError, and Unreachable if the node has not received it so far. A CancelledError gets a note with the hash.
     """
     sent = Sent(raw, nonce)
     await _refuse_earlier_copy(client, sent)
@@ -137,14 +144,19 @@ async def hand_over(
 
 
 async def _refuse_earlier_copy(client: RpcClient, sent: Sent) -> None:
-    """Raise RpcError if the node has these bytes before they are submitted: they are another command's transaction."""
+    """Raise RpcError if the node has these bytes before they are submitted: they are another command's transaction.
+
+    Two commands that make the same payment at once sign identical bytes. Both would otherwise report it as their own.
+    """
     try:
         if not await is_known(client, sent):
             return
     except (RpcError, Unreachable):
-        return
+        return  # the check is best effort
     if sent["nonce"] is None:
-        await client.call(SEND, "0x" + sent.raw.hex())  # submitted only to raise the ledger's own refusal
+        # Prefer the ledger's own error for a duplicate. Sending is harmless, since the node has these bytes.
+        await client.call(SEND, "0x" + sent.raw.hex())
+    # "already known" satisfies `has_rival`, so `send_in_turn` signs a new transaction.
     raise RpcError(REFUSAL, f"already known: another command has sent {sent['hash']}", {"reason": "already-known"})
 
 
@@ -153,7 +165,7 @@ async def _submit(client: RpcClient, sent: Sent, sender: bytes | None) -> None:
     try:
         await client.call(SEND, "0x" + sent.raw.hex())
     except RpcError as error:
-        # Only a definite refusal needs the check. Any other error already tells the caller that the outcome is open.
+        # Check the errors on which a caller would give up or sign again. The others already leave the outcome open.
         if error.is_of_repetition or not (is_refusal(error) or is_nonce_used(error)):
             raise
         has_arrived = await _has_arrived(client, sent, sender, error)
@@ -177,7 +189,8 @@ async def _has_arrived(client: RpcClient, sent: Sent, sender: bytes | None, refu
     slow or absent, and the refused transaction can have reached other nodes only if a proxy has repeated it.
     """
     now = asyncio.get_running_loop().time
-    finality_deadline, deadline = now() + PATIENCE_S, now() + INCLUSION_TIMEOUT_S
+    finality_deadline = now() + PATIENCE_S
+    give_up_at = now() + INCLUSION_TIMEOUT_S
     with suppress(RpcError, Unreachable):
         while not await is_known(client, sent):
             if not has_rival(refusal):
@@ -188,9 +201,10 @@ async def _has_arrived(client: RpcClient, sent: Sent, sender: bytes | None, refu
             if now() >= finality_deadline and await mines_on_request(client):
                 if sender is None or sent["nonce"] is None:
                     return None
-                return False if await is_nonce_superseded(client, sender, sent, "pending") else None
-            if now() >= deadline or await why_halted(client):  # a halted chain will not decide
+                is_rival_pending = await is_nonce_superseded(client, sender, sent, "pending")
+                return False if is_rival_pending else None
+            if now() >= give_up_at or await why_halted(client):  # a halted chain will not decide
                 return None
             await asyncio.sleep(POLL_S)
         return True
-    return None
+    return None  # a query has failed

@@ -1,11 +1,14 @@
 """Commands `raclette file stamp` and `verify`: proof that an account had a file at a time.
 
-A *stamp* is a transaction that records a file's SHA-256. A *receipt* is a file that proves this transaction without a
-node. It is checked against a *pin*, the trusted hash of the chain's block 0 (its *fingerprint*). Only chains with
-*terms*, periods of a known validator set, have receipts. `cli.sending` lists the keys of a sent transaction's result.
+`stamp` sends a transaction with the file's SHA-256 (a *stamp*), and saves a proof of it in a file (a *receipt*).
+`verify` checks receipts offline, and asks a node for the file's other stamps. Both sources describe a stamp by a dict
+with "author", "time", "block" and "transaction".
 
-A *reset* is a change of validators that operators have ordered without a vote. Nothing proves it, so the user supplies
-its file with --reset. In this module, `given` is the parsed --fingerprint.
+A receipt proves the stamp from block 0 onwards, through each change of validators. It therefore needs:
+
+- a protocol with *terms*, periods of a known validator set. Other chains have stamps, but no receipts;
+- a trusted hash of block 0, the chain's *fingerprint*: from --fingerprint, or stored in the wallet as a `Pin`;
+- the user's consent (--reset FILE) to each change of validators that operators made without a vote.
 """
 
 import glob
@@ -55,13 +58,13 @@ from raclette.wallet.rpc_errors import FalseAnswer
 from raclette.wallet.sending import StepRecorder
 
 File = Annotated[Path, typer.Argument(help="The file, of any size.")]
-# Authors whose names are asked from the node.
+# The author's name is looked up for only this many stamps, since each lookup is a request to the node.
 _NAMED_MAX = 50
 
 
 @examples("raclette file stamp contract.pdf", "raclette file stamp photo.jpg --from bob --out proof.json")
 @one_line_errors
-@signs
+@signs  # first waits for the node to catch up
 def stamp(
     file: File,
     out: Annotated[
@@ -88,52 +91,58 @@ def stamp(
 
     sending = Sender("stamp", wallet, wait, again, payment_id, is_chain_given=fingerprint is not None)
     verifying_client = proven_client(rpc, wallet, fingerprint)
-    digest, folder = _hash_of(file), (out or file).parent
-    if wait and not (folder.is_dir() and os.access(folder, os.W_OK)):
-        raise ConfigError(f"the receipt cannot be written to {folder}; give --out FILE in a writable folder")
+    digest = _hash_of(file)
+    receipt_folder = (out or file).parent
+    if wait and not (receipt_folder.is_dir() and os.access(receipt_folder, os.W_OK)):
+        raise ConfigError(f"the receipt cannot be written to {receipt_folder}; give --out FILE in a writable folder")
     given = None if fingerprint is None else parse_fingerprint(fingerprint)
     key = signing_key(Wallet(wallet), sender, rpc, given)
 
-    async def work(client: RpcClient) -> dict[str, Any]:
-        """Send the stamp, or return the account's earlier stamp of this file."""
+    async def stamp_once(client: RpcClient) -> dict[str, Any]:
+        """Return the outcome (its keys are in `cli.sending`) of the account's earlier stamp, or else of a new one."""
         if wait:
             await _check_receipt_chain(client, Pins(Wallet(wallet).folder), given)
-        earlier = await stamps.own_stamp(client, key, digest)
+        earlier = await stamps.own_stamp(client, key, digest)  # {"hash", "block"}, or None
         if out is not None and not _may_write_receipt(out, earlier["hash"] if earlier else None):
             raise ConfigError(f"{out} exists and is not this stamp's receipt; choose another file with --out")
 
         async def submit(keep: StepRecorder) -> dict[str, Any] | None:
             return None if earlier else await stamps.submit(client, key, digest, keep)
 
-        # `sending` recognises a repeated command by the digest, and has `keep` record the transaction for that case.
+        # `keep` saves the transaction in the wallet. If the command is interrupted and repeated with the same digest,
+        # `send` resumes that transaction. It returns {} if neither run has sent anything.
         sent = await sending.send(client, key, (digest,), submit)
         return (sent | {"succeeded": True, "sent_before": True, **earlier}) if earlier else sent
 
-    result = sending.run(rpc, work) | {"sha256": digest.hex(), "author": checksum_address(key.address), "receipt": None}
+    result = sending.run(rpc, stamp_once)
+    result = result | {"sha256": digest.hex(), "author": checksum_address(key.address), "receipt": None}
     if "block" not in result or not result["succeeded"]:  # still pending, or failed
         report_outcome(result, f"stamp of {readable(file.name)}", json, ["Repeat the command later for the receipt."])
         return
     try:
         fetch = partial(fetch_receipt, wanted=result["hash"], resets=partial(read_resets, reset))
-        document, proven = with_client(verifying_client, fetch)
-        stamps.check_own(proven, digest, result["author"])
-        write_receipt(path := out or _receipt_path(file, result["hash"]), document)
-        result |= {"receipt": str(path), "block": proven.header.number, "time": proven.header.timestamp}
+        receipt_json, transaction = with_client(verifying_client, fetch)
+        stamps.check_own(transaction, digest, result["author"])  # the node may have named another transaction
+        path = out or _receipt_path(file, result["hash"])
+        write_receipt(path, receipt_json)
+        result |= {"receipt": str(path), "block": transaction.header.number, "time": transaction.header.timestamp}
     except FalseAnswer:  # a node that lies is an error of its own, not merely a missing receipt
         raise
     except (RacletteError, OSError) as error:
-        _report_missing_receipt(error, result)
+        _report_missing_receipt(error, result)  # returns only on a chain without receipts
     if json:
         print_json(result)
         return
     when = f" of {format_utc(result['time'])}" if result["receipt"] else ""
-    lines = [f"{readable(file.name)}: stamped{' before,' * ('sent_before' in result)} in block {result['block']}{when}"]
-    lines += [result["hash"], *([f"receipt: {readable(result['receipt'])}"] if result["receipt"] else [])]
+    before = " before," if "sent_before" in result else ""
+    lines = [f"{readable(file.name)}: stamped{before} in block {result['block']}{when}", result["hash"]]
+    if result["receipt"]:
+        lines.append(f"receipt: {readable(result['receipt'])}")
     console.print("\n".join(lines), markup=False, soft_wrap=True)
 
 
 async def _check_receipt_chain(client: RpcClient, pins: Pins, given: bytes | None) -> None:
-    """Raise OtherChain if the chain has receipts, and the wallet would refuse them."""
+    """Raise OtherChain if the chain has receipts, but is not the one `given` by --fingerprint or expected by `pins`."""
     with suppress(RpcError):
         await client.call("raclette_terms")  # fails on a chain without receipts
         pins.expect(await fingerprint_of(client), given, client.url)
@@ -151,6 +160,7 @@ def _report_missing_receipt(error: RacletteError | OSError, result: dict[str, An
         fail(f"block {result['block']} has the stamp {result['hash']}, but no receipt: {error}", exit_code(error))
     cause, code = (describe_os_error(error), USAGE) if isinstance(error, OSError) else (str(error), exit_code(error))
     message = f"block {result['block']} has the stamp {result['hash']}, but there is no receipt yet: {cause}"
+    # WAITS is the exit code for "still pending": the stamp's block is not final yet.
     fail(f"{message}. The same command writes it, without a second stamp", WAITS if reason == "not-final" else code)
 
 
@@ -160,7 +170,8 @@ def _hash_of(file: Path) -> bytes:
         raise ConfigError(f"{file}: {'is a folder' if file.is_dir() else 'no such file'}; give the path of a file")
     digest = sha256()
     with progress_bar() as progress:
-        bar = progress.add_task("hashing, in MiB", total=-(-file.stat().st_size // sharing.READ_BYTES))
+        mebibytes = -(-file.stat().st_size // sharing.READ_BYTES)  # rounded up; a piece is one MiB
+        bar = progress.add_task("hashing, in MiB", total=mebibytes)
         for piece in sharing.read(file):
             digest.update(piece)
             progress.advance(bar)
@@ -168,7 +179,7 @@ def _hash_of(file: Path) -> bytes:
 
 
 def _may_write_receipt(path: Path, transaction: str | None) -> bool:
-    """Return whether the receipt of `transaction` may be written to `path`: nothing else is there."""
+    """Return whether `path` is free, or holds the receipt for the hash `transaction` (None: not yet stamped)."""
     from raclette.wallet.receipts import read_receipt
 
     if not os.path.lexists(path):
@@ -182,7 +193,8 @@ def _may_write_receipt(path: Path, transaction: str | None) -> bool:
 
 def _receipt_path(file: Path, transaction: str) -> Path:
     """Return the first of FILE.receipt.json, FILE.receipt-2.json and so on that holds no other receipt."""
-    names = (f"{file.name}.receipt{f'-{number}' * (number > 1)}.json" for number in count(1))
+    suffixes = (f"-{number}" if number > 1 else "" for number in count(1))
+    names = (f"{file.name}.receipt{suffix}.json" for suffix in suffixes)
     return next(path for path in map(file.with_name, names) if _may_write_receipt(path, transaction))
 
 
@@ -194,7 +206,7 @@ def verify(
         Path | None,
         typer.Option(metavar="FILE", help="Check only this receipt, without a node (default: those beside the file)."),
     ] = None,
-    proves: Verify = False,
+    proves: Verify = False,  # --verify: the node must prove its answers
     fingerprint: Fingerprint = None,
     reset: Resets = None,
     rpc: Rpc = DEFAULT_RPC,
@@ -215,15 +227,18 @@ def verify(
         return replace(pin, resets=(*pin.resets, *read_resets(reset, receipt_chain)))
 
     receipt_files = sorted(file.parent.glob(f"{glob.escape(file.name)}.receipt*.json"))
-    proven, unrelated = _check_receipts([receipt] if receipt else receipt_files, digest, trusted_pin)
-    reader, node_stamps = Reader(rpc, wallet, proves, fingerprint), None
-    # Also ask the node, unless --receipt is given. With --fingerprint but no --verify, receipts beside the file are
-    # used alone, since an unverified list could come from any chain.
-    if receipt is None and (proves or given is None or not receipt_files):
+    proven, receipts_of_other_files = _check_receipts([receipt] if receipt else receipt_files, digest, trusted_pin)
+    reader = Reader(rpc, wallet, verify=proves, fingerprint=fingerprint)
+    node_stamps = None  # stays None if the node is not asked or fails; [] means that it lists no stamp
+    # Without --verify, the node's list could be of another chain than that of --fingerprint. Only the receipts count
+    # then; if there are none, `reader.run` tells the user to add --verify.
+    uses_receipts_only = receipt is not None or (given is not None and not proves and bool(receipt_files))
+    if not uses_receipts_only:
         try:
             node_stamps = reader.run(lambda client: _fetch_stamps(client, digest))
         except (Unreachable, RpcError, Refused, FalseAnswer) as error:
-            if not (proven or unrelated) or proves:
+            # Any valid receipt gives an answer without the node, unless --verify demands the node's proof.
+            if not (proven or receipts_of_other_files) or proves:
                 raise
             warn(f"the chain was not searched for other stamps: {error}")
     is_stamped = bool(proven or node_stamps)
@@ -231,8 +246,8 @@ def verify(
         reader.print_json({"stamped": is_stamped, "sha256": digest.hex(), "receipts": proven, "stamps": node_stamps})
     elif is_stamped:
         _print_stamps(file, digest, proven, node_stamps, user_wallet, is_verified=proves)
-        reader.print_block()
-    changed = [f"{path} is the receipt of another file, or this one has changed" for path in unrelated]
+        reader.print_block()  # with --verify, names the block at which the list was proven
+    changed = [f"{path} is the receipt of another file, or this one has changed" for path in receipts_of_other_files]
     if not is_stamped:
         absent = [] if node_stamps is None else [f"the chain has no stamp of {file} (SHA-256 {digest.hex()})"]
         fail("; ".join((*changed, *absent)))
@@ -251,7 +266,7 @@ def _check_receipts(
     from raclette.wallet.receipts import FalseReceipt, check_receipt, read_receipt
     from raclette.wallet.stamps import stamp_in
 
-    proven, unrelated, faults = [], [], []
+    proven, receipts_of_other_files, faults = [], [], []
     for path in paths:
         try:
             checked = check_receipt(read_receipt(path), trusted_pin)
@@ -260,14 +275,14 @@ def _check_receipts(
             faults.append(f"{path}: {error}")
             continue
         if found is None:
-            unrelated.append(path)
+            receipts_of_other_files.append(path)
         else:
             proven.append(found | {"receipt": str(path), "fingerprint": f"0x{checked.fingerprint.hex()}"})
     if faults and not proven:
         fail(faults[0])
     for fault in faults:
         warn(fault)
-    return sorted(proven, key=lambda one: (one["time"], one["block"])), unrelated
+    return sorted(proven, key=lambda one: (one["time"], one["block"])), receipts_of_other_files
 
 
 async def _fetch_stamps(client: RpcClient, digest: bytes) -> list[dict[str, Any]]:
@@ -294,7 +309,7 @@ def _print_stamps(
     *,
     is_verified: bool,
 ) -> None:
-    """Print the stamps. A receipt proves no name, so its author has only the name in this wallet."""
+    """Print the stamps `proven` by receipts, then the node's. Only the latter can have a registered "name"."""
     wallet_names = {checksum_address(account.address): account.name for account in wallet.accounts()}
 
     def format_stamp(one: dict[str, Any]) -> str:

@@ -1,13 +1,20 @@
 """Command group `raclette scenarios`, and the execution of `raclette sim FILE`.
 
 A *scenario* is a TOML file that defines a simulated network, its workload and its faults; the *library* is the set that
-comes with Raclette. Its *fidelity* says how much of each node is simulated ("full": all of it), and its *liars* are
-Byzantine nodes. `put` holds the KEY=VALUE texts of --set. A run is *beyond* if it has more liars than the protocol
-tolerates. `resolve` turns a scenario into the concrete nodes, liars and faults of one seed.
+comes with Raclette. Its *fidelity* says what is simulated: "full" nodes, only each consensus "engine", or an "instant"
+mining race without a network. `resolve` picks the concrete nodes, faults and *liars* (Byzantine nodes) for one seed.
 
-Each seed gives an `Outcome`. The *verdict* sums them up as the document that --json prints. In it, "agreed" means that
-no run violated a property, "as_expected" that the result is what the file's `expect` says, and "answer" holds the
-conclusion as sentences.
+`run_request` runs a `ScenarioRequest` once for each seed. Each run gives an `Outcome`, with a `report` (its results as
+JSON) and optionally a `record` (its blocks, for the HTML report). `build_verdict` merges the outcomes into the
+*verdict*: the dict that --json prints, passed around as `summary`. Its main keys are:
+
+- "agreed": no run violated any checked property. Otherwise the command fails, even if the violation was expected.
+- "as_expected": the result is what the file's `expect` says.
+- "beyond", "beyond_why": whether and why there are more liars than the protocol tolerates.
+- "answer": the conclusion, as sentences.
+- "runs", "metrics": the report of each run, and statistics over the runs.
+
+Throughout, `put` holds the KEY=VALUE texts of --set.
 """
 
 import json as jsonlib
@@ -50,7 +57,7 @@ if TYPE_CHECKING:
     from raclette.lab.report.committees import Table
     from raclette.lab.scenario import Outcome, Scenario, ScenarioFile
 
-# The width of the committees' tables, also in a pipe.
+# Width in characters of the tables that list a run's voters (its *committees*), also when the output is piped.
 COMMITTEE_TABLE_WIDTH = 100
 SHOWN_FAILURES_MAX = 20
 # Rows below a run's results: the verdict, the path of a page or report, and the shell's prompt.
@@ -134,28 +141,32 @@ def check(
     _print_table_summaries(opened, put or [])
     resolved = resolve(scenario, scenario.seeds[0])
     check_start(resolved, opened.folder)
-    summary = {
+    # `raclette lab testbed` uses real processes, so it cannot run every scenario. `mischief` is attacks by clients.
+    runs_on_processes = (
+        scenario.fidelity == "full"
+        and not (resolved.liars or scenario.changes or scenario.workload.mischief)
+        and all(plan.fault.on_processes for plan in resolved.faults)
+    )
+    facts = {
         "valid": True,
         "scenario": opened.name,
         "protocol": scenario.protocol.name,
-        "nodes": len(resolved.power),
+        "nodes": len(resolved.power),  # `power` has one entry for each node
         "fidelity": scenario.fidelity,
         "seeds": len(scenario.seeds),
         "liars": {f"n{node:02d}": str(spec) for node, spec in resolved.liars.items()},
         "faults": len(resolved.faults),
-        # Whether `raclette lab testbed` can run the whole scenario on real processes. `mischief` is clients' attacks.
-        "on_processes": scenario.fidelity == "full"
-        and not (resolved.liars or scenario.changes or scenario.workload.mischief)
-        and all(plan.fault.on_processes for plan in resolved.faults),
+        "on_processes": runs_on_processes,
         "beyond": resolved.beyond,
     }
     if json:
-        print_json(summary)
+        print_json(facts)
     else:
-        print_pairs("", {name.replace("_", " "): value for name, value in summary.items() if value not in ("", {})})
+        print_pairs("", {name.replace("_", " "): value for name, value in facts.items() if value not in ("", {})})
 
 
 def _print_table_summaries(file: "ScenarioFile", put: Sequence[str]) -> None:
+    """Print what was read from the files of latencies and links that the scenario names."""
     from raclette.lab.scenario import with_values
     from raclette.lab.scenario.load import table_summaries
 
@@ -163,11 +174,11 @@ def _print_table_summaries(file: "ScenarioFile", put: Sequence[str]) -> None:
 
 
 class ScenarioRequest:
-    """The scenario and options of a `raclette sim FILE` invocation."""
+    """A `raclette sim` invocation: `source` as typed, its `file`, and the `scenario` parsed with the options."""
 
     def __init__(self, source: str, *, put: Sequence[str], beyond: bool, seed: int | None, seeds: int) -> None:
         """Read the scenario. `seeds` 0 means the file's count, or one if `seed` is given. Raises ConfigError."""
-        with importing():  # pauses garbage collection
+        with importing():  # pauses garbage collection, to speed up the import
             from raclette.lab.scenario import open_scenario, read_scenario
 
         self.source, self.put, self.wants_beyond = source, list(put), beyond
@@ -175,8 +186,9 @@ class ScenarioRequest:
         self.file: ScenarioFile = open_scenario(source)
         self.scenario: Scenario = read_scenario(self.file, values, beyond=beyond)
         self.heading = self.file.heading(self.scenario.title, values)
-        self._seed_options: list[str] = []
+        self._seed_options: list[str] = []  # --seed and --seeds, for `replay_all_command`
         if seed is not None or seeds:
+            # The override may need the file's first seed, so the scenario is parsed a second time.
             first = self.scenario.seeds[0] if seed is None else seed
             values["seeds"] = {"first": first, "count": max(1, seeds)}
             self._seed_options = ["--seed", str(first), *(["--seeds", str(seeds)] if seeds > 1 else [])]
@@ -227,7 +239,7 @@ class ScenarioRequest:
 
 
 def run_request(request: ScenarioRequest, *, json: bool, out: Path | None, jobs: int) -> None:
-    """Run every seed, then print and write the results. Exits with VERDICT_FAILED on a violation."""
+    """Run every seed in `jobs` processes (0: one for each core), then report and exit as `report_outcomes` does."""
     folder = check_report_folder(request, out)
     if not json:
         print_cautions(request.size_notes())
@@ -236,10 +248,10 @@ def run_request(request: ScenarioRequest, *, json: bool, out: Path | None, jobs:
 
 
 def check_report_folder(request: ScenarioRequest, out: Path | None) -> Path | None:
-    """Return the report's folder after checking that it can be drawn and written. Raises ConfigError."""
+    """Return the folder for the HTML report, or None without --out. Raises ConfigError if it is unusable."""
     folder = report_for(out, scenario=request.file.text)
     if folder is not None:
-        need(*DRAWING)
+        need(*DRAWING)  # the optional packages for charts must be installed
     return folder
 
 
@@ -255,22 +267,23 @@ def report_outcomes(
 ) -> None:
     """Print the verdict, write a report if there is a `folder`, and exit with the verdict's code.
 
-    After an interruption (not `all_finished`), only verdict.json is written. `write_error` has earlier write errors.
-    `playback` is the page that replays the run, if the user has asked for one.
+    After an interruption (not `all_finished`), only verdict.json is written. `playback` is the page that replays the
+    run, if the user has asked for one. `write_error` is the message of a write that failed in the caller, or "".
+    For the exit code, a failed write outranks an interruption, which outranks a violation.
     """
     progress_text = f"{len(outcomes)} of {len(request.scenario.seeds)} runs had ended"
     if not outcomes:
-        interrupted(progress_text)
+        interrupted(progress_text)  # exits
     summary = build_verdict(request, outcomes)
     if folder is not None:
         write = _write_report_files if all_finished else _write_verdict
+        # `write_report` deletes the old report first, and returns an error message or "".
         write_error += write_report(folder, lambda: write(request, summary, outcomes, folder))
     if json:
         print_json(summary | ({"page": str(playback.path)} if playback is not None and not write_error else {}))
     else:
-        show_verdict(
-            summary | {"title": request.heading}, request.scenario, folder if all_finished and not write_error else None
-        )
+        report_folder = folder if all_finished and not write_error else None
+        show_verdict(summary | {"title": request.heading}, request.scenario, report_folder)
         if playback is None and summary["failures"]:
             console.print("see it happen: the replay with --explore", markup=False)
         elif playback is not None and not write_error:
@@ -288,8 +301,10 @@ def _run_seeds(request: ScenarioRequest, jobs: int, *, record: bool) -> "tuple[l
     from raclette.lab.scenario import run_scenario, run_seed
     from raclette.system.usage import usable_cores
 
-    scenario, finished = request.scenario, list["Outcome"]()
+    scenario = request.scenario
+    finished: list[Outcome] = []
     if len(scenario.seeds) == 1:
+        # Show the progress within the only run: `follow` hooks into the simulation before it starts.
         with suppress(KeyboardInterrupt), run_progress(request.file.name) as follow:
             finished.append(run_seed(scenario, scenario.seeds[0], request.file.folder, record=record, before=follow))
         return finished, bool(finished)
@@ -317,7 +332,7 @@ def build_verdict(request: ScenarioRequest, outcomes: "Sequence[Outcome]") -> di
         {
             "seed": outcome.seed,
             "violations": outcome.violations,
-            "blame": outcome.report.get("verdict", ""),
+            "blame": outcome.report.get("verdict", ""),  # in a run's report, this key says who is at fault
             "replay": request.replay_command(outcome.seed),
         }
         for outcome in outcomes
@@ -333,7 +348,7 @@ def print_cautions(cautions: Sequence[str]) -> None:
 
 
 def show_verdict(summary: Mapping[str, Any], scenario: "Scenario", out: Path | None) -> None:
-    """Print the verdict as text, conclusion first."""
+    """Print the verdict as text, conclusion first. `out` is the folder of the HTML report, if one was written."""
     from raclette.lab.report.names import counted
     from raclette.lab.report.run_summary import attack_result
 
@@ -353,6 +368,7 @@ def show_verdict(summary: Mapping[str, Any], scenario: "Scenario", out: Path | N
         expected = f"but {expected}"
     if summary["as_expected"] and not summary["agreed"]:
         expected += f": the file expects {scenario.expect!r}. Every violation gives exit code 1"
+    # An attack within the protocol's rules violates no property, so "everything held" would hide its success.
     if summary["agreed"] and summary["as_expected"] and (achieved := attack_result(summary["runs"])):
         remark("result:", achieved, "yellow")
     else:
@@ -371,7 +387,7 @@ def _show_results(summary: Mapping[str, Any]) -> None:
 
     tables = list(committee_tables(summary["runs"][0], summary["runs"][0]["seed"]))
     conclusion = Text("".join(f"{sentence}\n" for sentence in summary["answer"]))
-    with console.capture() as results:
+    with console.capture() as results:  # captured, to count its lines
         console.print(Text(summary["title"] or summary["scenario"], style="bold"))
         console.print(conclusion, width=COMMITTEE_TABLE_WIDTH if tables else None)
         _show_committees(tables)
@@ -405,15 +421,18 @@ def _show_metrics(summary: Mapping[str, Any], title: str) -> None:
 
     # Key of a statistic -> column heading. One run has only a value; several also have a confidence interval and range.
     statistics = {"mean": "mean", "low": "95 % from", "high": "to", "min": "least", "max": "most"}
-    values = statistics if len(summary["seeds"]) > 1 else {"mean": "value"}
-    theory = ["theory"] if any("published" in entry for entry in summary["metrics"].values()) else []
+    headings = statistics if len(summary["seeds"]) > 1 else {"mean": "value"}
+    # "published" is the value that theory predicts. Its column appears only if some metric has one.
+    has_theory = any("published" in entry for entry in summary["metrics"].values())
     rows = []
     for name, entry in summary["metrics"].items():
-        cells = ["" if entry[key] is None else say(entry[key], entry["unit"]) for key in values]
-        theory_cells = [say(entry["published"], entry["unit"]) if "published" in entry else "" for _ in theory]
-        rows.append([capital(METRICS[name].called), *cells, *theory_cells, name])
-    columns = ["", *values.values(), *theory, "metric"]
-    print_table(title, columns, rows, numbers=(*values.values(), "theory"))
+        # `say` formats a number with its unit.
+        cells = ["" if entry[key] is None else say(entry[key], entry["unit"]) for key in headings]
+        if has_theory:
+            cells.append(say(entry["published"], entry["unit"]) if "published" in entry else "")
+        rows.append([capital(METRICS[name].called), *cells, name])
+    columns = ["", *headings.values(), *(["theory"] if has_theory else []), "metric"]
+    print_table(title, columns, rows, numbers=(*headings.values(), "theory"))
 
 
 def _write_report_files(

@@ -1,10 +1,14 @@
-"""Assembly of a film from a simulation's report and the recorder's recording.
+"""Builds the *film* of a simulated run: the data of the HTML page on which `raclette sim` replays it.
 
-A *film* is the HTML replay of a simulated run; `raclette sim` builds it with `film_run`. The *report* has the run's
-results, the *record* has its blocks and their arrival times, and the *recorder* also has its messages.
+`film_run` combines three sources:
 
-*Scenes* are the timed events that the film animates, *actors* are the nodes in them, and *steps* are the narration. A
-film is *grouped*, and shows groups of nodes, if there are too many nodes or the record has no data per node.
+- `report`: the run's results as JSON, such as totals and the violations that the property checkers have found;
+- `record`: the blocks, and when they arrived where;
+- `recorder`: the individual messages, if complete nodes were simulated.
+
+From them it makes *scenes*, the timed events that the page animates, and *steps*, the narration. Scenes show messages
+between nodes (*actors*) if possible, and otherwise only the record's blocks. A film is *grouped*, and shows groups of
+nodes, if there are too many nodes or the record has no data per node.
 """
 
 from collections import Counter
@@ -44,7 +48,9 @@ def film_run(
     """Build the film of a run from its `SimReport.to_json` report.
 
     `simulation` is the finished simulation, if it ran complete nodes. Without it, `recorder` is not used.
+    `title`, `intro` and `command` (which repeats the run) are texts for the page.
     """
+    # `Broken` is the film's type for a violation.
     violations = [
         Broken(each["checker"], each["detail"], each["time_ms"] * MILLISECOND, each["node"])
         for each in report["violations"]
@@ -56,21 +62,19 @@ def film_run(
         scenes = recorder.scenes(actors_of(record), record.end)
         contents = read_contents(simulation, scenes)
         scenes.terms = record.terms
-    # The film counts votes towards a quorum only if each validator has one vote; 0 turns that off.
-    quorum = (
-        quorum_of(record.protocol, record.nodes)
-        if simulation is not None and _every_node_has_one_vote(simulation)
-        else 0
-    )
-    if scenes.terms:  # the validators changed; each term is the period of one validator set
+    # The film counts voters, not weights, so it shows quorums only if each validator has one vote. 0 shows none.
+    quorum = 0
+    if simulation is not None and _every_node_has_one_vote(simulation):
+        quorum = quorum_of(record.protocol, record.nodes)
+    # If the validators changed, `terms` lists the successive sets. The first one then gives the initial quorum.
+    if scenes.terms:
         has_equal_votes = all(set(term.weights) == {1} for term in scenes.terms)
         quorum = scenes.terms[0].quorum if has_equal_votes and declaration_of(record.protocol).fixed_committee else 0
+    steps = narrate_grouped(record, scenes, violations) if is_grouped(record) else narrate(scenes, violations, quorum)
     return Film(
         title=title,
         scenes=scenes,
-        steps=narrate_grouped(record, scenes, violations)
-        if is_grouped(record)
-        else narrate(scenes, violations, quorum),
+        steps=steps,
         broken=violations,
         intro=intro,
         outcome=list(describe_outcome(report, violations)),
@@ -83,12 +87,13 @@ def film_run(
 
 def _every_node_has_one_vote(simulation: Simulation) -> bool:
     config = simulation.config
+    # Observers are nodes without a vote. The parameter "validators" is a count here, by default of all nodes.
     all_vote = not config.observers and config.parameters.get("validators", config.nodes) == config.nodes
     return all_vote and not config.parameters.get("weights")
 
 
 def quorum_of(protocol: str, nodes: int) -> int:
-    """Return the quorum size in nodes, or 0 if the protocol has no fixed committee."""
+    """Return the quorum size in nodes, or 0 if the protocol has no set list of voters, as with mining."""
     if not declaration_of(protocol).fixed_committee:
         return 0
     # The quorum depends only on the number of members, so dummy ids will do.
@@ -98,6 +103,7 @@ def quorum_of(protocol: str, nodes: int) -> int:
 def describe_outcome(report: Mapping[str, Any], violations: Sequence[Broken]) -> Iterator[str]:
     """Yield sentences on the outcome: violations, attacker revenue and blame."""
     yield from summarise_violations(violations)
+    # After a mining attack, "groups" has the honest miners and the attackers. "successes" counts double spends.
     for name, group in report.get("attack", {}).get("groups", {}).items():
         if name != "honest":
             yield (
@@ -108,7 +114,7 @@ def describe_outcome(report: Mapping[str, Any], violations: Sequence[Broken]) ->
             yield f"They reversed {group['successes']} of their own payments."
     if not violations:
         yield "No violation: all checked properties of the protocol held."
-    if report.get("verdict"):
+    if report.get("verdict"):  # a text on who is at fault
         yield f"Blame: {report['verdict']}."
 
 
@@ -116,13 +122,14 @@ def summarise_violations(violations: Sequence[Broken]) -> Iterator[str]:
     """Yield each checker's first violation, with the number of further ones."""
     counts = Counter(violation.checker for violation in violations)
     # In reverse order, each checker's first violation is written last, and so remains.
-    for violation in {violation.checker: violation for violation in reversed(violations)}.values():
+    first_by_checker = {violation.checker: violation for violation in reversed(violations)}
+    for violation in first_by_checker.values():
         more = counts[violation.checker] - 1
         yield f"{describe_violation(violation)}{f' (and {more} more like this)' if more else ''}."
 
 
 def _facts(report: Mapping[str, Any], record: RunRecord) -> dict[str, str]:
-    """Return the table of facts at the end of the page."""
+    """Return the table of facts at the end of the page, without the empty ones."""
     sent = sum(report["messages"].values())
     per_block = f", which is {sent // report['height']:,} for each block" if report["height"] else ""
     facts = {
@@ -133,11 +140,12 @@ def _facts(report: Mapping[str, Any], record: RunRecord) -> dict[str, str]:
         "Blocks": f"{len(record.blocks) - 1:,}, of which {len(record.stale()):,} are not on the chain",
         "Messages": f"{sent:,}{per_block}" if sent else "",
         "Seed": str(report["seed"]),
-        "Digest": report["digest"],
+        "Digest": report["digest"],  # a hash by which two runs can be compared
     }
-    # The coarsest simulation has three parties instead of nodes, and stores them as regions. Explain the names of the
-    # two honest ones. `group` is a phrase such as "hears the attacker first".
-    for group, name in PARTY_NAMES.items():
-        if group in record.regions and group != "attacker":
-            facts[name[:1].upper() + name[1:]] = f"each honest miner that {group}"
+    # A mining race without a network has three parties: the attacker, and two groups of honest miners that differ in
+    # whose block they hear first. The record stores their descriptions in `regions`. Add a legend for the honest two,
+    # such as "The near group": "each honest miner that hears the attacker first".
+    for description, name in PARTY_NAMES.items():
+        if description in record.regions and description != "attacker":
+            facts[name[:1].upper() + name[1:]] = f"each honest miner that {description}"
     return {name: value for name, value in facts.items() if value}

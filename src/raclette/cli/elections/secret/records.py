@@ -3,8 +3,13 @@
 `export` writes two files. The *archive* (*.bel) is for the tool of the Belenios voting system. The *record*
 (*.record.json) has the signed transactions and, if available, a proof that the chain's validators confirm them.
 
-The *board* is the election's public data, and an `Audit` is the result of verifying it. `Audit.lacks` describes what
-could not be checked, or is None. `Pins` are the chains that the wallet trusts, by *fingerprint* (genesis hash).
+Both commands check the election's public data (its *board*), which gives an `Audit`. `board.status` is a dict of the
+election's state at the block "height". A check can be incomplete in two independent ways:
+
+- `Audit.lacks`: the node has pruned some of the election's blocks. It is a text on what is unchecked, or else None.
+- `lacks_proof`: a record is consistent in itself, but has no validators' signatures that tie it to a chain.
+
+A chain is identified by its *fingerprint*, the hash of block 0. `Pins` are the chains that the wallet trusts.
 """
 
 import io
@@ -64,7 +69,7 @@ def _checked_parts(audit: Audit) -> Iterator[str]:
     """Name the parts of the election that exist, and that the audit has checked."""
 
     def counted(number: int, noun: str) -> str:
-        return f"{number} {noun}{'s' * (number != 1)}"
+        return f"{number} {noun}{'' if number == 1 else 's'}"
 
     status = audit.board.status
     is_uncounted = status["phase"] in (VOID, CANCELLED)
@@ -72,10 +77,11 @@ def _checked_parts(audit: Audit) -> Iterator[str]:
     # "voted" counts voters; "ballots" includes repeated votes.
     yield "the ceremony" if status["election"] else "the announcement"
     if status["voted"]:
-        kind = "counted ballot" if status["result"] else "uncounted ballot" if is_uncounted else "ballot"
-        yield counted(status["voted"], kind)
-        yield "their sum"
-    if (replaced := status["ballots"] - status["voted"]) and not audit.lacks:
+        kind_without_result = "uncounted ballot" if is_uncounted else "ballot"
+        yield counted(status["voted"], "counted ballot" if status["result"] else kind_without_result)
+        yield "their sum"  # still encrypted; the trustees decrypt only this
+    replaced = status["ballots"] - status["voted"]
+    if replaced and not audit.lacks:  # checking them needs all of the election's blocks
         yield counted(replaced, "replaced ballot")
     if audit.board.decryptions:
         yield counted(len(audit.board.decryptions), "decryption")
@@ -84,9 +90,10 @@ def _checked_parts(audit: Audit) -> Iterator[str]:
 
 
 def _describe_audit(audit: Audit, *, lacks_proof: bool = False) -> tuple[dict[str, Any], str]:
-    """Return an audit's JSON and its line. `lacks_proof` is for a record without the validators' proof."""
+    """Return the document for --json, and a one-line summary of what was checked."""
     status = audit.board.status
-    verdict, lacks = "verified in part" if audit.lacks else "verified", audit.lacks
+    lacks = audit.lacks
+    verdict = "verified in part" if lacks else "verified"
     if lacks_proof:
         verdict, lacks = "checked only in part", _NO_PROOF_WARNING
     line = f"{status['id']} is {verdict} at block {status['height']}: {', '.join(_checked_parts(audit))}"
@@ -94,7 +101,8 @@ def _describe_audit(audit: Audit, *, lacks_proof: bool = False) -> tuple[dict[st
 
 
 def _archive_of(audit: Audit) -> bytes:
-    write_archive(audit, archive := io.BytesIO())
+    archive = io.BytesIO()
+    write_archive(audit, archive)
     return archive.getvalue()
 
 
@@ -103,12 +111,18 @@ def _record_beside(archive: Path) -> Path:
 
 
 def _check_file(path: Path, pins: Pins, fingerprint: bytes | None) -> CheckedRecord:
-    """Verify a record, or an archive and the record beside it. Raises Refused, ConfigError, OSError."""
-    data, archive = read_bytes(path, size_max=RECORD_BYTES_MAX), None
+    """Verify a record, or an archive and the record beside it. Raises Refused, ConfigError, OSError.
+
+    An archive is valid if the record reproduces it exactly. The record may be of any chain, but may load custom modules
+    only if `pins` or `fingerprint` trusts that chain.
+    """
+    data = read_bytes(path, size_max=RECORD_BYTES_MAX)
+    archive = None
     if path.suffix == ".bel" or data.startswith(b"BELENIOS"):
         if not (record := _record_beside(path)).exists():
             raise ConfigError(f"{record} is missing, and an archive alone lacks signatures and bindings; export again")
-        data, archive = read_bytes(record, size_max=RECORD_BYTES_MAX), data
+        archive = data
+        data = read_bytes(record, size_max=RECORD_BYTES_MAX)
     with progress_bar() as bar:
         task = bar.add_task("verifying transactions", total=None)
         checked = check_record(
@@ -120,22 +134,25 @@ def _check_file(path: Path, pins: Pins, fingerprint: bytes | None) -> CheckedRec
 
 
 def _verify_file(path: Path, reader: Reader, json: bool) -> None:
-    """Verify a file offline and print the result. --fingerprint and --verify also require a trusted chain."""
+    """Verify a file offline and print the result. `reader` only carries the command's options."""
     pins = Pins(Wallet(reader.wallet).folder)
     fingerprint = None if reader.fingerprint is None else parse_fingerprint(reader.fingerprint)
     with _exit_if_invalid():
         audit, chain = _check_file(path, pins, fingerprint)  # `chain` is a fingerprint, or None without a proof
     note = f"the validators of chain 0x{chain.hex()} confirm it" if chain else _NO_PROOF_WARNING
     if fingerprint or reader.verify:
-        if chain is None or not (chain == fingerprint if fingerprint else pins.trusts(chain)):
+        is_trusted = chain is not None and (chain == fingerprint if fingerprint else pins.trusts(chain))
+        if not is_trusted:
             expected = "chain of --fingerprint" if fingerprint else "pinned chains"
             fail(f"{path} is not proven for the {expected}: {note}")
     elif chain:
+        # Anyone can make a chain that confirms an election. The election has a fingerprint of its own to compare.
         note += "; compare the election's fingerprint with the one that the trustees announced"
     result, line = _describe_audit(audit, lacks_proof=chain is None)
     if not json:
         print_status(result)
-    report(result | {"chain": chain} if json else {}, [line, note], json)
+    document = (result | {"chain": chain}) if json else {}
+    report(document, [line, note], json)  # prints either the document or the lines
 
 
 @examples(
@@ -164,13 +181,14 @@ def verify(
         _verify_file(Path(election), reader, json)
         return
     with _exit_if_invalid():
-        result, line = _describe_audit(reader.run(lambda client: run_audit(Session(client, election))))
+        audit = reader.run(lambda client: run_audit(Session(client, election)))
+        result, line = _describe_audit(audit)
     if json:
         reader.print_json(result)
         return
     print_status(result)
     report({}, [line], json)
-    reader.print_block()
+    reader.print_block()  # with --verify, names the block at which the answers were proven
 
 
 @examples("raclette election export board --out board.bel")
@@ -186,8 +204,9 @@ def export(
     belenios-tool checks the archive. `raclette election verify` checks the record beside it, *.record.json, offline.
     """
 
-    async def work(session: PinnedSession) -> tuple[Audit, bytes | None, bool]:
+    async def audit_and_record(session: PinnedSession) -> tuple[Audit, bytes | None, bool]:
         """Return the audit, the record (None if the audit is incomplete), and whether the record lacks the proof."""
+        # `session.prover`, unless None, checks each answer against the validators' signatures. Try it on one query.
         try:
             await session.status()
         except Refused as refused:
@@ -197,7 +216,7 @@ def export(
             warn(str(refused))
             session.prover = None  # later queries are no longer proven
         # All of the state is read before the long check, during which a busy node may drop it.
-        with verifying(election):
+        with verifying(election):  # turns errors from false or malformed data into "verification-failed"
             board = await read_board(session)
             tally = await session.ask("tally", block=hex(board.status["height"]))
             proof = None if session.prover is None else await proof_of(board, session.prover)
@@ -208,20 +227,20 @@ def export(
         if proof is None:
             warn(_NO_PROOF_WARNING)
         record = make_record(audit, await operations.chain_id(session.client), proof, tally)
-        # Verify the new record before it is written. The chain's fingerprint is the hash of the block on which its
-        # first validator set builds.
+        # Verify the new record before it is written, trusting the chain that it was read from.
+        # `terms.all[0].base` is block 0, so its hash is the fingerprint.
         chain = None if session.prover is None else session.prover.chain.terms.all[0].base.hash
         check_record(record, Pins(Wallet(None).folder), given=chain)
         return audit, record, proof is None
 
     with _exit_if_invalid():
-        # `in_session` takes the expected election and chain as "UUID-CHAIN". Without a UUID, only the chain is fixed.
-        audit, record, lacks_proof = in_session(rpc, election, f"-{at_node(rpc, provable_chain)}", work)
+        chain_hex = at_node(rpc, provable_chain)  # empty if the node cannot prove its answers
+        # The pin has the form "UUID-CHAIN". With an empty UUID, any election of that name is accepted.
+        audit, record, lacks_proof = in_session(rpc, election, f"-{chain_hex}", audit_and_record)
     files = {out: _archive_of(audit)} | ({_record_beside(out): record} if record else {})
     for path, content in files.items():
         write_file(path, content)
     result, line = _describe_audit(audit, lacks_proof=lacks_proof)
     written = {"file": str(out), "bytes": len(files[out]), "record": record and str(_record_beside(out))}
-    report(
-        result | written, [line, *(f"wrote {path}: {len(content):,} bytes" for path, content in files.items())], json
-    )
+    file_lines = [f"wrote {path}: {len(content):,} bytes" for path, content in files.items()]
+    report(result | written, [line, *file_lines], json)

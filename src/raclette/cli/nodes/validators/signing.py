@@ -1,13 +1,16 @@
 """Signs and submits an operator's approval of a validator change, or its withdrawal, for `raclette validators`.
 
-The steps are: read the node's terms, show the change, ask, sign, submit, and optionally wait for the outcome.
+The validator set changes when enough validators have signed the same successor. Each operator does that with one
+command, whose steps are: read the node's state, show the change, ask, sign, submit, and optionally wait.
 
-A *term* is the period of one validator set. Its *record* has the validators, their weights (*seats*), the parameters,
-and the version of the consensus *rules*. A *proposal* is a record for the next term with its approvals so far; its id
-is the record's hash. With enough approvals, a *border* block ends the term. A `Standing` is what one node reports about
-terms, proposals and peers. A *silent* validator does not sign; a *renewal* lets it sign again (`renewals.py`).
-
-A term's `base` is the block after which it began. A *reset* is a border that operators have imposed without approvals.
+- A *term* is the period of one validator set, its `committee`. `terms.all[n]` is term n, and begins after its `base`
+  block. Its `border` is the proof of that change: None for term 0, and a *reset* if operators imposed it unapproved.
+- A `TermRecord` defines term `number`: validators, their voting weights (*seats*), encoded parameters (`settings`), and
+  the version of the consensus `rules`.
+- A *proposal* is a record for the next term with its approvals so far; its id is the record's hash. It needs a quorum
+  of the old set, a quorum of the new set, and each newcomer. Its *shortfall* is a text on what it lacks, or "".
+- A `Standing` is one reading of a node's terms, open proposals and peers; `described()` gives it as JSON.
+- A *silent* validator does not sign, as after losing its stored votes. A record that *renews* it lets it sign again.
 """
 
 import asyncio
@@ -79,6 +82,7 @@ def rpc_of(settings: NodeConfigFile) -> str:
     host, port = parse_host_port(settings.rpc.listen)
     if not settings.rpc.enabled or not port:
         raise ConfigError("the configuration has no fixed RPC port; name any node of the chain with --rpc")
+    # A node that listens on all interfaces is reached through loopback.
     return "http://" + host_and_port({"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host), port)
 
 
@@ -113,16 +117,19 @@ class Signing:
         self._reader = reader_of(self._settings)
         self._signer = Ed25519Signer(load_key(self._settings.key_path))
         self._url = self.rpc or rpc_of(self._settings)
+        # All warnings so far, for the JSON result. Adding one does not print it.
         self._warnings: list[str] = []
 
     def change(self, wanted: Change) -> None:
         """Approve a change and report the outcome."""
         standing = self._read_current(awaits_proposal=False)
-        self._approve_record(standing, wanted.record(standing.terms), "the change")
+        record = wanted.record(standing.terms)  # None if it would change nothing
+        self._approve_record(standing, record, "the change")
 
     def approve(self, prefix: str) -> None:
-        """Approve the open proposal whose id begins with `prefix`, and report the outcome."""
-        standing, digits = self._read_current(awaits_proposal=True), prefix.lower().removeprefix("0x")
+        """Approve the open proposal whose id begins with `prefix` ("": the only one), unless already in effect."""
+        standing = self._read_current(awaits_proposal=True)
+        digits = prefix.lower().removeprefix("0x")
         matches = [
             candidate.approvals for candidate in standing.proposals if candidate.record.hash.hex().startswith(digits)
         ]
@@ -131,16 +138,19 @@ class Signing:
             raise ConfigError(f"{len(matches)} proposals are open: name one of {ids}; `raclette validators` shows them")
         if not matches and not digits and _means_last_change(standing):
             last_change = _last_change(standing.terms.current)
-            if self.json:
+            if self.json:  # the text output names the change anyway
                 self._warnings.append(f"no proposal is open, so this approval is taken to mean {last_change}")
             self._approve_record(standing, None, f"{last_change},")
             return
         if not matches:
             _check_in_effect(standing.terms, digits)
-        # With --yes and without the id as it is displayed, the operator may never have seen this proposal.
-        if matches and self.yes and len(digits) < ID_DIGITS and self._signer.public_key not in matches[0].signers:
-            self._warnings += _check_blind_approval(standing.terms.current, matches[0])
-        self._approve_record(standing, matches[0].record if matches else None, "that proposal")
+            self._approve_record(standing, None, "that proposal")
+            return
+        approvals = matches[0]
+        # With --yes and fewer digits than `raclette validators` displays, the operator may never have seen it.
+        if self.yes and len(digits) < ID_DIGITS and self._signer.public_key not in approvals.signers:
+            self._warnings += _check_blind_approval(standing.terms.current, approvals)
+        self._approve_record(standing, approvals.record, "that proposal")
 
     def withdraw(self) -> None:
         """Withdraw this validator's approvals and report the outcome."""
@@ -152,7 +162,7 @@ class Signing:
         if not own_approvals:
             why = "it has expired or was withdrawn, its term has begun, or there was none"
             raise Refused("no-approval", f"the node holds no approval of yours for term {term.number + 1}: {why}")
-        record, _ = own_approvals[0]
+        record, _ = own_approvals[0]  # any will do: one withdrawal with a later date replaces them all
         # If a proposal has all the approvals that it needs, the withdrawal may come too late.
         if any(not term.shortfall(proposal.record, proposal.approvals.signers) for proposal in standing.proposals):
             self._warnings.append(UNDER_WAY)
@@ -162,9 +172,8 @@ class Signing:
         if not self.yes:
             confirm(f"Withdraw the approval of validator 0x{own_id.hex()}?")
         # Dated a second back if possible, so that a new approval can follow at once.
-        self._submit(
-            "raclette_withdraw", withdraw(record, self._signer, _date_after(own_approvals, int(time.time()) - 1))
-        )
+        issued = _date_after(own_approvals, int(time.time()) - 1)
+        self._submit("raclette_withdraw", withdraw(record, self._signer, issued))
         standing = self._read_standing()
         if standing.terms.current.number >= record.number:
             fail(f"too late: term {record.number} has begun; another change can revert it")
@@ -175,7 +184,7 @@ class Signing:
         rest = "The proposal is no longer open here." if shortfall is None else progress_text(shortfall)
         self._report(standing, record, "withdrawn", f"Withdrawn at this node. {rest}")
         if not unreached and term.committee.size > 1:
-            self._say(UNCONFIRMED)
+            self._say(UNCONFIRMED)  # all validators are reachable, but none acknowledges a withdrawal
 
     def _own_approvals(self, standing: Standing) -> list[tuple[TermRecord, Approval]]:
         own_id = self._signer.public_key
@@ -192,24 +201,26 @@ class Signing:
         except RpcError as error:
             if error.is_unknown_method:
                 raise Refused("too-old", f"the node at {self._url} is too old for {method}: upgrade it") from None
-            if error.data != {"reason": "approval-term"}:  # else the term has ended meanwhile
+            # "approval-term": the term has ended meanwhile. The caller reads the standing again, and reports that.
+            if error.data != {"reason": "approval-term"}:
                 raise
 
     def _read_current(self, *, awaits_proposal: bool) -> Standing:
-        """Read the standing, waiting briefly for a lagging node. Raises Refused if its term cannot be followed."""
+        """Read the standing, giving the node LAG_S to catch up and, if `awaits_proposal`, to receive a proposal."""
         standing = self._read_standing(
             lambda latest: not latest.is_syncing and (bool(latest.proposals) or not awaits_proposal), LAG_S
         )
         # If the node's data may be outdated, say so before the operator decides, and before --wait blocks.
         warn_of_doubt()
-        if standing.terms.current.problem:
+        if standing.terms.current.problem:  # why this release cannot follow the term, or ""
             raise Refused("stopped", standing.terms.current.problem)
         return standing
 
     def _approve_record(self, standing: Standing, record: TermRecord | None, description: str) -> None:
         """Approve the record. If it is None, report that the change with this `description` is already in effect."""
         if record is None:
-            self._warnings += [SYNCING] * standing.is_syncing
+            if standing.is_syncing:
+                self._warnings.append(SYNCING)
             self._say(*(f"warning: {warning}" for warning in self._warnings))
             self._report(standing, None, "already", f"Nothing to sign: {description} is already in effect.")
             return
@@ -221,9 +232,12 @@ class Signing:
 
     def _say(self, *lines: str) -> None:
         """Print lines for the operator: to standard error with --json, otherwise to standard output."""
-        say(*lines, to=errors) if self.json else say(*lines)
+        if self.json:
+            say(*lines, to=errors)
+        else:
+            say(*lines)
 
-    def _read_standing(self, until: Callable[[Standing], bool] = bool, seconds: float = 0) -> Standing:
+    def _read_standing(self, until: Callable[[Standing], bool] = lambda _: True, seconds: float = 0) -> Standing:
         """Poll the node until its standing satisfies `until`, or `seconds` have passed. By default, read it once."""
 
         async def read(client: RpcClient) -> Standing:
@@ -235,7 +249,7 @@ class Signing:
         return at_node(self._url, read)
 
     def _sign(self, standing: Standing, record: TermRecord) -> bool:
-        """Show the record, ask, and submit the approval. Return False for a new validator, whose node does that."""
+        """Show the record, ask, submit the approval and return True. False for a newcomer: its node signs by itself."""
         term, own_id = standing.terms.current, self._signer.public_key
         _check_upgraded(standing, record)
         self._warnings += check_renewal(standing, record)
@@ -248,7 +262,9 @@ class Signing:
                 "no-validator", f"0x{own_id.hex()} ({self._settings.key_path}) is not a validator of this term"
             )
         own_approvals = self._own_approvals(standing)
-        self._warnings += [*warnings_about(standing, record), *[INACTIVE] * is_inactive_member(self._settings, record)]
+        self._warnings += warnings_about(standing, record)
+        if is_inactive_member(self._settings, record):
+            self._warnings.append(INACTIVE)
         self._warnings += [
             f"this replaces your approval of proposal {short_id(other.hash.hex())}"
             for other, _ in own_approvals
@@ -290,18 +306,16 @@ class Signing:
             standing = self._await_renewed(standing, set(terms[record.number - 1].renewed(record)))
             self._report(standing, record, "changed", f"{action_text} The change is in effect.")
         elif shortfall is None and (is_signed or self.wait):
+            # A missing proposal is an error, except for a newcomer without --wait, which has submitted nothing.
             fail(
                 "the proposal is not open at this node: its approvals have expired or were replaced, or there are none"
             )
         else:
-            self._report(
-                standing,
-                record,
-                "pending",
-                action_text if shortfall is None else f"{action_text} {progress_text(shortfall)}",
-            )
+            text = action_text if shortfall is None else f"{action_text} {progress_text(shortfall)}"
+            self._report(standing, record, "pending", text)
 
     def _report(self, standing: Standing, record: TermRecord | None, status: str, text: str) -> None:
+        """Print the result. `status` is "pending", "changed", "withdrawn", or "already" (in effect; no `record`)."""
         terms_json = standing.described()
         if self.json:
             proposal = None if record is None else record.hash
@@ -312,9 +326,10 @@ class Signing:
             return
         if status != "pending":
             say(f"Term {terms_json['term']}:", *validator_set_lines(terms_json, names_of(terms_json)))
-        # The difference is the set of validators that the record removes.
-        if record is not None and standing.terms.all[record.number - 1].record.seats.keys() - record.validators:
-            say(f"Keep removed validators running until term {record.number} has a final block.")
+        if record is not None:
+            removed = standing.terms.all[record.number - 1].record.seats.keys() - record.validators
+            if removed:
+                say(f"Keep removed validators running until term {record.number} has a final block.")
 
 
 def _date_after(own_approvals: list[tuple[TermRecord, Approval]], now: int) -> int:
@@ -337,8 +352,10 @@ def _means_last_change(standing: Standing) -> bool:
     That requires a recent change by approvals, and a node that is up to date and has seen no proposal since.
     """
     term = standing.terms.current
-    if term.border is None or term.border.is_reset or command_horizon().doubted is not None:
+    began_by_approvals = term.border is not None and not term.border.is_reset
+    if not began_by_approvals or command_horizon().doubted is not None:  # `doubted`: the node may be behind
         return False
+    # `has_seen_proposal` is None if the node's release is too old to say.
     return standing.has_seen_proposal is False and abs(time.time() - term.base.timestamp) < LATE_APPROVAL_S
 
 
@@ -368,13 +385,14 @@ def _check_blind_approval(term: Term, approvals: Approvals) -> list[str]:
     Raises Refused if it would let them control or stop the chain.
     """
     record, signers = approvals.record, approvals.signers
-    seats, committee = seats_of(term.committee, signers), term.committee_of(record)
-    if seats > term.committee.faults:  # at least one approver is honest
+    seats = seats_of(term.committee, signers)
+    next_committee = term.committee_of(record)
+    if seats > term.committee.faults:  # more seats than may be Byzantine, so at least one approver is honest
         return []
     few = f"only {seats} of {term.committee.seats} seats have approved this proposal"
-    # The encoded parameters include the weights, so a change of seats alone counts as unchanged.
-    unchanged = term.record.settings, term.settings_for(record.seats)
-    if seats_of(committee, {*signers, *term.newcomers(record)}) >= committee.quorum:
+    # `settings` also encodes the weights. The current parameters thus have two forms: with the old and the new weights.
+    unchanged = (term.record.settings, term.settings_for(record.seats))
+    if seats_of(next_committee, {*signers, *term.newcomers(record)}) >= next_committee.quorum:
         risk = "it gives a quorum to its approvers and the new validators"
     elif record.settings not in unchanged or record.rules != term.record.rules:
         risk = "it changes parameters or rules"
@@ -395,7 +413,8 @@ def _check_upgraded(standing: Standing, record: TermRecord) -> None:
     current = standing.terms.current.committee
     # A release without validator changes reports no version of the rules.
     outdated = {node_id: node for node_id, node in standing.nodes.items() if not node.rules}
-    has_quorum = seats_of(current, current.numbers.keys() - outdated) >= current.quorum
+    upgraded_ids = current.numbers.keys() - outdated
+    has_quorum = seats_of(current, upgraded_ids) >= current.quorum
     needed = record.validators if has_quorum else (*record.validators, *current.ids)
     if blocking := [node for node_id, node in outdated.items() if node_id in needed]:
         cause = "these validators are too old for validator changes"
