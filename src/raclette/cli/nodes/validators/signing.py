@@ -157,11 +157,18 @@ class Signing:
         standing, own_id = self._read_current(awaits_proposal=False), self._signer.public_key
         term, own_approvals = standing.terms.current, self._own_approvals(standing)
         if own_id not in term.record.validators:
-            newcomer = "a new validator's node approves by itself, unless it has active = false"
+            newcomer = (
+                "it has no approval to withdraw with this command: a new validator's node approves by itself, unless "
+                "it has active = false in its node.toml"
+            )
             raise Refused("no-validator", f"0x{own_id.hex()} is not a validator of this term; {newcomer}")
         if not own_approvals:
             why = "it has expired or was withdrawn, its term has begun, or there was none"
-            raise Refused("no-approval", f"the node holds no approval of yours for term {term.number + 1}: {why}")
+            raise Refused(
+                "no-approval",
+                f"the node holds no approval of yours for term {term.number + 1} (the next set of validators), so "
+                f"there is nothing to withdraw: {why}",
+            )
         record, _ = own_approvals[0]  # any will do: one withdrawal with a later date replaces them all
         # If a proposal has all the approvals that it needs, the withdrawal may come too late.
         if any(not term.shortfall(proposal.record, proposal.approvals.signers) for proposal in standing.proposals):
@@ -176,7 +183,10 @@ class Signing:
         self._submit("raclette_withdraw", withdraw(record, self._signer, issued))
         standing = self._read_standing()
         if standing.terms.current.number >= record.number:
-            fail(f"too late: term {record.number} has begun; another change can revert it")
+            fail(
+                f"too late: term {record.number} has begun, so a change of validators is already in effect; to undo "
+                "it, propose a new change"
+            )
         shortfall = _shortfall(standing, record)
         if unreached := withdrawal_warning(standing):
             self._warnings.append(unreached)
@@ -259,7 +269,9 @@ class Signing:
             return False
         if own_id not in term.record.validators:
             raise Refused(
-                "no-validator", f"0x{own_id.hex()} ({self._settings.key_path}) is not a validator of this term"
+                "no-validator",
+                f"0x{own_id.hex()} ({self._settings.key_path}) is not a validator of this term (the current set "
+                "of validators), so it cannot approve a change; give --config the node.toml of a validator",
             )
         own_approvals = self._own_approvals(standing)
         self._warnings += warnings_about(standing, record)
@@ -302,13 +314,17 @@ class Signing:
         action_text = "Approved." if is_signed else "Nothing to sign: a new validator's node approves by itself."
         if len(terms) > record.number:  # the proposed term has begun
             if not is_in_effect(record, terms[record.number].record):
-                fail(f"another proposal has begun term {record.number}; repeat the command if it is still needed")
+                fail(
+                    f"another proposal has begun term {record.number}, so your change was not made; check "
+                    "`raclette validators`, and repeat the command if it is still needed"
+                )
             standing = self._await_renewed(standing, set(terms[record.number - 1].renewed(record)))
             self._report(standing, record, "changed", f"{action_text} The change is in effect.")
         elif shortfall is None and (is_signed or self.wait):
             # A missing proposal is an error, except for a newcomer without --wait, which has submitted nothing.
             fail(
-                "the proposal is not open at this node: its approvals have expired or were replaced, or there are none"
+                "the proposal is not open at this node: its approvals have expired or were replaced, or there are "
+                "none; `raclette validators` lists the proposals that still collect approvals"
             )
         else:
             text = action_text if shortfall is None else f"{action_text} {progress_text(shortfall)}"
@@ -409,7 +425,11 @@ def _check_upgraded(standing: Standing, record: TermRecord) -> None:
     """
     if record.rules > RULES_KNOWN:
         known = f"release {VERSION} knows rules up to {RULES_KNOWN}"
-        raise Refused("rules-unknown", f"rules {record.rules} would stop this node: {known}; upgrade first")
+        raise Refused(
+            "rules-unknown",
+            f"the proposal asks for a newer version of the chain's rules, and rules {record.rules} would stop this "
+            f"node: {known}; upgrade first",
+        )
     current = standing.terms.current.committee
     # A release without validator changes reports no version of the rules.
     outdated = {node_id: node for node_id, node in standing.nodes.items() if not node.rules}
@@ -417,5 +437,5 @@ def _check_upgraded(standing: Standing, record: TermRecord) -> None:
     has_quorum = seats_of(current, upgraded_ids) >= current.quorum
     needed = record.validators if has_quorum else (*record.validators, *current.ids)
     if blocking := [node for node_id, node in outdated.items() if node_id in needed]:
-        cause = "these validators are too old for validator changes"
+        cause = "these validators run a release of Raclette that is too old for validator changes"
         raise Refused("too-old", f"{cause}; upgrade or remove them: {format_nodes(blocking)}")
