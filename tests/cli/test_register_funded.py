@@ -89,7 +89,10 @@ def test_register_uses_the_account_of_that_name_or_says_how_to_make_it(
     shell: Shell, people: Wallet, faucet: World
 ) -> None:
     refusal = shell.refusal(5, "register", "erin", "--fund", "25")
-    assert "called sample-0 already on the chain; create the account with `raclette wallet new erin`" in refusal
+    assert (
+        "already has the name sample-0 on the chain, and cannot have a second one; create the account with `raclette "
+        "wallet new erin`" in refusal
+    )
     assert shell("console", typed="new erin\nregister erin --fund 25\n").code == 0
     assert shell("ledger", "query", "whois", "erin", "--json").out.lower().count(people.find("erin").address.hex()) == 1
 

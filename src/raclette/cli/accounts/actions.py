@@ -61,7 +61,7 @@ def do_action(
         if ledger in LEDGERS:
             raise Refused(
                 "no-actions",
-                f"the ledger of this chain is {ledger}, which is built in; `raclette do` works only with ledgers of "
+                f"the ledger of this chain is {ledger}, which is built in; this command works only with ledgers of "
                 "your own (`raclette new ledger NAME`)",
             )
         chain_id = await operations.chain_id(client)

@@ -268,7 +268,9 @@ def register(
             raise
         advice = f"create the account with `raclette wallet new {name}`, then repeat this command"
         raise Refused(
-            error.reason, f"the default account is called {current_name} already on the chain; {advice}"
+            error.reason,
+            f"the default account already has the name {current_name} on the chain, and cannot have a second one; "
+            f"{advice}",
         ) from None
     if result.get("registered") == "before" and not json:
         console.print(f"{name} is {checksum_address(key.address)} already", markup=False, soft_wrap=True)

@@ -154,14 +154,19 @@ def _report_missing_receipt(error: RacletteError | OSError, result: dict[str, An
 
     reason = error.reason if isinstance(error, Refused) else ""
     if reason == "no-terms":
-        warn(f"there is no receipt, but `raclette file verify` finds the stamp at a node; {error}")
+        warn(
+            f"the file is stamped, but there is no receipt, so `raclette file verify` will have to ask a node; {error}"
+        )
         return
     if isinstance(error, RpcError) and error.code == PRUNED:
         fail(f"block {result['block']} has the stamp {result['hash']}, but no receipt: {error}", exit_code(error))
     cause, code = (describe_os_error(error), USAGE) if isinstance(error, OSError) else (str(error), exit_code(error))
     message = f"block {result['block']} has the stamp {result['hash']}, but there is no receipt yet: {cause}"
     # WAITS is the exit code for "still pending": the stamp's block is not final yet.
-    fail(f"{message}. The same command writes it, without a second stamp", WAITS if reason == "not-final" else code)
+    fail(
+        f"{message}. The same command, run again, writes the receipt and does not stamp the file twice",
+        WAITS if reason == "not-final" else code,
+    )
 
 
 def _hash_of(file: Path) -> bytes:

@@ -83,7 +83,11 @@ async def require_phase(session: Session, key: AccountKey, *phases: str) -> dict
     """
     status = await session.status()
     if status["organiser"] != checksum_address(key.address):
-        raise Refused("no-organiser", f"the organiser of {session.name} is {status['organiser']}; choose it by --from")
+        raise Refused(
+            "no-organiser",
+            f"the organiser of {session.name} is {status['organiser']}, and only that account may do this; choose it "
+            "with --from",
+        )
     if status["phase"] not in phases:
         message = f"{session.name} is in the phase {status['phase']}, but this command needs {' or '.join(phases)}"
         raise Refused("wrong-phase", message)
@@ -95,7 +99,10 @@ async def read_roll(session: Session, files: LinkFiles) -> dict[str, dict[str, A
     block = hex((await session.status())["height"])  # all pages are read at one block, so that they are consistent
     roll = {voter["account"]: voter for voter in await session.pages("voters", block)}
     if roll and not any(account_of(one) in roll for batch in files.batches.values() for one in batch):
-        raise ConfigError(f"no link in {files.folder} is enrolled in {session.name} on this chain; check --links")
+        raise ConfigError(
+            f"no link in {files.folder} is enrolled in {session.name} on this chain; give --links the folder with "
+            "this election's voting links"
+        )
     return roll
 
 

@@ -120,7 +120,10 @@ def _check_file(path: Path, pins: Pins, fingerprint: bytes | None) -> CheckedRec
     archive = None
     if path.suffix == ".bel" or data.startswith(b"BELENIOS"):
         if not (record := _record_beside(path)).exists():
-            raise ConfigError(f"{record} is missing, and an archive alone lacks signatures and bindings; export again")
+            raise ConfigError(
+                f"{record} is missing, and the archive {path.name} alone cannot prove who sent each ballot; export "
+                "again, and keep both files together"
+            )
         archive = data
         data = read_bytes(record, size_max=RECORD_BYTES_MAX)
     with progress_bar() as bar:
@@ -144,7 +147,7 @@ def _verify_file(path: Path, reader: Reader, json: bool) -> None:
         is_trusted = chain is not None and (chain == fingerprint if fingerprint else pins.trusts(chain))
         if not is_trusted:
             expected = "chain of --fingerprint" if fingerprint else "pinned chains"
-            fail(f"{path} is not proven for the {expected}: {note}")
+            fail(f"{path} is not proven to come from the {expected}: {note}")
     elif chain:
         # Anyone can make a chain that confirms an election. The election has a fingerprint of its own to compare.
         note += "; compare the election's fingerprint with the one that the trustees announced"
@@ -222,7 +225,10 @@ def export(
             proof = None if session.prover is None else await proof_of(board, session.prover)
         audit = await run_audit(session, partial(verify_board, board))
         if audit.lacks:
-            warn("no record is written, since it needs all transactions")
+            warn(
+                "no record is written, since it needs all transactions of the election and this node lacks some; use "
+                "a node with the full history (--rpc)"
+            )
             return audit, None, False
         if proof is None:
             warn(_NO_PROOF_WARNING)
