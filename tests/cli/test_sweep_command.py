@@ -75,7 +75,7 @@ def test_a_metric_that_no_run_has_is_refused_before_anything_runs(
 ) -> None:
     out = tmp_path / "none"
     said = shell.refusal(2, "sweep", "selfish-race", *SMALL, "--metric", metric, "--out", str(out))
-    assert f"--metric {metric}: no run has it; " in said
+    assert f"--metric {metric}: no run reports this metric; " in said
     assert hint in said
     assert not out.exists()
 

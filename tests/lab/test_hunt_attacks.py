@@ -162,7 +162,7 @@ def test_the_manuals_attack_forks_only_the_protocol_with_the_bug():
         ('"say", "round": 2', '"say", "round": 9', 0, "the run did not enter this round"),
         ('"phase": "commit"', '"phase": "reproposal"', 0, "no such message was on its way"),
         ('"changes"', '"change"', 2, "a proposal needs header, changes"),
-        ('"liar": 2', '"liar": -1', 2, "only a liar can say this"),
+        ('"liar": 2', '"liar": -1', 2, "sends a message from the liar, but the schedule has no liar"),
     ],
 )
 def test_a_mistake_in_an_attack_does_not_look_like_safety(old, new, code, cause):

@@ -117,7 +117,7 @@ def test_replay_fires_only_timers_that_are_set():
     [
         ({"liars": (2, 3)}, "at most 1 of the seats"),
         ({"liars": (4,)}, "replica numbers below 4"),
-        ({"steps": (Step(0, 3, TIMER),)}, "liars only as senders"),
+        ({"steps": (Step(0, 3, TIMER),)}, "only `sender` may be a liar"),
         ({"steps": (Step(0, 0, "wait"),)}, "'wait' is unknown"),
         ({"steps": (Step(0, 0, RECEIVE, data="xy"),)}, "hexadecimal"),
     ],

@@ -68,7 +68,7 @@ def test_schedules_cover_all_sizes_stay_within_the_tolerance_and_survive_json() 
     [
         ({"founders": (1, 1)}, r"here.founders: \[1, 1\]; give a weight of 0 or more for each of the 8 nodes"),
         ({"changes": (Forgery(0, "replai"),)}, "here.changes.0.forgery: 'replai'"),
-        ({"changes": (Change(0, (1,) * 8, (8,)),)}, "here.changes.0: unknown replica; places are 0 to 7"),
+        ({"changes": (Change(0, (1,) * 8, (8,)),)}, "here.changes.0: unknown replica; use replica numbers from 0 to 7"),
     ],
 )
 def test_edited_schedule_is_refused_with_the_wrong_key(fields: dict, message: str) -> None:

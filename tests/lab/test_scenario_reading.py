@@ -420,7 +420,10 @@ FAULT = '[[faults]]\nkind = "crash"\nat = "1s"\n'
         ('[[faults]]\nkind = "pause"\nat = "1s"\nnode = 1', "faults[0].for: is missing"),
         ('[[faults]]\nkind = "pause"\nat = 1\nnode = 1', "faults[0].at: 1; accepted is a duration with its unit"),
         ('[[faults]]\nkind = "partition"\nat = "1s"\nfor = "1s"\ngroups = [[0], [0]]', "one node is in two groups"),
-        ('[[faults]]\nkind = "partition"\nat = "1s"\nfor = "1s"\ngroups = [4, "rest"]', "groups[1]: 'rest' is 0 nodes"),
+        (
+            '[[faults]]\nkind = "partition"\nat = "1s"\nfor = "1s"\ngroups = [4, "rest"]',
+            "groups[1]: the group 'rest' would have 0 nodes",
+        ),
         ('[[liars]]\nkind = "grumpy"', "mine.toml:2: liars[0].kind: 'grumpy' is unknown; accepted are silent"),
         ('[[liars]]\nkind = "selfish"', "liars[0].kind: 'selfish' makes no sense for pbft"),
         ('[[liars]]\nkind = "silent"\nnodes = [4]', "liars[0].nodes[0]: there is no such node 4; accepted are 0 to 3"),
@@ -447,11 +450,11 @@ FAULT = '[[faults]]\nkind = "crash"\nat = "1s"\n'
         ("[workload]\nblock_bytes = 9", "workload.block_bytes: does not apply at full fidelity"),
         ('kernel = "fast"', 'kernel: "fast" works only with fidelity = "engine"'),
         ("nodes = 200", "mine.toml:1: nodes: 200 voting nodes; "),
-        ("nodes = 5000", 'nodes: 5000; accepted are 1 to 1000 whole nodes (more with fidelity = "engine")'),
-        ('fidelity = "engine"\n[[liars]]\nkind = "silent"\n', "liars: engine fidelity has no liars"),
+        ("nodes = 5000", 'nodes: 5000; accepted are 1 to 1000 nodes at full fidelity (more with fidelity = "engine")'),
+        ('fidelity = "engine"\n[[liars]]\nkind = "silent"\n', "liars: engine fidelity cannot simulate liars"),
         (
             'fidelity = "engine"\nprotocol = "nakamoto"\nobservers = 1\n',
-            "observers: under proof of work every node mines",
+            "observers: with proof of work, engine fidelity cannot simulate observers",
         ),
     ],
 )

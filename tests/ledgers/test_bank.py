@@ -233,7 +233,7 @@ ADDRESS = checksum_address(ALICE.address)
         ({ADDRESS: 5}, f"alloc.{ADDRESS} is 5; accepted: an object"),
         ({ADDRESS: {"balance": -1}}, f"alloc.{ADDRESS}.balance is -1"),
         ({ADDRESS: {"balance": 2**192 + 1}}, f"alloc.{ADDRESS}.balance"),
-        ({ADDRESS: {"balance": 2**192}, checksum_address(BOB.address): {"balance": 1}}, "alloc holds more than"),
+        ({ADDRESS: {"balance": 2**192}, checksum_address(BOB.address): {"balance": 1}}, "alloc add up to more than"),
         ({ADDRESS: {"nonce": 2**64 - 1}}, f"alloc.{ADDRESS}.nonce"),
         ({ADDRESS: {"code": "0x00"}}, "the bank has no contracts"),
         ({ADDRESS: {"balanse": 1}}, f'alloc.{ADDRESS}.balanse is unknown; did you mean "balance". accepted: balance'),

@@ -96,8 +96,8 @@ def test_genesis_publishes_names_and_checks_them() -> None:
     assert world.supply() == 1
     for wrong, message in (
         ({"name": "Alice"}, f"alloc.{address}.name"),
-        ({"name": None}, "go together"),
-        ({"publicKey": 7}, "go together"),
+        ({"name": None}, "give both name and publicKey"),
+        ({"publicKey": 7}, "give both name and publicKey"),
         ({"publicKey": "0xzz"}, f"alloc.{address}.publicKey"),
         ({"publicKey": "0x" + BOB.public_key.hex()}, f"alloc.{address}.publicKey belongs to"),
     ):

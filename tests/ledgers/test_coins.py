@@ -140,7 +140,7 @@ def test_an_amount_of_more_than_256_bits_is_no_amount() -> None:
 
 
 def test_signing_refuses_a_negative_amount() -> None:
-    with pytest.raises(Misuse, match="an amount is from 0"):
+    with pytest.raises(Misuse, match="an amount must be from 0"):
         sign_spend(CHAIN, [first_coin(ALICE)], [Output(-1, lock_to(BOB.address))], [[ALICE]])
 
 
@@ -483,7 +483,7 @@ def test_genesis_names_are_found_and_bad_entries_are_refused_with_their_path() -
         ({who: {"balance": AMOUNT_MAX + 1}}, f"alloc.{who}.balance"),
         ({who: 5}, f"alloc.{who} is 5"),
         ({who: {"balance": 1}, who.lower(): {"balance": 1}}, "duplicate address"),
-        (alloc_of({ALICE: AMOUNT_MAX, BOB: 1}), "alloc holds more"),
+        (alloc_of({ALICE: AMOUNT_MAX, BOB: 1}), "alloc add up to more"),
     ):
         with pytest.raises(ConfigError, match=path):
             coins.genesis(bad)

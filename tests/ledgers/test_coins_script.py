@@ -104,7 +104,7 @@ def test_a_malformed_script_is_refused_where_it_breaks(script: bytes, reason: st
 
 
 def test_push_refuses_an_oversized_item() -> None:
-    with pytest.raises(Refused, match="81 bytes, at most 80"):
+    with pytest.raises(Refused, match="81 bytes is too long; the limit is 80"):
         push(bytes(ITEM_BYTES_MAX + 1))
 
 

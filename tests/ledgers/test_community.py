@@ -177,7 +177,7 @@ def test_parameters_and_queries_that_poll_gains_reach_the_host(monkeypatch: pyte
     town = Town(colour="red")
     assert town.ask("colour") == "red"
     monkeypatch.setitem(QUERIES, "stamps", None)
-    with pytest.raises(Misuse, match="two parts of community have the query 'stamps'"):
+    with pytest.raises(Misuse, match="two parts of the ledger community define the query 'stamps'"):
         Town(colour="red")
 
 

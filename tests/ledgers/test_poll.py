@@ -431,7 +431,7 @@ def test_other_mistakes_in_genesis_are_refused_with_their_path() -> None:
         (lambda: Poll(CHAIN).genesis({who: {}, who.lower(): {}}), "duplicate address in alloc"),
         (
             lambda: Poll(CHAIN).genesis({who: {"balance": 2**192}, checksum_address(MINER): {"balance": 1}}),
-            "alloc holds",
+            "alloc add up to more",
         ),
     ):
         with pytest.raises(ConfigError, match=path):

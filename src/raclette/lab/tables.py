@@ -67,7 +67,7 @@ class Run(dict[str, Any]):
     def _repeat_with_record(self) -> Outcome:
         [(_, outcome)] = _execute([self._job._replace(record=True)], self._code, jobs=1)
         if outcome.report["digest"] != self.report["digest"]:
-            raise ConfigError("it now gives another result")
+            raise ConfigError("it now gives another result than the first time")
         return outcome
 
 
@@ -136,7 +136,9 @@ def run_sweep(
     seed_list = read_seeds(SWEEP_SEEDS if seeds is None else seeds, first=1)
     keys = [key for axis in axes for key in axis.keys]
     if "seeds" in (*keys, *values):
-        raise ConfigError("seeds: given in over or overrides; in a sweep, use the argument seeds instead")
+        raise ConfigError(
+            "seeds: cannot be a key of `over` or `overrides`; in a sweep, use the argument `seeds` instead"
+        )
     for key in values.keys() & keys:
         raise ConfigError(f"overrides {key}: also given in over; use only one of them")
 

@@ -85,7 +85,7 @@ class Accounts(ABC):
             # Record the entry's name and public key, if it has them, in the on-chain directory of names.
             directory.publish_genesis(owner, entry, path, state.entries)
         if sum(balances.values()) > SUPPLY_MAX:
-            raise ConfigError(f"alloc holds more than {SUPPLY_MAX} together")
+            raise ConfigError(f"the balances in alloc add up to more than {SUPPLY_MAX}; lower them")
         return list(balances)
 
     # --- transactions ---------------------------------------------------------------------------------------------
@@ -190,14 +190,14 @@ def address_argument(argument: Any) -> bytes:
         except DecodeError as error:
             raise Misuse(str(error)) from None
     if not isinstance(argument, bytes) or len(argument) != ADDRESS_BYTES:
-        raise Misuse(f"an address is {ADDRESS_BYTES} bytes or hex text, not {quoted(argument)}")
+        raise Misuse(f"an address must be {ADDRESS_BYTES} bytes or hex text, not {quoted(argument)}")
     return argument
 
 
 def name_argument(argument: Any) -> bytes:
     """Parse a query argument (bytes or text) as a name. Raises Misuse."""
     if not isinstance(argument, (str, bytes)):
-        raise Misuse(f"a name is text, not {argument!r:.60}")
+        raise Misuse(f"a name must be text, not {argument!r:.60}")
     return argument if isinstance(argument, bytes) else argument.encode("utf-8", "replace")
 
 

@@ -60,7 +60,9 @@ def check_engine_scenario(resolved: Resolved) -> None:
     scenario = resolved.scenario
     uses_mining = find_protocol(scenario.protocol.name).seals
     if resolved.liars:
-        raise ScenarioError("liars", 'engine fidelity has no liars; set fidelity = "full", or remove [[liars]]')
+        raise ScenarioError(
+            "liars", 'engine fidelity cannot simulate liars; set fidelity = "full", or remove [[liars]]'
+        )
     for key in ("stake", "machine", "ledger"):
         if key in scenario.model_fields_set:  # the keys that the scenario sets explicitly
             raise ScenarioError(key, 'does not apply at engine fidelity; remove it, or set fidelity = "full"')
@@ -80,7 +82,10 @@ def check_engine_scenario(resolved: Resolved) -> None:
         message = 'does not apply at engine fidelity, which makes no idle blocks; remove it, or set fidelity = "full"'
         raise ScenarioError("protocol.idle_interval_ms", message)
     if uses_mining and scenario.observers:
-        raise ScenarioError("observers", "under proof of work every node mines at engine fidelity; set observers = 0")
+        raise ScenarioError(
+            "observers",
+            "with proof of work, engine fidelity cannot simulate observers (nodes that do not mine); set observers = 0",
+        )
     if not uses_mining and scenario.nodes > VOTERS_MAX:
         raise ScenarioError("nodes", f"{scenario.nodes}; a voting protocol supports 1 to {VOTERS_MAX} nodes")
     if not uses_mining and scenario.topology.kind not in ("full", "fanout", "regular"):

@@ -220,7 +220,11 @@ def _group_size(group: Any, path: str, nodes: int, free: int) -> int:
         share: int = _reader_from(parse_share)(group, path, nodes)
         size = share * nodes // MILLION
     if not 1 <= size <= free:
-        raise ScenarioError(path, f"{group!r} is {size} nodes; a group needs at least 1, and {free} are left")
+        raise ScenarioError(
+            path,
+            f"the group {group!r} would have {size} nodes; a group needs at least 1, "
+            f"and can take at most the {free} that are in no other group",
+        )
     return size
 
 
@@ -270,7 +274,11 @@ def _read_details(kind: FaultKind, fault: FaultSection, path: str, nodes: int) -
         accepted = ", ".join(kind.keys) or "no other key"
         raise ScenarioError(f"{path}.nodes", f"does not apply to {kind.name!r}, which takes {accepted}")
     if fault.stagger and not (has_nodes and kind.unfolds):
-        raise ScenarioError(f"{path}.stagger", "applies only if the key nodes creates one fault per node; remove it")
+        raise ScenarioError(
+            f"{path}.stagger",
+            "is the delay between the faults of several nodes, "
+            "so it applies only if the key `nodes` creates one fault per node; remove it",
+        )
     values = {}
     for key, value in fault.details.items():
         if key not in kind.keys:

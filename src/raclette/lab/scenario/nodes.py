@@ -76,7 +76,9 @@ def divide(
     if distribution.kind == "list":
         if len(distribution.values) != count or not sum(distribution.values):
             raise ScenarioError(
-                f"{path}.values", f"{len(distribution.values)} amounts; give {count}, at least one above 0"
+                f"{path}.values",
+                f"{len(distribution.values)} amounts are given; the list needs exactly {count}, "
+                "and at least one must be above 0",
             )
         return distribution.values
     if distribution.kind == "shares":

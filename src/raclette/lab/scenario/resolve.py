@@ -192,7 +192,7 @@ def refuse_excess_liars(resolved: Resolved) -> None:
     if resolved.beyond and not resolved.scenario.beyond and not _is_tolerated_with_equal_votes(resolved):
         seed = f" under seed {resolved.seed}" if len(resolved.scenario.seeds) > 1 else ""
         path = "attacker.share" if resolved.scenario.fidelity == "instant" else "liars"
-        raise ScenarioError(path, f"{resolved.beyond}{seed}; more are allowed with --beyond (or beyond = true)")
+        raise ScenarioError(path, f"{resolved.beyond}{seed}; to run it anyway, use --beyond (or beyond = true)")
 
 
 def _is_tolerated_with_equal_votes(resolved: Resolved) -> bool:

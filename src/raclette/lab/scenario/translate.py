@@ -179,7 +179,8 @@ def check_run(resolved: Resolved, folder: Path = Path()) -> None:
     config = to_config(resolved, folder)
     if scenario.fidelity == "full" and scenario.nodes > NODES_MAX:
         raise ScenarioError(
-            "nodes", f'{scenario.nodes}; accepted are 1 to {NODES_MAX} whole nodes (more with fidelity = "engine")'
+            "nodes",
+            f'{scenario.nodes}; accepted are 1 to {NODES_MAX} nodes at full fidelity (more with fidelity = "engine")',
         )
     check_parameters(config)
     if scenario.fidelity == "engine":

@@ -70,7 +70,9 @@ def parse_axis(text: str) -> Axis:
 def _parse_linked_axis(text: str, keys: Sequence[str], values_text: str) -> Axis:
     """Parse the points of several linked keys. `text` is the whole argument, for errors."""
     if not all(keys):
-        raise ConfigError(f"--over {text}: a key is empty; expected a,b=1:10,2:20")
+        raise ConfigError(
+            f"--over {text}: a key is empty; expected a name on each side of every comma, as in a,b=1:10,2:20"
+        )
     points = []
     for point in values_text.split(","):
         parts = [bare(part) for part in point.split(":")]
@@ -81,7 +83,7 @@ def _parse_linked_axis(text: str, keys: Sequence[str], values_text: str) -> Axis
             )
         points.append(tuple(map(parse_value, parts)))
     if len(set(points)) != len(points):
-        raise ConfigError(f"--over {text}: a point occurs twice; expected different points")
+        raise ConfigError(f"--over {text}: the same combination of values occurs twice; remove one")
     # Transpose the points into one axis for each key, and link the others to the first.
     first, *others = map(Axis, keys, zip(*points, strict=True))
     return Axis(first.key, first.values, tuple(others))

@@ -56,7 +56,10 @@ def row_of(scenario: Scenario, report: Mapping[str, Any], metrics: Mapping[str, 
 def check_axes(axes: Sequence[Axis], scenario_of: Callable[[Mapping[str, Value]], Scenario]) -> None:
     """Raise ConfigError for an axis that does not change the run, or whose name a sweep needs for its verdicts."""
     for key in (key for axis in axes for key in axis.keys if key in _RESERVED_COLUMNS):
-        raise ConfigError(f"--over {key}: a sweep has a column of that name; give the variable another name")
+        raise ConfigError(
+            f"--over {key}: the sweep's table of results already has a column of that name; "
+            "give the variable another name"
+        )
     # `settings()` lists an axis's points, each as (key, value) pairs, since one axis may vary several keys together.
     first_point = dict(pair for axis in axes for pair in axis.settings()[0])
     for axis in axes:
@@ -66,7 +69,8 @@ def check_axes(axes: Sequence[Axis], scenario_of: Callable[[Mapping[str, Value]]
         ]
         if len(runs) > 1 and runs[0] == runs[1]:
             raise ConfigError(
-                f"--over {','.join(axis.keys)}: changes nothing in a run; the seeds are --seeds and --first"
+                f"--over {','.join(axis.keys)}: changes nothing in a run, so vary another key; "
+                "the seeds are chosen with --seeds and --first"
             )
 
 
@@ -90,4 +94,4 @@ def check_found(names: Sequence[str], rows: Iterable[Row]) -> None:
 def _check_column(name: str, sought: str, known: Sequence[str]) -> None:
     """Raise ConfigError about the metric `name` unless `sought`, which is that name or its first part, is known."""
     if sought not in known:
-        raise ConfigError(f"--metric {name}: no run has it; {accepted_are(name, known)}")
+        raise ConfigError(f"--metric {name}: no run reports this metric; {accepted_are(name, known)}")

@@ -130,7 +130,7 @@ class RunObserver:
         while block_hash not in self._block_indexes:
             block = await client.call("eth_getBlockByHash", block_hash, False)
             if block is None:
-                raise Unreachable(f"a node does not know its own block {block_hash}")
+                raise Unreachable(f"a node has block {block_hash} in its chain, but did not return it when asked")
             missing.append(block)
             block_hash = block["parentHash"]
         for block in reversed(missing):

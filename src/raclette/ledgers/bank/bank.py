@@ -107,7 +107,7 @@ class Bank:
             if nonce or balance:
                 state[owner] = encode_account(nonce, balance)
         if total > SUPPLY_WEI_MAX:
-            raise ConfigError(f"alloc holds more than {SUPPLY_WEI_MAX} wei together")
+            raise ConfigError(f"the balances in alloc add up to more than {SUPPLY_WEI_MAX} wei; lower them")
         # Add the initial validator registry, from the entries' "node" keys, and the initial holders of permissions.
         state.update(genesis_roll(alloc) | first_permissions(self.permission_rules, alloc))
         return state
@@ -290,7 +290,7 @@ def _address_argument(argument: Any) -> bytes:
             return parse_address(argument)
         except DecodeError as error:
             raise Misuse(str(error)) from None
-    raise Misuse(f"an address is {ADDRESS_BYTES} bytes or hex text, not {quoted(argument)}")
+    raise Misuse(f"an address must be {ADDRESS_BYTES} bytes or hex text, not {quoted(argument)}")
 
 
 def _query_balance(argument: Any, state: StateReader) -> int:
@@ -320,7 +320,7 @@ def _query_account(argument: Any, state: StateReader) -> dict[str, Any]:
 
 def _query_whois(argument: Any, state: StateReader) -> dict[str, Any] | None:
     if not isinstance(argument, str):
-        raise Misuse(f"a name is text, not {argument!r:.60}")
+        raise Misuse(f"a name must be text, not {argument!r:.60}")
     owner = directory.read_owner(argument, state)
     if owner is None:
         return None

@@ -112,7 +112,7 @@ def parse_registration(data: bytes, sender: bytes) -> Entry:
     except DecodeError as error:
         raise Refused("bad-registration", f"directory: {error}") from None
     if owner != sender:
-        raise Refused("bad-registration", "directory: the public key is not the sender's")
+        raise Refused("bad-registration", "directory: the public key is not the sender's; register your own key")
     return Entry(data[:COMPRESSED_KEY_BYTES], name.decode())
 
 
@@ -130,7 +130,7 @@ def publish_genesis(owner: bytes, entry: Mapping[str, Any], path: str, state: di
     if name is None and key_text is None:
         return
     if not isinstance(name, str) or not isinstance(key_text, str):
-        raise ConfigError(f"{path}: name and publicKey go together, both as text")
+        raise ConfigError(f"{path}: give both name and publicKey, as text, or give neither")
     try:
         public_key, address = key_and_address(_key_bytes(key_text))
         check_name(name.encode())

@@ -102,7 +102,7 @@ class Coins:
                 coins.append(Coin(genesis_hash(owner), 0, Output(balance, lock_to(owner))))
             directory.publish_genesis(owner, entry, path, state)  # adds the name and public key, if any, to `state`
         if sum(coin.output.amount for coin in coins) > AMOUNT_MAX:
-            raise ConfigError(f"alloc holds more than {AMOUNT_MAX} together")
+            raise ConfigError(f"the balances in alloc add up to more than {AMOUNT_MAX}; lower them")
         writer = DictState(state)
         unspent = Unspent(writer, by_size=self._by_size)
         for coin in coins:
@@ -203,7 +203,8 @@ class Coins:
         handler, arguments_max = _QUERIES[path]
         if not 1 <= len(arguments) <= arguments_max:
             raise Misuse(
-                f"query {path!r} takes {'one argument' if arguments_max == 1 else '1 or 2'}, not {len(arguments)}"
+                f"query {path!r} takes {'one argument' if arguments_max == 1 else '1 or 2 arguments'}, "
+                f"not {len(arguments)}"
             )
         return handler(arguments, state)
 
@@ -249,7 +250,7 @@ def _bytes_argument(argument: Any, size: int, what: str) -> bytes:
         except (ValueError, DecodeError) as error:
             raise Misuse(f"{what}: {error}") from None
     if not isinstance(data, bytes) or len(data) != size:
-        raise Misuse(f"{what} is {size} bytes or hex text, not {quoted(argument)}")
+        raise Misuse(f"{what} must be {size} bytes or hex text, not {quoted(argument)}")
     return data
 
 
@@ -319,7 +320,7 @@ def _query_account(arguments: Sequence[Any], state: StateReader) -> dict[str, An
 def _query_whois(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | None:
     name = arguments[0]
     if not isinstance(name, str):
-        raise Misuse(f"a name is text, not {name!r:.60}")
+        raise Misuse(f"a name must be text, not {name!r:.60}")
     owner = directory.read_owner(name, state)
     if owner is None:
         return None

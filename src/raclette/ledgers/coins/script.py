@@ -60,7 +60,7 @@ class Operation(NamedTuple):
 def push(item: bytes) -> bytes:
     """Return the script that pushes `item`. Raises Refused if it is too long."""
     if len(item) > ITEM_BYTES_MAX:
-        raise Refused("script-item", f"script: an item of {len(item)} bytes, at most {ITEM_BYTES_MAX}")
+        raise Refused("script-item", f"script: an item of {len(item)} bytes is too long; the limit is {ITEM_BYTES_MAX}")
     return bytes((DATA, len(item))) + item
 
 
@@ -84,7 +84,7 @@ def owner_of(lock: bytes) -> bytes:
 def operations(script: bytes) -> Iterator[Operation]:
     """Yield the steps of a script. Raises Refused on reaching a malformed step."""
     if len(script) > SCRIPT_BYTES_MAX:
-        raise Refused("script-too-long", f"script: {len(script)} bytes, at most {SCRIPT_BYTES_MAX}")
+        raise Refused("script-too-long", f"script: {len(script)} bytes is too long; the limit is {SCRIPT_BYTES_MAX}")
     offset = 0
     while offset < len(script):
         opcode = script[offset]
@@ -101,9 +101,12 @@ def operations(script: bytes) -> Iterator[Operation]:
         size = script[offset + 1] if offset + 1 < len(script) else -1
         item = script[offset + 2 : offset + 2 + size] if size >= 0 else b""
         if len(item) != size:
-            raise Refused("script-truncated", f"script: DATA at byte {offset} goes beyond the end")
+            raise Refused("script-truncated", f"script: DATA at byte {offset} goes beyond the end of the script")
         if size > ITEM_BYTES_MAX:
-            raise Refused("script-item", f"script: an item of {size} bytes at byte {offset}, at most {ITEM_BYTES_MAX}")
+            raise Refused(
+                "script-item",
+                f"script: an item of {size} bytes at byte {offset} is too long; the limit is {ITEM_BYTES_MAX}",
+            )
         yield Operation(opcode, item)
         offset += 2 + size
 
@@ -123,7 +126,9 @@ def run(unlock: bytes, lock: bytes, digest: bytes) -> int:
                 stack.append(operation.item)
                 continue
             if not may_check:
-                raise Refused("script-unlock", "script: an unlocking script only pushes, and this one has CHECK_SIG")
+                raise Refused(
+                    "script-unlock", "script: an unlocking script may only push data, but this one has CHECK_SIG"
+                )
             if len(stack) < 2:
                 raise Refused("stack-underflow", f"script: CHECK_SIG takes two items, the stack has {len(stack)}")
             _check_signature(address=stack.pop(), signature=stack.pop(), digest=digest)
@@ -137,17 +142,23 @@ def _check_signature(address: bytes, signature: bytes, digest: bytes) -> None:
     if len(address) != ADDRESS_BYTES:
         raise Refused("bad-signature", f"script: CHECK_SIG takes an address of 20 bytes, not {len(address)}")
     if len(signature) != SIGNATURE_BYTES:
-        raise Refused("bad-signature", f"script: a signature has {SIGNATURE_BYTES} bytes, not {len(signature)}")
+        raise Refused("bad-signature", f"script: a signature must have {SIGNATURE_BYTES} bytes, not {len(signature)}")
     r, s = int.from_bytes(signature[:32]), int.from_bytes(signature[32:64])
     # Only the low s is valid. Otherwise anyone could negate s and give the transaction a second hash.
     if not (0 < r < CURVE_ORDER and 0 < s <= LOW_S_MAX and signature[64] <= 1):
-        raise Refused("bad-signature", "script: the signature's r, s or parity is out of range (s must be low)")
+        raise Refused(
+            "bad-signature",
+            "script: the signature's r, s or parity is out of range (s must be at most half the order of the curve)",
+        )
     try:
         signer = recover_compact(digest, signature)
     except DecodeError as error:
         raise Refused("bad-signature", f"script: {error}") from None
     if signer != address:
-        raise Refused("bad-signature", f"script: signed by 0x{signer.hex()}, not by 0x{address.hex()}")
+        raise Refused(
+            "bad-signature",
+            f"script: signed by 0x{signer.hex()}, not by 0x{address.hex()}, whose signature the coin requires",
+        )
 
 
 @lru_cache(maxsize=_LOCK_CACHE_SIZE)
@@ -161,15 +172,18 @@ def signatures_of_lock(lock: bytes) -> int:
             pushed.append(operation.item)
             continue
         if not pushed or len(pushed[-1]) != ADDRESS_BYTES:
-            raise Refused("lock-unspendable", "script: each CHECK_SIG of a lock must follow DATA with an address")
+            raise Refused(
+                "lock-unspendable",
+                "script: each CHECK_SIG of a locking script must come after a DATA operation that pushes an address",
+            )
         pushed.pop()
         if pushed:
             # A spend's signature covers this locking script, so the script cannot already contain that signature.
             raise Refused("lock-unspendable", "script: a locking script cannot contain the signature itself")
         signatures += 1
     if pushed or not 0 < signatures <= LOCK_SIGNATURES_MAX:
-        summary = f"{signatures} CHECK_SIG and {len(pushed)} items left"
+        summary = f"the locking script has {signatures} CHECK_SIG and {len(pushed)} items left unused"
         raise Refused(
-            "lock-unspendable", f"script: {summary}; expected 1 to {LOCK_SIGNATURES_MAX} CHECK_SIG and no items"
+            "lock-unspendable", f"script: {summary}; expected 1 to {LOCK_SIGNATURES_MAX} CHECK_SIG and no unused items"
         )
     return signatures

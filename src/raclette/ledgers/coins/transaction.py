@@ -143,7 +143,11 @@ def decode_spend(raw: bytes, chain_id: int, *, names: bool = False) -> Spend:
     )
     signatures_needed = sum(signatures_of_lock(coin.output.lock) for coin in coins)
     if signatures_needed > SIGNATURES_MAX:
-        raise Refused("too-many-signatures", f"{signatures_needed} signatures to check, at most {SIGNATURES_MAX}")
+        raise Refused(
+            "too-many-signatures",
+            f"the transaction has {signatures_needed} signatures to check, but the limit is {SIGNATURES_MAX}; "
+            "spend fewer coins at once",
+        )
     body = body_hash(chain_id, coins, created)
     # `run` executes an input's two scripts, raises Refused if they fail, and returns how many signatures it verified.
     signatures = sum(
@@ -183,7 +187,7 @@ def sign_spend(
     """
     for output in outputs:
         if not 0 <= output.amount <= AMOUNT_MAX:
-            raise Misuse(f"an amount is from 0 to {AMOUNT_MAX}, not {output.amount}")
+            raise Misuse(f"an amount must be from 0 to {AMOUNT_MAX}, not {output.amount}")
     body = body_hash(chain_id, coins, outputs)
     unlocks = []
     for index, signers in enumerate(keys):
@@ -232,7 +236,7 @@ def _parse_output(amount: bytes, lock: bytes) -> Output:
     value = bytes_to_int(amount)
     if value > AMOUNT_MAX:
         # RLP integers are unsigned, so a negative amount in two's complement arrives here as a huge one.
-        raise Refused("amount-overflow", f"an amount of {value}, at most {AMOUNT_MAX}")
+        raise Refused("amount-overflow", f"an amount of {value} is too large; the limit is {AMOUNT_MAX}")
     return Output(value, lock)
 
 
@@ -240,7 +244,7 @@ def _parse_input(creating_hash: bytes, index: bytes, amount: bytes, lock: bytes,
     """Return the spent coin, as the input describes it, and the unlocking script."""
     coin = Coin(as_bytes(creating_hash, 32), bytes_to_int(index, size_max=INDEX_BYTES), _parse_output(amount, lock))
     if not coin.output.amount:
-        raise Refused("amount-zero", "an input has the amount 0")
+        raise Refused("amount-zero", "an input has the amount 0; it must be at least 1")
     return coin, unlock
 
 
@@ -255,7 +259,7 @@ def _fee(coins: Sequence[Coin], outputs: Sequence[Output]) -> int:
     output_sum = sum(output.amount for output in outputs)
     for what, total in (("inputs", input_sum), ("outputs", output_sum)):
         if total > AMOUNT_MAX:
-            raise Refused("amount-overflow", f"the {what} hold {total} together, at most {AMOUNT_MAX}")
+            raise Refused("amount-overflow", f"the {what} add up to {total}, but the limit is {AMOUNT_MAX}")
     if output_sum > input_sum:
         raise Refused("outputs-exceed-inputs", f"the outputs total {output_sum}, but the inputs only {input_sum}")
     return input_sum - output_sum
@@ -271,7 +275,7 @@ def _check_outputs_and_find_request(
         if output.amount:
             signatures_of_lock(output.lock)  # called only to raise Refused for a malformed or unspendable lock
         elif not output.lock.startswith(request_prefixes):
-            raise Refused("amount-zero", f"output {index} has the amount 0")
+            raise Refused("amount-zero", f"output {index} has the amount 0; a payment must be at least 1")
         elif request is not None:  # a second request of either kind
             raise Refused("bad-roll-entry", "a transaction can change only one name or validator entry")
         elif output.lock.startswith(_ROLL_PUSH):

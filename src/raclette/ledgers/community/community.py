@@ -80,7 +80,7 @@ class Community(Bank):
         # The part that answers each query. Queries that are neither here nor the host's go to the elections.
         self._part_by_query = dict.fromkeys(Entries.queries, entries) | dict.fromkeys(Notary.queries, notary)
         if clashes := self._part_by_query.keys() & {*poll.queries, *self.host_queries}:
-            raise Misuse(f"two parts of {self.name} have the query {min(clashes)!r}")
+            raise Misuse(f"two parts of the ledger {self.name} define the query {min(clashes)!r}; rename one query")
 
     def _read_permissions(self, parameters: Mapping[str, Any]) -> Permissions | None:
         return read_permissions(parameters, contracts=self.has_contracts, elections=True, is_invited=self._is_invited)

@@ -36,7 +36,7 @@ class Entries(Register):
     @staticmethod
     def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
         if len(data) > DATA_BYTES_MAX:
-            raise Refused("oversized", f"{len(data)} bytes of data, at most {DATA_BYTES_MAX}")
+            raise Refused("oversized", f"the entry has {len(data)} bytes of data, but the limit is {DATA_BYTES_MAX}")
         return intrinsic_gas(data, access_list) + GAS_PER_RECORD + GAS_PER_BYTE * len(data)
 
     def obstacle(self, transaction: Transaction, state: StateReader) -> tuple[str, str] | None:

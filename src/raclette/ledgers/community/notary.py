@@ -112,7 +112,7 @@ def _hash_argument(argument: Any) -> bytes:
     except ValueError:
         digest = b""
     if len(digest) != HASH_BYTES:
-        raise Misuse(f"the hash of a file is {2 * HASH_BYTES} hex digits, not {argument!r:.80}")
+        raise Misuse(f"the hash of a file must be {2 * HASH_BYTES} hex digits, not {argument!r:.80}")
     return digest
 
 

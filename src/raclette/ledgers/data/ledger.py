@@ -104,12 +104,13 @@ class Data:
             raise ConfigError(f"config.ledger.rule is {rule_name!r}; accepted: the name of a rule")
         if rule_name is not None and rule is None:
             raise ConfigError(
-                f"config.ledger.rule is {rule_name!r}: only the program that has this rule can run such a node"
+                f"config.ledger.rule is {rule_name!r}: only the program that has this rule can run such a node; "
+                "start the node from the Python program that defines the rule"
             )
         if rule_name is None and rule is not None:
             raise ConfigError("config.ledger.rule is missing: genesis must name the rule that all peers run")
         if base_fee:
-            raise ConfigError(f"baseFeePerGas is {base_fee}; set it to 0, since the ledger data has no fees")
+            raise ConfigError(f"baseFeePerGas is {base_fee}; set it to 0, since the ledger `data` has no fees")
         self.chain_id = chain_id
         self.gas_limit = gas_limit
         self._rule = rule
@@ -146,7 +147,7 @@ class Data:
             if balance:
                 state[owner] = int_to_bytes(balance)
         if self.supply(state.items()) > SUPPLY_MAX:
-            raise ConfigError(f"alloc holds more than {SUPPLY_MAX} together")
+            raise ConfigError(f"the balances in alloc add up to more than {SUPPLY_MAX}; lower them")
         # Add the initial validator registry, from the accounts' "node" keys, and the initial holders of permissions.
         return state | genesis_roll(alloc) | first_permissions(self.permission_rules, alloc)
 
@@ -327,4 +328,4 @@ def _address_argument(argument: Any) -> bytes:
     try:
         return parse_address(argument)
     except (DecodeError, AttributeError, TypeError) as error:
-        raise Misuse(f"an address is 20 bytes or hex text: {error}") from None
+        raise Misuse(f"an address must be 20 bytes or hex text: {error}") from None

@@ -49,7 +49,10 @@ def committee_of(protocol: str, nodes: int, weights: Sequence[int]) -> Committee
     """Return the committee of these replicas. Raises ConfigError if the protocol refuses it."""
     model = find_protocol(protocol).parameters
     if not issubclass(model, Parameters):
-        raise ConfigError(f"{protocol} is not built on the kit; the tactic `forks` works only with kit protocols")
+        raise ConfigError(
+            f"{protocol} is not built on the kit; the tactic `forks` works only with kit protocols (those written "
+            "with Raclette's library for voting protocols), so choose another tactic"
+        )
     return parse_parameters(model, parameters_of(protocol, nodes, weights)).committee(chain_id=0)
 
 
@@ -244,7 +247,9 @@ class ForkSchedule(Schedule):
     def _check_step(self, step: Step, path: str) -> None:
         messages = profile_of(find_protocol(self.protocol)).messages  # message classes by phase
         if not {*step.places, *(step.senders if isinstance(step, Delay) else ())} <= set(range(self.nodes)):
-            raise ConfigError(f"{path}: the step names an unknown replica; places are 0 to {self.nodes - 1}")
+            raise ConfigError(
+                f"{path}: the step names an unknown replica; use replica numbers from 0 to {self.nodes - 1}"
+            )
         if isinstance(step, Restart) and step.round == DECISION:
             return
         phases = list(messages) if isinstance(step, Propose | Say) else [*find_adapter(self.protocol).phases]
@@ -253,7 +258,10 @@ class ForkSchedule(Schedule):
                 raise ConfigError(f"{path}.phase: {phase!r} is unknown; {accepted_are(phase, phases)}")
         if isinstance(step, Silence):
             if not self.lies:
-                raise ConfigError(f"{path}: only a liar can be silenced; set the key `liar` to a replica's number")
+                raise ConfigError(
+                    f"{path}: only a liar can be silenced, and this schedule has no liar; "
+                    "set the key `liar` to a replica's number"
+                )
             for key, value in (("round", step.round), ("rounds", step.rounds)):
                 if value < 1:
                     raise ConfigError(f"{path}.{key}: {value}; accepted are 1 and more")
@@ -264,9 +272,14 @@ class ForkSchedule(Schedule):
                 )
         if isinstance(step, Say):
             if not self.lies:
-                raise ConfigError(f"{path}: only a liar can say this; set the key `liar` to a replica's number")
+                raise ConfigError(
+                    f"{path}: this step sends a message from the liar, but the schedule has no liar; "
+                    "set the key `liar` to a replica's number"
+                )
             optional = {"round"} if issubclass(messages[step.phase], Word) else set()
             fields = [name for name in encoded_field_names(messages[step.phase]) if name not in optional]
             if set(step.fields) - optional != set(fields):
                 given, accepted = (", ".join(keys) or "none" for keys in (step.fields, fields))
-                raise ConfigError(f"{path}.fields: {given}; a {step.phase} needs {accepted}")
+                raise ConfigError(
+                    f"{path}.fields: the step gives the fields {given}, but a {step.phase} needs {accepted}"
+                )

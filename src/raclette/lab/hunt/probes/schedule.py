@@ -101,7 +101,10 @@ class ProbeSchedule(Schedule):
             if step.action not in _TEXTS:
                 raise ConfigError(f"{where}.action: {step.action!r} is unknown; {accepted_are(step.action, _TEXTS)}")
             if step.place not in places.difference(self.liars) or step.sender not in places:
-                raise ConfigError(f"{where}: {step}; use replica numbers below {self.nodes}, and liars only as senders")
+                raise ConfigError(
+                    f"{where}: {step}; use replica numbers below {self.nodes}; `place` must be an honest replica, "
+                    "and only `sender` may be a liar"
+                )
             try:
                 bytes.fromhex(f"{step.data} {step.block}")
             except ValueError:

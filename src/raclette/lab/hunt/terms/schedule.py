@@ -150,7 +150,9 @@ class TermSchedule(EngineSchedule):
                     raise ConfigError(f"{path}.changes.{number}.{key}: {name!r}; {accepted_are(name, accepted)}")
             places = (*step.approvers, *step.shown) if isinstance(step, Change) else (getattr(step, "place", 0),)
             if not all(FIRST <= place < self.places for place in places):
-                raise ConfigError(f"{path}.changes.{number}: unknown replica; places are 0 to {self.places - 1}")
+                raise ConfigError(
+                    f"{path}.changes.{number}: unknown replica; use replica numbers from 0 to {self.places - 1}"
+                )
             if isinstance(step, Change):
                 seats_by_key[f"changes.{number}.seats"] = step.seats
         for key, seats in seats_by_key.items():

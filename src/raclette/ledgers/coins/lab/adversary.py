@@ -35,7 +35,7 @@ def sign_payment_to_other(accounts: AttackAccounts, coin: Coin, amount: int) -> 
     """Sign a payment from `accounts.key` to `accounts.other`; return it and the coin with the change."""
     raw, change = sign_split(accounts.key, accounts.chain_id, [coin], [(accounts.other.address, amount)])
     if change is None:
-        raise Misuse("an attack that leaves no change")
+        raise Misuse(f"the attack's payment of {amount} uses the whole coin and leaves no change; pay less")
     return raw, change
 
 

@@ -156,7 +156,11 @@ def parse_action(data: bytes) -> Action:
 
 
 def _unreadable(data: bytes) -> Refused:
-    return Refused("bad-action", f"the reserve cannot read {quoted(data)}; accepted: {', '.join(_FORMS)}")
+    return Refused(
+        "bad-action",
+        f"the data {quoted(data)} is not a valid command for the treasury's reserve account; "
+        f"accepted: {', '.join(_FORMS)}",
+    )
 
 
 def action_of(detail: EthereumTransaction) -> Action | None:

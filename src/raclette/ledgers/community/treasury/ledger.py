@@ -113,7 +113,10 @@ class TreasuryCommunity(Community):
                 )
         ceiling = self.supply(state.entries.items())
         if not 0 < ceiling <= SUPPLY_WEI_MAX:
-            raise ConfigError(f"alloc holds {ceiling} wei with the reserve; accepted: 1 to {SUPPLY_WEI_MAX}")
+            raise ConfigError(
+                f"the balances in alloc, including the reserve's, add up to {ceiling} wei; "
+                f"accepted: 1 to {SUPPLY_WEI_MAX}"
+            )
         state.set(records.CEILING, int_to_bytes(ceiling))
         return state.entries
 
@@ -195,6 +198,9 @@ class TreasuryCommunity(Community):
 def _read_reserve_balance(alloc: Mapping[str, Any], key: str | None) -> int:
     """Return the balance of the reserve, which has this key in `alloc`. Raises ConfigError."""
     if key is None or not isinstance(alloc[key], Mapping):
-        raise ConfigError(f'{PATH} needs the reserve in alloc: "{checksum_address(RESERVE)}": {{"balance": WEI}}')
+        raise ConfigError(
+            f"{PATH} needs the reserve in alloc (the account of the money that is not yet issued); "
+            f'add "{checksum_address(RESERVE)}": {{"balance": WEI}}'
+        )
     check_keys(alloc[key], ("balance", "comment"), f"alloc.{key}")
     return quantity(alloc[key].get("balance", 0), f"alloc.{key}.balance", high=SUPPLY_WEI_MAX)

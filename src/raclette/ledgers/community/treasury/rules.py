@@ -55,13 +55,20 @@ class Rules:
         self._check_decimals(detail.value)
         action = action_of(detail)  # None unless the transaction has a command for the reserve
         if action is not None and detail.value:
-            raise Refused("bad-action", f"the action {verb_of(action)} holds money; send it without any")
+            raise Refused(
+                "bad-action",
+                f"the action {verb_of(action)} cannot be sent with money; set the transaction's value to 0",
+            )
         match action:
             case Issue(amount) | Invite(amount):
                 self._check_decimals(amount)
             case Claim(_, public_key):
                 if not _is_key_of(transaction.sender, public_key):
-                    raise Refused("bad-action", "the claim's public key is not its sender's")
+                    raise Refused(
+                        "bad-action",
+                        "the request to claim a recovered account must contain its sender's public key, "
+                        "but contains another",
+                    )
             case Join() | Recover() | Refuse() | Cancel() | None:
                 pass
             case _:
@@ -133,7 +140,10 @@ class Rules:
     def _check_recover(self, old: bytes, new: bytes, state: StateReader) -> None:
         """Check that the chain allows recovery, `old` is listed and `new` is new (TRE-14)."""
         if self._settings.recovery_seconds is None:
-            raise Refused("recovery-off", "this community was founded without recovery; restore the key from a backup")
+            raise Refused(
+                "recovery-off",
+                "this community was founded without recovery of lost keys; restore the key from a backup",
+            )
         _check_not_retired(old, state)
         if not records.is_on_member_list(old, state):
             raise Refused("not-a-member", f"{checksum_address(old)} is not a member, so it has nothing to recover")
@@ -187,21 +197,32 @@ def check_claim(old: bytes, new: bytes, state: StateReader) -> None:
         )
     if records.nonce_of(old, state) != recovery.nonce:
         raise Refused(
-            "old-key-in-use", f"the key of {old_address} has acted since the proposal, which voids the recovery"
+            "old-key-in-use",
+            f"the key of {old_address} has sent a transaction since the recovery was proposed; that key is not lost, "
+            "so the recovery is no longer valid",
         )
     if not has_grant(ADMIN, recovery.proposer, state):
-        raise Refused("proposer-revoked", f"the recovery's proposer is no longer an administrator; {_ASK_AGAIN}")
+        raise Refused(
+            "proposer-revoked",
+            "the person who proposed this recovery is no longer an administrator; "
+            "ask an administrator to propose it again",
+        )
     _check_unused_address(new, state)
     if roles := roles_of(old, state):
         raise Refused(
-            "has-a-role", f"{old_address} still has a role; an administrator must first revoke {','.join(roles)}"
+            "has-a-role",
+            f"{old_address} still has a role, so it cannot be recovered; "
+            f"an administrator must first revoke {','.join(roles)}",
         )
 
 
 def _require_recovery(old: bytes, state: StateReader) -> records.Recovery:
     recovery = records.recovery_of(old, state)
     if recovery is None:
-        raise Refused("no-recovery", f"{checksum_address(old)} has no recovery: none was proposed, or it has ended")
+        raise Refused(
+            "no-recovery",
+            f"{checksum_address(old)} has no recovery of a lost key in progress: none was proposed, or it has ended",
+        )
     return recovery
 
 
