@@ -1,10 +1,14 @@
-"""The Typer application, built from the table in `commands`. It imports only the invoked command's module.
+"""The Typer application, which imports only the invoked command's module, so that the program starts quickly.
 
-A *path* is the tuple of words that names a command or group, such as `("wallet", "new")`; the root's is empty.
-`below(path)` returns its subcommands. Click sets `resilient_parsing` during shell completion, which must not fail.
+Commands are not registered with Typer. They are rows of the table `commands.ENTRIES`, keyed by *path*: the words that
+name a command or group, such as `("wallet", "new")`. The root's path is empty. A row's `function` is "module:name", or
+empty for a group. A row with a function can have subcommands too, as `node` has `node enroll`.
 
-The table, `ENTRIES`, maps each path to a summary and a `function`, which is "module:name", or empty for a pure group.
-`OLD` maps former paths to current ones. `find(words)` returns the longest known path and the remaining words.
+For `raclette wallet new alice`, Click (on which Typer is built) calls `resolve_command` of the root `Group`. There:
+1. `find` splits the words into the longest known path and the rest, translating former spellings by the table `OLD`.
+2. `load` imports the path's function and wraps it in a `Command`, which Click runs. Groups in between are skipped.
+
+`ctx` is always Click's context. Its `resilient_parsing` is set during shell completion, which must not fail.
 """
 
 import re
@@ -46,11 +50,12 @@ _UsageError: Any = typer.BadParameter.__base__
 class Command(TyperCommand):
     """A command of the table."""
 
-    path: Words = ()
+    path: Words = ()  # set by `load`, since Typer calls the constructor
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Parse the arguments. A command with the decorator `takes_numbers` reads `-1` as a value, not as an option."""
         if hasattr(self.callback, "takes_numbers"):
+            # Click takes -1, -.5 or -,5 for an option, but passes it on as an argument if told to ignore it.
             ctx.ignore_unknown_options = any(re.match(r"-[.,]?\d", word) for word in args)
         return super().parse_args(ctx, args)
 
@@ -62,8 +67,8 @@ class Command(TyperCommand):
 
     def _invoke_with_defaults(self, ctx: Any) -> Any:
         """Run the command. If the local test network `raclette up` runs, its node and wallet are the defaults."""
-        # The defaults apply to `join`, and to the commands with --rpc or --wallet.
-        if self.path != ("join",) and not {"rpc", "wallet"} & ctx.params.keys():
+        takes_defaults = self.path == ("join",) or "rpc" in ctx.params or "wallet" in ctx.params
+        if not takes_defaults:
             return super().invoke(ctx)
         from raclette.cli.sample_network import sample_defaults
 
@@ -74,7 +79,7 @@ class Command(TyperCommand):
         """Complete an option, or a command below this one, as in `node enroll`."""
         if incomplete.startswith("-") or not below(self.path):
             return super().shell_complete(ctx, incomplete)
-        group = Group(path=self.path)
+        group = Group(path=self.path)  # Click completes subcommands only for groups
         return group.shell_complete(group.make_context(self.name, [], resilient_parsing=True), incomplete)
 
     def get_help(self, ctx: Any) -> str:
@@ -95,7 +100,7 @@ class Group(TyperGroup):
         return help_of(self.path, self)
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Skip the group's options if a command comes first: Typer would import pydantic to parse them."""
+        """Parse the group's own options, such as --help, and leave the other words to `resolve_command`."""
         # A group without arguments runs its command `list`, or else shows its help.
         if not args and not ctx.resilient_parsing:
             if self.path not in GROUPS_THAT_LIST:
@@ -105,6 +110,7 @@ class Group(TyperGroup):
         if not args or args[0].startswith("-"):
             with _one_line_usage_errors(self.path):
                 return super().parse_args(ctx, args)
+        # A command comes first, so hide the group's options for this call: Typer would import pydantic to parse them.
         saved_params = self.params
         self.params, self.add_help_option = [], False
         try:
@@ -115,18 +121,20 @@ class Group(TyperGroup):
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         """Return the name, the command and the checked arguments that `args` stand for."""
         path, rest = find([*self.path, *args])
-        # `rest[0]` is an unknown command if no word matched, or if `path` has subcommands and it is not an option.
-        if path == self.path or (below(path) and rest and not rest[0].startswith("-")):
+        no_word_matched = path == self.path
+        has_unknown_subcommand = below(path) and rest and not rest[0].startswith("-")
+        if no_word_matched or has_unknown_subcommand:
             if ctx.resilient_parsing:
-                return None, None, rest
+                return None, None, rest  # Click's way to say "no such command"
             _refuse_unknown(path, rest[0])
         if " ".join(path[:2]) in NOT_ON_WINDOWS and not ctx.resilient_parsing:
             from raclette.deploy.windows_limits import refuse_on_windows
 
             refuse_on_windows(f"`raclette {' '.join(path[:2])}`")
-        name, command = " ".join(path[len(self.path) :]), load(path)
+        name = " ".join(path[len(self.path) :])  # may be several words
+        command = load(path)
         if ENTRIES[path].function and not ctx.resilient_parsing:
-            rest = with_own_options(path, rest)  # translates aliases of options
+            rest = with_own_options(path, rest)  # rewrites the option spellings of `raclette docs lpos`
             check_arguments(ctx, name, command, rest)  # refuses values that Typer accepts, such as empty ones
         return name, command, rest
 
@@ -138,7 +146,7 @@ class Group(TyperGroup):
 
 @cache
 def load(path: Words) -> Any:
-    """Return the command or group at a path of the table, importing its module."""
+    """Return the `Command` or `Group` at a path of the table, importing its module."""
     if not path:
         return get_command(app)
     module, _, name = ENTRIES[path].function.partition(":")
@@ -173,26 +181,28 @@ def _refuse_unknown(path: Words, word: str) -> NoReturn:
         _exit_with_usage_error(f"unknown command {word!r}: {ADVICE_BY_WORD[word]}")
     command_by_word = {name: entry.name for name, entry in below(path).items()}
     if not path:
-        command_by_word = (
-            {spelling[-1]: " ".join(current) for spelling, current in (*((one, one) for one in ENTRIES), *OLD.items())}
-            | SUGGESTED_COMMANDS
-            | command_by_word
-        )
-    # `did_you_mean` returns a sentence; take the quoted word out of it.
-    closest = did_you_mean(word, command_by_word).partition('"')[2].partition('"')[0]
+        current_words = {current[-1]: " ".join(current) for current in ENTRIES}
+        former_words = {former[-1]: " ".join(current) for former, current in OLD.items()}
+        # If several commands share a word, the rightmost source wins.
+        command_by_word = current_words | former_words | SUGGESTED_COMMANDS | command_by_word
+    suggestion = did_you_mean(word, command_by_word)  # 'did you mean "tally"? ', or ""
+    _, _, after_quote = suggestion.partition('"')
+    closest, _, _ = after_quote.partition('"')
     guess = f'did you mean "{command_by_word[closest]}"? ' if closest else ""
     _exit_with_usage_error(f"unknown command {' '.join((*path, word))!r}: {guess}{_see_help(path)} lists the commands")
 
 
 @contextmanager
 def _one_line_usage_errors(path: Words) -> Iterator[None]:
+    """Exit with a one-line message if the body raises `Misuse` or a usage error of Click. `path` is the group's."""
     try:
         yield
     except Misuse as error:
         _exit_with_usage_error(str(error))
     except _UsageError as error:
         message = " ".join(error.format_message().split()).removesuffix(".")
-        path = getattr(getattr(error.ctx, "command", None), "path", path)  # prefer the failed subcommand's help
+        failed_command = getattr(error.ctx, "command", None)  # the error may lack a context
+        path = getattr(failed_command, "path", path)  # prefer its help to the group's
         _exit_with_usage_error(f"{message[:1].lower()}{message[1:]}; see {_see_help(path)}")
 
 

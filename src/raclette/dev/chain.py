@@ -5,8 +5,13 @@
 next block. Each block thus follows from its parent and the edits, state roots are correct, and a revert is an ordinary
 change of head.
 
-A `Moment` holds all that a snapshot restores. A *restore point* (`Point`) also restores the list of snapshots;
-`raclette.testing` uses it to isolate tests.
+There are four ways back. Each hands `_restore_atomically` a `Moment`: a head, with the edits, pool and clock after it.
+
+- `revert` returns to a numbered `snapshot`, and drops the later ones.
+- `restore` returns to a `Point` from `remember`, and restores the list of snapshots too. This isolates tests.
+- `go_back` removes the newest blocks, and `reset` all of them.
+
+Edits, settings and pending transactions survive a restart. They are stored in `Table.CONSENSUS` (see `dev.records`).
 
 Tests control block times through the clock: `clock.fixed` is the next block's timestamp, and `clock.step` is the number
 of seconds between blocks. Each is None unless it was set.
@@ -75,7 +80,14 @@ class Mined(NamedTuple):
 
 
 class DevChain:
-    """One chain, of which this process makes every block."""
+    """One chain, of which this process makes every block.
+
+    `chain` builds, executes and stores blocks, as in a real node. `state` is the head's state plus the direct edits
+    since, which `state.changes()` returns; `_refresh_head` creates it anew for each head.
+
+    `ledger.edits` and `ledger.randoms` hold what the user has set for a block (edits and base fee; PREVRANDAO), keyed
+    by the hash of that block's parent.
+    """
 
     def __init__(
         self,
@@ -97,11 +109,12 @@ class DevChain:
         if origin is not None:
             block = Block(origin.fork_block.header(block.header))
         self.store = open_store(block.hash)
-        self._writes = BatchedStore(self.store)
+        self._writes = BatchedStore(self.store)  # the same store, with `as_one` to make several writes atomic
         self.pool = Mempool(self.ledger)
-        # Reasons why transactions were dropped from the pool as invalid.
+        # By hash, why the last call of `_drop` removed each transaction. `DevBackend` reads and clears it.
         self.dropped: dict[bytes, str] = {}
-        # If set, the next block is built from these transactions instead of the pool's.
+        # Block building takes `offered` (None: the pool), and reports invalid transactions to `_on_refused`.
+        # `preview_block` replaces both for one build.
         self.offered: Sequence[Transaction] | None = None
         self._on_refused: Callable[[Sequence[tuple[Transaction, str]]], None] = self._drop
         # Minimum gas price in wei.
@@ -109,7 +122,7 @@ class DevChain:
         # Counts changes other than blocks and transactions, so that `DevView.version` changes with them.
         self.edit_count = 0
         self._snapshots = Snapshots()
-        # Rollback count. It goes into `extra_data`, so that replacement blocks get new hashes.
+        # Counts the rollbacks by `go_back`. It goes into `extra_data`, so that replacement blocks get new hashes.
         self._rollback_count = 0
         # Must precede `Chain.open`, which re-executes a block that a crash interrupted.
         load_block_inputs(self.ledger, self.store)
@@ -127,17 +140,18 @@ class DevChain:
             limits=LIMITS,
         )
         self.chain.flush()
-        self._branches = Branches(self.chain, self.ledger, self._writes)
+        self._branches = Branches(self.chain, self.ledger, self._writes)  # moves the head, and appends idle blocks
         stored_offset = self._writes.get(Table.CONSENSUS, CLOCK_OFFSET_KEY)
         if stored_offset is None:
             self.clock.set(genesis.timestamp)
         else:
             self.clock.offset_s = int(stored_offset)
+        # The fields `_stored_*` mirror the store, so that only changes are written.
         self._stored_offset_s = None if stored_offset is None else int(stored_offset)
         self._stored_settings = read_settings(self.store)
         # Tools tell chains apart by this id. It lasts until a reset, also across restarts.
         self.instance_id: str = self._stored_settings.get("instanceId") or secrets.token_hex(32)
-        # Hashes of the pending transactions that the store has.
+        # Hashes of the pending transactions that the store has, as an ordered set.
         self._stored_pending: dict[bytes, None] = {}
         # Numbers the stored pending transactions, so that they can be loaded in their order of arrival.
         self._arrival_count = 0
@@ -149,8 +163,8 @@ class DevChain:
         if "coinbase" in settings:
             self.coinbase = bytes.fromhex(settings["coinbase"])
         self.least_price = settings.get("leastPrice", self.least_price)
-        if "step" in settings:  # a stored step of 0 means "follow the clock", unless "sameTime" is set
-            self.clock.step = 0 if settings.get("sameTime") else settings["step"] or None
+        if "step" in settings:  # `persist` stores both None and 0 as 0; "sameTime" tells them apart
+            self.clock.step = 0 if settings.get("sameTime") else (settings["step"] or None)
         self.clock.fixed = settings.get("fixed")
         if (gas_limit := settings.get("gasLimit")) is not None:
             self.ledger.choose_gas_limit(gas_limit)
@@ -159,7 +173,7 @@ class DevChain:
         self._stored_pending = dict.fromkeys(transaction_hash for transaction_hash, _ in waiting)
         self._arrival_count = len(waiting)
         for _, raw in waiting:
-            with suppress(Refused):  # it is in a block already
+            with suppress(Refused):  # for example, it is in a block already
                 self.pool.add(self.ledger.decode(raw), self.state)
         self.persist()
 
@@ -194,14 +208,17 @@ class DevChain:
         if transaction.gas > block_gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {transaction.gas}, limit {block_gas_limit}")
         # `prepared` is the message for the EVM, whose gas the ledger has capped at the maximum per transaction.
-        if transaction.gas > transaction.prepared.gas and transaction.gas not in (block_gas_limit, self.head.gas_limit):
+        was_capped = transaction.gas > transaction.prepared.gas
+        asks_for_whole_block = transaction.gas in (block_gas_limit, self.head.gas_limit)
+        if was_capped and not asks_for_whole_block:
             uncapped = transaction.prepared._replace(gas=transaction.gas)
             raise Refused("gas-per-transaction", explain("gas-per-transaction", uncapped, self.ledger.begins[0].fork))
         with self.restoring_fee():
             if base_fee and not transaction.detail.max_fee and self._chosen_base_fee is None:
                 self.choose_fee(0)
             self.pool.add(transaction, self.state)
-        batch, self._arrival_count = Batch(), self._arrival_count + 1
+        self._arrival_count += 1
+        batch = Batch()
         batch.put(
             Table.CONSENSUS,
             PENDING_PREFIX + transaction.hash,
@@ -213,11 +230,11 @@ class DevChain:
     @contextmanager
     def restoring_fee(self) -> Iterator[None]:
         """If the body raises after `add_transaction` has set the next base fee to 0, undo that setting."""
-        head, fee = self.head, self._chosen_base_fee
+        head_before, fee_before = self.head, self._chosen_base_fee
         try:
             yield
         except BaseException:
-            if fee is None and self._chosen_base_fee == 0 and self.head == head:
+            if fee_before is None and self._chosen_base_fee == 0 and self.head == head_before:
                 self.choose_fee(None)
             raise
 
@@ -226,7 +243,7 @@ class DevChain:
 
         Returns None if the block would be empty and `may_be_empty` is false.
         """
-        self.ledger.outcomes.clear()  # execution refills it with each transaction's result
+        self.ledger.outcomes.clear()  # execution refills it with each result, keyed by (sender, nonce)
         timestamp = self.clock.next_timestamp(self.head.timestamp)
         extra = int_to_bytes(self._rollback_count)
         random = self.ledger.randoms.get(self.head.hash) or keccak256(self.head.hash)
@@ -264,7 +281,8 @@ class DevChain:
         # If blocks call the history contract, it must be the standard one, whose writes are known. Otherwise the empty
         # head block must have left the state unchanged.
         is_predictable = has_standard_history(self.state) if records_hashes else parent.state_root == head.state_root
-        if (clock.step == 0 and not interval) or not is_predictable:
+        time_stands_still = clock.step == 0 and not interval
+        if time_stands_still or not is_predictable:
             return ()
         run = IdleRun(head, count, first_time, step, self.coinbase, int_to_bytes(self._rollback_count), records_hashes)
         with collector_paused():
@@ -277,15 +295,21 @@ class DevChain:
     def preview_block(
         self, draft: Draft, chosen: Sequence[Transaction] | None
     ) -> tuple[Block, Sequence[Result], Sequence[tuple[Transaction, str]]]:
-        """Build a block without adopting it; return it, its results, and the refused transactions with reasons."""
+        """Build a block without adopting it; return it, its results, and the refused transactions with reasons.
+
+        The candidates are `chosen`, or the pool's transactions if that is None. None of them leaves the pool.
+        """
         refused: list[tuple[Transaction, str]] = []
         randoms = self.ledger.randoms
-        self.offered, self._on_refused = chosen, refused.extend
+        self.offered = chosen
+        self._on_refused = refused.extend
         self.ledger.randoms = {**randoms, self.head.hash: draft.mix_hash}
         try:
             block = self.chain.build(self.head, draft)
         finally:
-            self.offered, self._on_refused, self.ledger.randoms = None, self._drop, randoms
+            self.offered = None
+            self._on_refused = self._drop
+            self.ledger.randoms = randoms
         transactions = map(self.ledger.decode, block.transactions)
         results = [self.ledger.outcomes[each.sender, each.detail.nonce] for each in transactions]
         return block, results, refused
@@ -325,13 +349,13 @@ class DevChain:
         if storage and not account.nonce and account.code_hash == EMPTY_CODE_HASH:
             account = account._replace(nonce=1)  # only contracts have storage, and their nonce begins at 1 (EIP-161)
         is_empty = account == (0, 0, EMPTY_CODE_HASH)  # nonce, balance, code hash
-        change = AccountChange(None if is_empty else account, storage or {}, wiped=is_empty)
+        change = AccountChange(None if is_empty else account, storage or {}, wiped=is_empty)  # None deletes it
         checkpoint = self.state.checkpoint()
         write_changes(Changes({address: change}, codes), self.state)
         self._store_edits_since(checkpoint, self._chosen_base_fee)
 
     def put(self, entries: Mapping[bytes, bytes | None]) -> None:
-        """Write raw state entries."""
+        """Write raw state entries as a direct edit; a value of None deletes its key."""
         checkpoint = self.state.checkpoint()
         for key, value in entries.items():
             self.state.set(key, value)
@@ -361,7 +385,7 @@ class DevChain:
         return self._snapshots.remember(self._capture_moment())
 
     def restore(self, point: Point) -> Sequence[Header] | None:
-        """Restore a point, even across reverts. Return the removed blocks, newest first; None after a reset."""
+        """Restore a point. Return the removed blocks, newest first; None if a `reset` has invalidated the point."""
         moment = self._snapshots.restore(point)
         return None if moment is None else self._restore_atomically(moment)
 
@@ -413,8 +437,10 @@ class DevChain:
         if target is None or not depth:
             return ()
         self._rollback_count += 1
-        waiting, clock = tuple(filter(None, map(self.pool.get, self.pool.hashes()))), self.clock
-        return self._restore_atomically(Moment(target.hash, {}, waiting, clock.now(), clock.fixed, self.coinbase))
+        waiting = tuple(filter(None, map(self.pool.get, self.pool.hashes())))
+        now, fixed = self.clock.now(), self.clock.fixed
+        moment = Moment(target.hash, edits={}, waiting=waiting, now=now, fixed=fixed, coinbase=self.coinbase)
+        return self._restore_atomically(moment)
 
     def _restore_atomically(self, moment: Moment) -> Sequence[Header]:
         """Put the chain into the state of `moment`. Return the removed blocks, newest first."""
@@ -450,7 +476,7 @@ class DevChain:
 
     def choose_fee(self, base_fee: int | None) -> None:
         """Set the next block's base fee in wei per gas (None: by EIP-1559); later ones adjust from there."""
-        self._store_edits_since(self.state.checkpoint(), base_fee)
+        self._store_edits_since(self.state.checkpoint(), base_fee)  # an edit with no state writes, only the fee
         self.pool.expect(self.head)
 
     def choose_gas_limit(self, gas_limit: int | None) -> None:
@@ -465,7 +491,8 @@ class DevChain:
         self.chain.flush()  # contracts can read the id, so old blocks must not be re-executed with the new one
         self.ledger.choose_chain_id(chain_id)
         self.edit_count += 1
-        batch, earlier_ids = Batch(), self._writes.get(Table.CONSENSUS, CHAIN_IDS_KEY) or b""
+        batch = Batch()
+        earlier_ids = self._writes.get(Table.CONSENSUS, CHAIN_IDS_KEY) or b""  # as in b",5,7"; a restart replays them
         batch.put(Table.CONSENSUS, CHAIN_IDS_KEY, earlier_ids + b",%d" % chain_id)
         self._writes.write(batch)
 
@@ -491,13 +518,16 @@ class DevChain:
         self.edit_count += 1
         head, entries = self.head.hash, self.state.changes()
         stored = self.ledger.edits.get(head)
+        # `changes()` returns the state's own dictionary, so `is` tells whether this very `self.state` was stored.
         if stored is None or stored.entries is not entries:
             write_edits(self.ledger, self._writes, head, entries, fee)
             return
-        # The earlier writes to this `self.state` are stored already, so an extra row gets only the new ones. The
-        # row has the format of an undo record, whose number holds the fee plus 1, or 0 if no fee is set.
-        batch, new = Batch(), self.state.changes_since(checkpoint)
-        batch.put(Table.CONSENSUS, part_key(head, stored.parts), encode_undo(0 if fee is None else fee + 1, new))
+        # Its earlier writes are stored, so append a row with only the new ones; `parts` counts such rows. A row borrows
+        # the encoding of an undo record: one integer and a set of state entries.
+        batch = Batch()
+        new_entries = self.state.changes_since(checkpoint)
+        encoded_fee = 0 if fee is None else fee + 1
+        batch.put(Table.CONSENSUS, part_key(head, stored.parts), encode_undo(encoded_fee, new_entries))
         self.ledger.edits[head] = Edits(entries, fee, stored.parts + 1)
         self._writes.write(batch)
 
@@ -525,6 +555,7 @@ class DevChain:
     def _store_clock(self) -> None:
         """Persist the clock's offset if it changed."""
         if self.clock.offset_s != self._stored_offset_s:
-            self._stored_offset_s, batch = self.clock.offset_s, Batch()
+            self._stored_offset_s = self.clock.offset_s
+            batch = Batch()
             batch.put(Table.CONSENSUS, CLOCK_OFFSET_KEY, str(self._stored_offset_s).encode())
             self._writes.write(batch)

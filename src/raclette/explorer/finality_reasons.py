@@ -1,7 +1,13 @@
 """Evidence of a block's finality: its signers, its election, or the work on top of it.
 
-The block page shows it. A *term* is the period of one validator set, on protocols whose set can be changed. A
-validator's *seats* are its voting weight. In an *election*, voters choose among rival blocks of one height.
+The explorer's block page shows why a block will stay in the chain. The answer depends on the protocol:
+
+- `Signed`: a quorum has signed the block, or a descendant, whose finality covers its ancestors.
+- `Election`: voters have chosen among the rival blocks of its height.
+- `Confirmations`: an attacker would have to redo the proof of work from this block on.
+
+*Seats*, *votes* and *weight* all mean voting power. A block's *committee* is the validators entitled to sign it. Some
+protocols draw or elect committees; others keep one for a *term*, the period between two changes of the validator set.
 
 The `Reader` gives a page its data: `view` is the node's chain, `consensus` the consensus engine's status, `voters` the
 ids of the current validators, and `declared` the protocol's hooks for interpreting blocks.
@@ -72,40 +78,40 @@ def find_finality_evidence(reader: Reader, header: Header) -> Signed | Confirmat
         return None if winner is None else election_of(reader.view, reader.declared, winner, reader.view.beside())
     if not header.number or not reader.is_canonical(header):
         return None
-    if reader.voters:
+    if reader.voters:  # empty if the protocol has no validators
         return _find_signatures(reader, header)
     return _count_confirmations(reader, header) if "difficulty" in reader.consensus else None
 
 
 def weights_of(consensus: Mapping[str, Any]) -> dict[bytes, int]:
-    """Return the current voting weights by node id, if the engine reports them."""
-    # "seats" maps node ids to weights under the protocol `senate`; other engines report a total there.
+    """Return the current voting weights by node id; empty if the engine's status has none."""
+    # "seats" maps node ids to weights under the protocol `senate`; other engines report a total there, if anything,
+    # and may have that map under "weights". The ids are hexadecimal, with 0x.
     weights = consensus["seats"] if isinstance(consensus.get("seats"), dict) else consensus.get("weights")
     return {bytes.fromhex(node[2:]): weight for node, weight in weights.items()} if weights else {}
 
 
 def _find_signatures(reader: Reader, header: Header) -> Signed | None:
-    """Return the signatures on the block, or on its nearest descendant that has any; None if none are found.
-
-    The voters and the quorum come from the first available source: the block's term, the committee that was drawn
-    or elected for the signed block, or the current validators.
-    """
+    """Return the signatures on the block, or on its nearest descendant that has any; None if none are found."""
     head = reader.view.head.number
     last = min(header.number + ABOVE_MAX, head) if reader.view.terms() is None else head
     for number in range(header.number, last + 1):
         block = reader.view.canonical(number)
-        # With signers, `block` is not None.
-        signers = set(reader.view.signers(block.hash)) if block is not None else set()
-        if signers:
+        if block is None:
+            continue
+        if signers := set(reader.view.signers(block.hash)):
             if (term := term_of(reader, header)) is not None:
+                # The validator set has changed at some time, so take that of the block's term.
                 needed = term.committee.quorum
                 voters = name_voters(reader, term.record.validators, signers, term.record.seats)
-            elif (committee := reader.committees.of_block(block or header, with_stakes=False)) and committee["members"]:
+            elif (committee := reader.committees.of_block(block, with_stakes=False)) and committee["members"]:
+                # The protocol drew or elected a committee for the signed block. It comes as JSON, as RPC serves it.
                 needed = committee["needed"]
                 seats = {bytes.fromhex(member["id"][2:]): member["seats"] for member in committee["members"]}
                 voters = name_voters(reader, list(seats), signers, seats)
             else:
-                needed = reader.declared.votes_needed(reader.consensus, header)  # 0 if the block's committee is unknown
+                # Take the current validators, unless the protocol answers 0: the block's committee is unknown.
+                needed = reader.declared.votes_needed(reader.consensus, header)
                 voters = name_voters(reader, reader.voters if needed else [], signers)
             weight = sum(voter.weight for voter in voters if voter.has_signed)
             total = sum(voter.weight for voter in voters)
@@ -116,22 +122,26 @@ def _find_signatures(reader: Reader, header: Header) -> Signed | None:
 def name_voters(
     reader: Reader, known: Sequence[bytes], signers: Set[bytes], seats: Mapping[bytes, int] | None = None
 ) -> list[Voter]:
-    """Return the `known` validators, followed by any other signers. `seats` default to the current ones."""
+    """Return the `known` validators, followed by any other signers.
+
+    Without `seats`, the current weights apply, but only if a committee is `known`. A node without a weight counts as 1.
+    """
     weights = seats or (weights_of(reader.consensus) if known else {})
     nodes = [*known, *sorted(signers - set(known))]
     return [Voter(node, reader.node_name(node), weights.get(node, 1), node in signers) for node in nodes]
 
 
 def _count_confirmations(reader: Reader, header: Header) -> Confirmations:
-    blocks = reader.view.head.number - header.number
-    counted = map(reader.view.canonical, range(header.number, header.number + min(blocks + 1, WORK_BLOCKS_MAX)))
-    work = sum(one.difficulty for one in counted if one is not None)
-    odds = [(share, catch_up_probability(share / 100, blocks + 1)) for share in ATTACKER_PERCENTAGES]
-    return Confirmations(blocks, work, odds, is_partial=blocks >= WORK_BLOCKS_MAX)
+    descendants = reader.view.head.number - header.number
+    confirmations = descendants + 1
+    counted = map(reader.view.canonical, range(header.number, header.number + min(confirmations, WORK_BLOCKS_MAX)))
+    work = sum(block.difficulty for block in counted if block is not None)
+    odds = [(percent, catch_up_probability(percent / 100, confirmations)) for percent in ATTACKER_PERCENTAGES]
+    return Confirmations(descendants, work, odds, is_partial=confirmations > WORK_BLOCKS_MAX)
 
 
 def catch_up_probability(share: float, confirmations: int) -> float:
-    """Return the probability that an attacker with `share` of the hash power ever replaces a block.
+    """Return the probability that an attacker with `share` (below 0.5) of the hash power ever replaces a block.
 
     `confirmations` includes the block itself. Source: Nakamoto, "Bitcoin: A Peer-to-Peer Electronic Cash System"
     (2008), section 11. Beyond 700 confirmations the result is that of 700, which is an upper bound.
@@ -141,8 +151,9 @@ def catch_up_probability(share: float, confirmations: int) -> float:
     # probability ratio**d. Subtract from 1 each case in which the attacker never catches up.
     ratio = share / (1 - share)
     expected_blocks = confirmations * ratio
-    chance, poisson = 1.0, exp(-expected_blocks)
+    chance = 1.0
+    poisson = exp(-expected_blocks)  # the probability of exactly `attacker_blocks`
     for attacker_blocks in range(confirmations + 1):
         chance -= poisson * (1 - ratio ** (confirmations - attacker_blocks))
         poisson *= expected_blocks / (attacker_blocks + 1)
-    return max(0.0, chance)
+    return max(0.0, chance)  # rounding can leave it just below 0

@@ -1,7 +1,13 @@
 """Genesis and ledger of the library's `Blockchain` and `Peer`, derived from the program's rule and parameters.
 
-The *rule* is the program's validation function `valid`. Peers exchange no genesis file: each computes the genesis, and
-they connect only if the hashes match. So the result must stay the same across releases.
+A *program* is the user's code that calls the library. Its *rule* is its function `valid`, which accepts or rejects the
+values that the ledger `data` stores; None if it has none.
+
+Peers exchange no genesis file: each computes the genesis, and they connect only if the hashes match. So any change to
+the result of `make_genesis`, even an added default, cuts a peer off from earlier releases and from its own database.
+
+Releases have differed in their defaults, so `make_genesis` has two forms: `new` for a new chain (`written_out=True`),
+and `former`, that of early releases. `find_genesis` searches the forms between them for an existing chain's hash.
 """
 
 from collections.abc import Mapping, Sequence
@@ -59,14 +65,14 @@ def make_genesis(
             "difficulty_rule": "fixed",
             "initial_difficulty": DIFFICULTY,
             "mine_empty": False,
-            "refresh_ms": 10,
+            "refresh_ms": 10,  # how soon a miner takes new data into the block that it works on
             "reward": 0,
             "future_limit_s": FUTURE_LIMIT_S,
         }
         supported = declaration.parameters.model_fields
         if written_out:
-            # Only early releases default to a fixed difficulty. Use PACE if the protocol can pause mining while there
-            # is no data ("mine_empty"), unless the program has chosen a difficulty rule.
+            # A new chain takes the program's "difficulty_rule"; else PACE, if the protocol can pause mining while
+            # there is no data ("mine_empty"); else the protocol's own default.
             del defaults["difficulty_rule"]
             if "mine_empty" in supported and "difficulty_rule" not in settings:
                 defaults |= PACE | {"minimum_difficulty": settings.get("initial_difficulty", DIFFICULTY)}
@@ -74,6 +80,7 @@ def make_genesis(
     if "validators" in declaration.parameters.model_fields and members:
         settings["validators"] = ["0x" + node_id.hex() for node_id in members]
     if declaration.enrolls:  # validators are registered through accounts with stake
+        # Each member gets an equal stake, at an address for which nobody has a key. The prefix is only a fixed label.
         alloc = {
             checksum_address(sha256(b"raclette door member" + node_id)[:20]): {
                 "balance": 1,
@@ -82,17 +89,17 @@ def make_genesis(
             for node_id in members
         }
     if written_out:
-        # Leave out the timeouts for real networks (`deployed`) and "alternate" (the order of leaders), unless the
-        # program has set them. Peers of earlier releases compute their genesis without them.
+        # Add the protocol's recommended values, except those that earlier releases lack: the timeouts for real networks
+        # (`deployed`) and "alternate" (the order of leaders). What the program has set always stays.
         omitted = {*declaration.parameters.deployed, "alternate"} - settings.keys()
-        settings = {
-            key: value for key, value in declaration.parameters.written_out(settings).items() if key not in omitted
-        }
+        with_recommended = declaration.parameters.written_out(settings)
+        settings = {key: value for key, value in with_recommended.items() if key not in omitted}
     ledger_parameters: dict[str, Any] = {} if valid is None else {"rule": rule_name(valid)}
     # With a fixed difficulty, omit `maxDepth`, so that releases without it can still connect (python-library.md).
     if valid is not None and written_out and settings.get("difficulty_rule") != "fixed":
         ledger_parameters["maxDepth"] = DEPTH_MAX
-    # Limit the rule's steps only if it has the attribute `steps_max`: releases without the limit could not connect.
+    # A program limits its rule's execution steps by setting `valid.steps_max`. Genesis records only that there is a
+    # limit, and only on request, since releases without the limit could not connect.
     if written_out and hasattr(valid, "steps_max"):
         ledger_parameters[STEP_LIMIT] = True
     return Genesis(
@@ -105,7 +112,7 @@ def make_genesis(
 
 
 def recall_genesis(database: Path, new: Genesis, former: Genesis, ledger: Any) -> Genesis:
-    """Return the genesis of the chain in `database` by `find_genesis`. Raises StoreRefused, StoreDamaged."""
+    """Return the genesis of the chain in `database`, or `new` if there is none. Raises StoreRefused, StoreDamaged."""
     if new == former or not (database / "CURRENT").exists():  # every RocksDB database has this file
         return new
     store, stored = open_existing(database)
@@ -116,27 +123,29 @@ def recall_genesis(database: Path, new: Genesis, former: Genesis, ledger: Any) -
 def find_genesis(genesis_hash: bytes | None, new: Genesis, former: Genesis, ledger: Any) -> Genesis:
     """Return the genesis with this block hash, so that chains of earlier versions continue; `new` if none fits.
 
-    `new` and `former` are the results of `make_genesis` with and without `written_out`. The candidates are `former`
-    with each subset of the protocol parameters that differ in `new`.
+    The release that began the chain may have had only some of today's defaults. So the candidates are `former` with
+    each subset of the protocol parameters that differ in `new`. `ledger`, from `make_ledger`, builds their block 0.
+    `genesis_hash` is None if no chain is known.
     """
     if genesis_hash is None or new == former:
         return new
     former_settings, new_settings = former.protocol_parameters, new.protocol_parameters
-    added = [name for name in new_settings if former_settings.get(name) != new_settings[name]]
+    differing = [name for name in new_settings if former_settings.get(name) != new_settings[name]]
     # The rule may have gained or lost its attribute `steps_max` since the chain began.
     without_limit = {name: value for name, value in new.ledger_parameters.items() if name != STEP_LIMIT}
-    for count in range(len(added) + 1):
-        for names in combinations(added, count):
+    ledger_variants = (without_limit, {**without_limit, STEP_LIMIT: True}, former.ledger_parameters)
+    for count in range(len(differing) + 1):
+        for names in combinations(differing, count):
             settings = {**former_settings, **{name: new_settings[name] for name in names}}
-            for rules in (without_limit, {**without_limit, STEP_LIMIT: True}, former.ledger_parameters):
-                genesis = replace(former, protocol_parameters=settings, ledger_parameters=rules)
+            for ledger_parameters in ledger_variants:
+                genesis = replace(former, protocol_parameters=settings, ledger_parameters=ledger_parameters)
                 if genesis_hash == identity_of(genesis, ledger).genesis_hash:
                     return genesis
     return new
 
 
 def rule_name(valid: Valid) -> str:
-    """Return the rule's function name. It is in genesis, so a changed rule needs a new one. Raises ConfigError."""
+    """Return the rule's name. Genesis has no code, so users must rename a rule that they change. Raises ConfigError."""
     name = getattr(valid, "__name__", "")
     if not name or name == "<lambda>":
         raise ConfigError("valid: the genesis stores the rule's name, so pass a function with a name, defined by `def`")
@@ -159,7 +168,7 @@ def make_ledger(genesis: Genesis, valid: Valid | None) -> Any:
         base_fee=genesis.base_fee,
         gas_limit=genesis.gas_limit,
         parameters=genesis.ledger_parameters,
-        rule=None if valid is None else raw_rule(valid),
+        rule=None if valid is None else raw_rule(valid),  # adapts it to the ledger's encoded values
     )
 
 

@@ -1,7 +1,10 @@
 """The TLS transport of a `Peer`, which adds an offline mode and explanations of refused connections.
 
-A peer without a configured host starts on loopback. It moves to a public interface when it joins a *tracker* (the peer
-discovery server) that other machines can reach. `hello` is the handshake message of a link's other end.
+If the program has set no host, the peer listens only on loopback at first. When it joins a *tracker* (the peer
+discovery server) that other machines can reach, it moves to all interfaces, so that they can reach the peer too.
+
+A `Link` is one connection. Its `hello` is the other end's handshake message, None until that arrives. Its `dialled` is
+the address that we called, None for an inbound link. Peers and trackers are named by their node ids, as bytes.
 """
 
 import asyncio
@@ -18,10 +21,10 @@ from raclette.primitives.errors import ConfigError, PeerFault
 
 _log = Logger("peer")
 
+# For the library's other modules: the default time to wait for a link, and the interval of checks meanwhile.
 CONNECT_SECONDS = 10.0
-# Interval at which a caller of `connect` checks whether the link is up.
 POLL_SECONDS = 0.01
-# Refusals that trying again does not change.
+# Refusals that trying again does not change: the key in `counters.refusals`, and its explanation for the user.
 _PERMANENT_REFUSALS = {
     "refused-wrong-chain": "it belongs to a chain with another id",
     "refused-wrong-genesis": "it belongs to another chain: other parameters, or another rule",
@@ -29,13 +32,18 @@ _PERMANENT_REFUSALS = {
 
 
 class PeerTransport(TlsTransport):
-    """A transport that refuses every link while it `is_offline`."""
+    """The transport of one `Peer`, whose module `peer_links` sets `is_offline` and `follows_tracker`.
 
+    From the base class it uses `_listen`, the (host, port) to listen on; `_listener`, which owns the listening socket;
+    and `_stopping`, which is true once shutdown has begun.
+    """
+
+    # True from the program's `disconnect()` until it connects again. Every new link is then refused.
     is_offline = False
     # True if the program has set no host, so that the tracker's address decides where the peer listens.
     follows_tracker = False
-    _rebind_task: asyncio.Task[None] | None = None
-    # The id of the last tracker that this peer has dialled.
+    _rebind_task: asyncio.Task[None] | None = None  # held because asyncio keeps only weak references to tasks
+    # The last dialled node whose hello said that it is a tracker; empty if there was none.
     dialled_tracker = b""
 
     def renew_address(self, tracker: bytes) -> tuple[str, int]:
@@ -43,10 +51,14 @@ class PeerTransport(TlsTransport):
         link = self.live_link(tracker)
         # `finds_address` is true once the peer listens on all interfaces and advertises no fixed address.
         if self.follows_tracker and not self.finds_address and link is not None and link.hello is not None:
-            dialled = "" if link.dialled is None else link.dialled.host
-            # The hello of a tracker that listens on all interfaces has no host.
-            host = listen_host_of_member(link.remote_host, link.hello.host or EVERYWHERE, dialled)
+            host = listen_host_of_member(
+                tracker_ip=link.remote_host,
+                tracker_listens=link.hello.host or EVERYWHERE,  # a tracker on all interfaces names no host
+                dialled="" if link.dialled is None else link.dialled.host,
+            )
             if not is_loopback(host):
+                # Set this before the socket has moved: the base method below derives `finds_address` from it, and
+                # then announces our end of the tracker's link.
                 self._listen = host, self.port
                 self._rebind_task = asyncio.create_task(self._listen_at(host))
         return super().renew_address(tracker)
@@ -63,8 +75,9 @@ class PeerTransport(TlsTransport):
             self._listener.open(LOOPBACK, self.port)
 
     def admit(self, link: Link) -> bool:
+        """Decide on a link after its hello. Raises PeerFault to refuse it; returns False for a duplicate link."""
         if self.is_offline:
-            raise PeerFault("banned")
+            raise PeerFault("banned")  # only the reason for this link's end; no ban is recorded here
         if link.dialled is not None and link.hello is not None and link.hello.role is Role.TRACKER:
             self.dialled_tracker = link.node_id
         return super().admit(link)
@@ -73,13 +86,19 @@ class PeerTransport(TlsTransport):
         """Describe a new refusal that retrying cannot cure, or return "".
 
         `before` is an earlier copy of `counters.refusals`. Such a refusal is a mismatch of chains on any link, or a
-        missing permission to connect to `peer`.
+        missing permission to connect to `peer`. Without `peer`, only mismatches count.
         """
-        new, refused = self.counters.refusals - before, f"refused-{NOT_PERMITTED}"
-        # The counters do not say who refused; `obstacles` has the last refusal of each unlinked peer.
-        if refused in new and (why := self.obstacles().get(peer, "")).startswith(refused):
-            return why
-        return next((f"{reason}: {_PERMANENT_REFUSALS[reason]}" for reason in new if reason in _PERMANENT_REFUSALS), "")
+        new_refusals = self.counters.refusals - before
+        not_permitted = f"refused-{NOT_PERMITTED}"
+        if not_permitted in new_refusals:
+            # The counters do not say who refused; `obstacles` has the last refusal of each wanted, unlinked peer.
+            last_refusal = self.obstacles().get(peer, "")
+            if last_refusal.startswith(not_permitted):
+                return last_refusal
+        for reason in new_refusals:
+            if reason in _PERMANENT_REFUSALS:
+                return f"{reason}: {_PERMANENT_REFUSALS[reason]}"
+        return ""
 
 
 async def identify(seed: bytes, host: str, port: int) -> bytes:

@@ -1,6 +1,7 @@
 """A light client: it answers RPC calls from proofs at one final block, and refuses calls that it cannot prove.
 
-To answer a query, the client fetches Merkle proofs of the state and runs the query itself.
+The node is not trusted. `anchor` follows the validator sets from block 0 to a recent block that they have signed.
+`call` then fetches Merkle proofs against that block's state root, and runs the query itself on the proven entries.
 
 - Trust starts at a chain's *fingerprint*, the hash of block 0. The wallet stores it in a *pin*, together with the
   chain's `rules`: its genesis without the accounts.
@@ -53,7 +54,8 @@ T = TypeVar("T")
 # About a million accounts. A wallet takes a larger genesis file from disk.
 GENESIS_BYTES_MAX = 128 * MEBIBYTE
 # Seconds to wait for a certificate of the node's head, so that an answer includes a payment that was just made.
-CATCH_UP_S, POLL_S = 3.0, 0.1
+CATCH_UP_S = 3.0
+POLL_S = 0.1  # between two requests while waiting for a certificate
 # Seconds to wait for a transaction's certificate.
 FINALITY_S = 30.0
 # Returns the encoded resets that the user has given for the chain with a fingerprint.
@@ -80,12 +82,17 @@ class ProvenClient(RpcClient):
 
     Call `anchor` first: it sets `chain` and `header`. `call` then answers from the state at `header`.
 
-    `warn` gets notes for the user. Methods raise FalseAnswer, OtherChain, Refused, ConfigError, RpcError, Unreachable.
+    The base class supplies `url`, the httpx client `_http` and plain JSON-RPC, which `unverified` exposes.
+    `warn` gets notes for the user. Besides ConfigError and Unreachable, methods raise:
+
+    - FalseAnswer if the node's answer is malformed or its proof is wrong, and OtherChain if its chain is not trusted;
+    - Refused if no proof is available;
+    - RpcError where a node would answer with an error, as for a reverted call.
     """
 
-    chain: TrustedChain
+    chain: TrustedChain  # the rules and the verified terms; `chain.pin` is their form for storage
     header: Header
-    # The certificate of `header`. It is not set if `header` is the base of the current term.
+    # The certificate of `header`, unless that is the current term's base: `anchor` then leaves the value as it was.
     certificate = b""
 
     _needs_httpx = True  # `_send` is overridden, so the base class must use it on loopback too
@@ -118,14 +125,13 @@ class ProvenClient(RpcClient):
         answer = await self._wait_for_terms(CATCH_UP_S if is_recent else 0)
         with _checking_answer("raclette_terms"):
             genesis_header = Header.decode(read_hex(answer["proof"]["genesisHeader"]))
-        # Even a wallet without pins `trusts` the local test chains that it has seen.
+        # A wallet without pins accepts any chain, so warn below, except for a local test chain that it `trusts`.
         is_first_use = self._fingerprint is None and self._pins.is_empty and not self._pins.trusts(genesis_header.hash)
         pin = self._pins.expect(genesis_header.hash, self._fingerprint, self.url)  # raises for an untrusted chain
         with _checking_answer("raclette_genesis"):
-            rules = pin.rules or verified_rules(genesis_header, await self.genesis_file())
-        chain = self.chain = TrustedChain(
-            replace(pin, resets=(*pin.resets, *resets(genesis_header.hash))), genesis_header, rules
-        )
+            rules = pin.rules or verified_rules(genesis_header, await self.genesis_file())  # a new pin has none
+        pin_with_resets = replace(pin, resets=(*pin.resets, *resets(genesis_header.hash)))
+        chain = self.chain = TrustedChain(pin_with_resets, genesis_header, rules)
         with _checking_answer("raclette_borders"):
             if answer["term"] < (known_term := chain.terms.current.number):
                 behind = f"the node at {self.url} is in term {answer['term']}, and the wallet knows term {known_term}"
@@ -141,12 +147,14 @@ class ProvenClient(RpcClient):
                     raise DecodeError("border-missing", f"no border leads to term {answer['term']}")
         # A block above the term's base needs a certificate. Otherwise use the base, which is already verified.
         with _checking_answer("raclette_terms"):
-            header, base = Header.decode(read_hex(answer["proof"]["recentHeader"])), chain.terms.current.base
+            header = Header.decode(read_hex(answer["proof"]["recentHeader"]))  # the node's last certified block
+            base = chain.terms.current.base
             if header.number > base.number:
                 self.certificate = read_hex(answer["proof"]["recentCertificate"])
                 chain.verify(header, self.certificate)
-                chain.check_within_term(header)
+                chain.check_within_term(header)  # its time must not precede the term's start
             elif header.hash != base.hash and chain.terms.current.number == answer["term"]:
+                # A block other than the base is excused only if a new term began after the node gave `answer`.
                 raise DecodeError("header", f"block {header.number} is not of term {answer['term']}")
         self.header = header if header.number > base.number else base
         try:
@@ -160,7 +168,8 @@ class ProvenClient(RpcClient):
 
     async def _wait_for_terms(self, seconds: float) -> Any:
         """Poll `raclette_terms` for up to `seconds`, until a certificate covers what was the head at the first poll."""
-        deadline, head = time.monotonic() + seconds, None
+        deadline = time.monotonic() + seconds
+        wanted_height = None
         while True:
             try:
                 answer = await self.unverified("raclette_terms")
@@ -169,18 +178,20 @@ class ProvenClient(RpcClient):
                     raise
                 # The protocol offers no proofs. Its name comes from the node, so it is cut to 40 characters.
                 with _checking_answer("raclette_status"):
-                    raise not_verifiable(f"{(await self.unverified('raclette_status'))['protocol']!s:.40}") from None
+                    status = await self.unverified("raclette_status")
+                    raise not_verifiable(f"{status['protocol']!s:.40}") from None
             with _checking_answer("raclette_terms"):
                 if "genesisHeader" not in answer["proof"]:
                     raise Refused("too-old", f"the node at {self.url} is too old to send proofs: upgrade it")
-                head = answer["proof"]["head"] if head is None else head
+                if wanted_height is None:
+                    wanted_height = answer["proof"]["head"]
                 certified = Header.decode(read_hex(answer["proof"]["recentHeader"]))
-                if certified.number >= head or time.monotonic() >= deadline:
+                if certified.number >= wanted_height or time.monotonic() >= deadline:
                     return answer
             await asyncio.sleep(POLL_S)
 
     async def genesis_file(self) -> bytes:
-        """Return the node's genesis file, unverified."""
+        """Return the node's genesis file, unverified. The first call downloads it, in parts of a fixed size."""
         parts: list[bytes] = []
         while self._genesis_file is None:
             offset = GENESIS_PART_BYTES * len(parts)
@@ -216,7 +227,7 @@ class ProvenClient(RpcClient):
             case "raclette_query", (path, arguments):
                 try:
                     return plain(await self._query(path, arguments))  # converted to JSON data
-                except ConfigError:  # a subclass of Misuse, which must not be converted below
+                except ConfigError:  # a local problem, not the query's error, although it is a subclass of Misuse
                     raise
                 except UnknownQuery as error:
                     raise RpcError(SERVER_ERROR, str(error), {"reason": error.reason}) from None
@@ -242,12 +253,15 @@ class ProvenClient(RpcClient):
         raise RpcError(METHOD_NOT_FOUND, "a batch cannot be verified")
 
     async def _resolve(self, name: str) -> dict[str, Any] | None:
-        """Resolve a name in the chain's registry of account names. Peers' names have no proof, and are not tried."""
+        """Look up an account in the chain's directory of names. A node also tries its peers' names, which lack proof.
+
+        Returns None for an unlisted address, and raises ConfigError for any other unknown name.
+        """
         try:
             entry = await self._query("whois", [name])
-        except ConfigError:
+        except ConfigError:  # a local problem, as in `call`
             raise
-        except Misuse:  # a ledger without a directory
+        except Misuse:  # a ledger without account names
             entry = None
         if entry is not None:
             return {"address": entry["address"], "publicKey": entry["public_key"]}
@@ -262,6 +276,7 @@ class ProvenClient(RpcClient):
         )
 
     async def _call_contract(self, fields: dict[str, str]) -> str:
+        """Run `eth_call` with the transaction `fields` in a local EVM; return its output in hex."""
         ledger = self.ledger
         if not has_contracts(ledger):
             raise Refused("no-contracts", f"the {ledger.name} ledger has no contracts")
@@ -297,7 +312,9 @@ class ProvenClient(RpcClient):
         """Send a request. Fail if the answer is too large or arrives too slowly."""
         import httpx
 
-        body, seconds = bytearray(), TIMEOUT_S + time_to_carry(len(content)) / SECOND
+        body = bytearray()
+        # The initial allowance includes the upload. Each part that arrives extends it, through `report_progress`.
+        seconds = TIMEOUT_S + time_to_carry(len(content)) / SECOND
         request = self._http.stream("POST", self.url, content=content, timeout=self._timeouts_for(content))
         try:
             async with progress_timeout(seconds) as report_progress, request as response:
@@ -318,12 +335,14 @@ class ProvenClient(RpcClient):
 async def fetch_receipt(
     client: ProvenClient, wanted: str, resets: Resets = lambda _: ()
 ) -> tuple[Any, ProvenTransaction]:
-    """Return the checked receipt of the transaction with this hash, and what it proves.
+    """Return the checked receipt (JSON data) of the transaction whose hash in hex is `wanted`, and what it proves.
 
     Raises Refused ("not-final") after FINALITY_S, and as the client does.
     """
     await client.anchor(resets, is_recent=False)
-    method, deadline, pin = "raclette_proveTransaction", time.monotonic() + FINALITY_S, client.chain.pin
+    method = "raclette_proveTransaction"
+    deadline = time.monotonic() + FINALITY_S
+    pin = client.chain.pin
     while True:
         try:
             document = await client.unverified(method, wanted)
@@ -334,8 +353,9 @@ async def fetch_receipt(
             if time.monotonic() >= deadline:
                 raise Refused("not-final", f"no receipt after {FINALITY_S:g} s: {error}; try again later") from None
         await asyncio.sleep(POLL_S)
-    # If the node has left the genesis file out of the receipt, add it if it fits.
-    if isinstance(document, dict) and document.get("genesis", "") is None:
+    # Others need the genesis file to check the receipt. If the node has sent null in its place, add it if it fits.
+    # A malformed document is left to `check_receipt`.
+    if isinstance(document, dict) and "genesis" in document and document["genesis"] is None:
         with suppress(Refused, TextError):
             with_genesis = document | {"genesis": decode(await client.genesis_file())}
             document = with_genesis if len(format_receipt(with_genesis)) <= RECEIPT_BYTES_MAX else document

@@ -1,9 +1,14 @@
 """Reads a chain's validator sets from a node and verifies them, so that no operator signs on false data.
 
-A *term* is the period of one validator set, and its `base` is the block before its first. A *border* proves the change
-from one term to the next, so all terms can be verified from the genesis file. A *proposal* is a next validator set that
-is collecting signed *approvals*. A *reset* is a change that operators made without a vote; nothing proves it, so it is
-accepted only from a local file. A `record` describes a term, or a proposed one: its number and its validators.
+The node is not trusted. `TermReader` starts with the validators in the genesis file, and verifies each change since.
+
+- A *term* is the period of one validator set, numbered from 0. Its `record` has the number and the validators, and its
+  `base` is the block before its first. `Terms` is the list of terms so far.
+- A *border* proves the change from one term to the next. The RPC method `raclette_borders` returns them in pages.
+- A *reset* is a border that operators made without a vote. Nothing proves it, so it must be in a local file.
+- A *proposal* is a record for the next term that is collecting signatures. `Approvals` holds both.
+
+The RPC method `raclette_terms` (rpc/methods/terms.py) returns the node's claims, and the evidence under "proof".
 """
 
 from contextlib import AbstractContextManager
@@ -31,7 +36,7 @@ class KnownNode(NamedTuple):
     `rules` is the version of the protocol's rules that it supports; 0 if it is too old for validator changes.
     """
 
-    id: str
+    id: str  # hexadecimal, with 0x
     name: str
     version: str
     rules: int
@@ -40,7 +45,7 @@ class KnownNode(NamedTuple):
 class Standing(NamedTuple):
     """The state of a chain's validators.
 
-    `terms`, `proposals` and the recent final block `certified` are verified. The other fields are only the node's
+    `terms`, `proposals` and the final block `certified` are verified. The other fields are only the node's
     claims. `nodes` is keyed by node id. `keep_history` has the ids of the nodes that still have block 1, and `silent`
     those of the validators that do not sign, for example after losing their stored votes.
     """
@@ -52,7 +57,7 @@ class Standing(NamedTuple):
     is_syncing: bool
     keep_history: tuple[bytes, ...] = ()
     silent: tuple[bytes, ...] = ()
-    # Whether the term has had a proposal, open or not. None: the node is too old to say.
+    # Whether the node has seen a proposal in this term, even one no longer listed. None: the node is too old to say.
     has_seen_proposal: bool | None = None
 
     def described(self) -> dict[str, Any]:
@@ -82,6 +87,7 @@ async def ask_terms(client: RpcClient) -> dict[str, Any]:
 class TermReader:
     """Reads and verifies the terms of one chain.
 
+    It keeps the verified terms, so a further `read` fetches only new borders.
     It accepts the resets stored in `data_dir`, and refuses a node that has not applied them all. Raises ConfigError,
     and Refused ("no-terms") if the protocol has no validator changes.
     """
@@ -90,7 +96,8 @@ class TermReader:
         if not has_terms(find_protocol(genesis.protocol)):
             raise no_terms(genesis.protocol)
         block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
-        self._terms, self._verifier = Terms.of_genesis(genesis, block.header), Ed25519Verifier()
+        self._terms = Terms.of_genesis(genesis, block.header)
+        self._verifier = Ed25519Verifier()
         self._resets = list(stored_resets(data_dir, block.hash).values())
 
     async def read(self, client: RpcClient) -> Standing:
@@ -99,14 +106,15 @@ class TermReader:
         try:
             with reading_terms():
                 return await self._verify(client, answer)
-        except PeerFault as fault:
+        except PeerFault as fault:  # what the protocol's code raises for invalid evidence
             if fault.reason == "border-reset":  # a term began with a reset that is not stored here
                 raise Refused("reset-unknown", f"{fault.detail}: see `raclette validators reset --file`") from None
             raise FalseAnswer("raclette_terms", str(fault)) from None
 
     async def _verify(self, client: RpcClient, answer: dict[str, Any]) -> Standing:
         """Verify an answer of `raclette_terms`, and advance `_terms` to the node's current term."""
-        proof, ours = answer["proof"], self._terms.all[0].base.hash  # the first term's base is block 0
+        proof = answer["proof"]
+        ours = self._terms.all[0].base.hash  # the first term's base is block 0
         if (theirs := read_bytes(proof["genesis"])) != ours:
             raise ConfigError(
                 f"the node at {client.url} is on another chain: its block 0 is 0x{theirs.hex()[:16]}…, that of the "
@@ -122,16 +130,17 @@ class TermReader:
             if reset not in self._terms.borders:  # the node may be on the branch that the reset has abandoned
                 lacks = f"has not followed your reset of term {reset.record.number}"
                 raise Refused("reset-missing", f"the node at {client.url} {lacks}: it is behind, or lacks the file")
-        # Take the node's final block if it lies in the current term; otherwise the term's base, which is trusted.
-        term, header = self._terms.current, Header.decode(read_bytes(proof["header"]))
+        # The node offers a final block. Above the term's base it needs a quorum's signatures, its certificate.
+        # Otherwise take the base, which genesis or the last border vouches for.
+        term = self._terms.current
+        header = Header.decode(read_bytes(proof["header"]))
         if header.number > term.base.number:
             self._terms.verify(header, read_bytes(proof["certificate"]), self._verifier)
         else:
             header = term.base
-        # Ignore the proposals if a new term began between the calls of `raclette_terms` and `raclette_borders`.
-        open_approvals = [
-            Approvals.decode(read_bytes(one)) for one in proof["approvals"] if term.number == answer["term"]
-        ]
+        # Ignore the proposals if we know a later term than the answer, as when one began between the two RPC calls.
+        is_answer_current = term.number == answer["term"]
+        open_approvals = [Approvals.decode(read_bytes(one)) for one in proof["approvals"] if is_answer_current]
         nodes = [
             KnownNode(one["id"], str(one["name"]), str(one["version"]), int(one["rules"])) for one in answer["nodes"]
         ]
@@ -142,6 +151,7 @@ class TermReader:
             for approvals in open_approvals
         ]
         nodes_by_id = {read_bytes(node.id): node for node in nodes}
+        # Older nodes omit the keys that are read with `get`.
         keep_history = map(read_bytes, answer.get("keep_history", ()))
         silent = tuple(map(read_bytes, answer.get("silent", ())))
         is_syncing, has_seen = bool(answer["syncing"]), answer.get("seen_proposal")
@@ -150,11 +160,12 @@ class TermReader:
     def _proposal(self, term: Term, approvals: Approvals, claimed: str) -> Proposal:
         """Verify a proposal's signatures, and add its *shortfall*: a text that says what it still lacks.
 
-        The node's `claimed` text is used only if it begins with the text computed here, so it cannot hide anything.
+        Only missing signatures can be computed here; that text is "" if none are missing. The node may know more, such
+        as that proposed validators are offline. Its `claimed` text is used if it begins with ours, so it hides nothing.
         """
         # The proposed set (`record`) must be for the next term, and a current validator must be among its signers.
         is_backed = term.precedes(approvals.record) and not approvals.signers.isdisjoint(term.record.validators)
-        if not is_backed or not all(map(self._verifier.holds, approvals.claims())):  # checks each signature
+        if not is_backed or not all(map(self._verifier.holds, approvals.claims())):  # one `claim` per signature
             raise FalseAnswer("raclette_terms", f"no validator of term {term.number} has signed one of its proposals")
-        verified = term.shortfall(approvals.record, approvals.signers)
-        return Proposal(approvals, claimed if claimed.startswith(verified) else verified)
+        missing_signatures = term.shortfall(approvals.record, approvals.signers)
+        return Proposal(approvals, claimed if claimed.startswith(missing_signatures) else missing_signatures)

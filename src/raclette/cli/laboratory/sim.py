@@ -1,13 +1,20 @@
 """Command `raclette sim`: runs of the node code in the simulator.
 
-There are three paths. A scenario file normally goes to `scenarios.run_request`, which runs all its seeds. If a log,
-trace, diagram, playback page or live view is wanted, `_run_scenario_once` runs a single seed. Without a file, the
-options make a `SimConfig` for `_run_config`.
+`sim` checks the options and takes one of three paths:
 
-`put` holds the KEY=VALUE texts of --set. A *film* is the recording that the playback page shows. A report's `agreed`
-means that no property was violated, and *liars* are Byzantine nodes.
+- A scenario file normally goes to `scenarios.run_request`, which runs all its seeds.
+- With --watch or one of the `RunOutputs`, it goes to `_run_scenario_once`, which runs a single seed.
+- Without a file, the options make a `SimConfig` for `_run_config`. A watched scenario ends up there too.
 
-A scenario's *fidelity* says how much is simulated: "full" runs whole nodes, "engine" only their consensus engines.
+A run yields up to three kinds of data:
+
+- The *report* has totals and violated properties; `agreed` means that there are no violations.
+- Log *entries* are passed to a callback as they happen. The log file and the diagram are made from them.
+- The *record* (`record=True`) is the run's history. `film_run` joins it with the entries that a `recorder` has
+  received into a *film*, the data of the HTML playback page.
+
+If the log, diagram or page cannot be written, the report is still printed; then the command fails with `write_error`.
+Only at the *fidelity* "full" does a scenario run whole nodes; at "engine" it runs just their consensus engines.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -73,11 +80,11 @@ Window: TypeAlias = tuple[int, int | None] | None
 class RunOutputs:
     """Outputs requested from a single run in addition to its report."""
 
-    log: Path | None
+    log: Path | None  # one line of text per entry
     diagram: Path | None
     window: Window
-    screen: PlaybackFile | None  # the page of --explore or --page
-    trace: TraceFile
+    screen: PlaybackFile | None  # the playback page of --explore or --page
+    trace: TraceFile  # events as lines of JSON; does nothing without --trace
     # Kinds of messages in the diagram; empty for the default.
     kinds: Sequence[str] = ()
 
@@ -106,7 +113,7 @@ def sim(
     file: Annotated[
         str | None, typer.Argument(help="A scenario file, or the name of one: see `raclette scenarios`.")
     ] = None,
-    put: Set = None,
+    put: Set = None,  # the KEY=VALUE texts of --set
     seeds: Annotated[int, typer.Option(min=0, help="With FILE: number of seeds, over all cores.")] = 0,
     beyond: Beyond = False,
     out: Annotated[Path | None, typer.Option(help="With FILE: write report and records into this folder.")] = None,
@@ -185,11 +192,9 @@ def sim(
     if watch:
         need("textual")  # raises unless this optional package is installed
         refuse(given_options & {"out", "explore", "page"}, "has no effect with --watch; use only one of the two")
-    window = (
-        (int(start * SECOND), None if stop is None else int(stop * SECOND))
-        if given_options & {"start", "stop"}
-        else None
-    )
+    window: Window = None
+    if given_options & {"start", "stop"}:
+        window = int(start * SECOND), None if stop is None else int(stop * SECOND)
     kinds = [kind.strip() for kind in messages.split(",")] if messages else []
     log, diagram = file_for(log, "--log"), file_for(diagram, "--diagram")  # raises unless they are writable
     if trace is not None and trace.resolve() in [
@@ -200,7 +205,7 @@ def sim(
     context.call_on_close(trace_file.close)
     if file is not None:
         refuse(given_options & _WITHOUT_FILE, "cannot be used with a scenario file; use --set")
-        # --kernel, --chain and --fan-out are shorthands for --set.
+        # --kernel, --chain and --fan-out are shorthands for --set. A key that is given twice is refused.
         if kernel is not None:
             put = [*(put or []), f"kernel={kernel!r}"]
         if chain is not None:
@@ -209,8 +214,8 @@ def sim(
         request = ScenarioRequest(
             file, put=put, beyond=beyond, seed=seed if "seed" in given_options else None, seeds=seeds
         )
-        request.print_table_summaries()
-        if (explore or page) and not given_options & {"seed", "seeds"}:
+        request.print_table_summaries()  # of the files of latencies and links that the scenario names
+        if (explore or page) and not given_options & {"seed", "seeds"}:  # a page shows only one run
             request = request.with_first_seed()
         if log or trace or diagram or watch or explore or page:
             playback = playback_file_for(f"{request.file.name}-{request.scenario.seeds[0]}", page, explore=explore)
@@ -248,6 +253,7 @@ def _preset_keys(name: str) -> list[str]:
     from raclette.chain.presets import preset_alloc
 
     balances = [int(entry["balance"]) // ETHER for entry in preset_alloc(name).values()]
+    # The values of --set are TOML, as in: stake={kind="list", values=[5, 3]}
     stake = 'kind="equal"' if len(set(balances)) == 1 else f'kind="list", values={balances}'
     return [f"workload.accounts={len(balances)}", f"stake={{{stake}}}"]
 
@@ -266,7 +272,8 @@ def _config_from_options(
     """Build the run without a scenario file: transfers over four fifths of the time, and random faults if asked."""
     from raclette.sim.config import SimConfig, Workload
 
-    interval = int(seconds * SECOND * 8 // 10) // max(1, transactions)
+    sending_time = int(seconds * SECOND * 8 // 10)
+    interval = sending_time // max(1, transactions)
     config = SimConfig(
         protocol=protocol,
         ledger=ledger,
@@ -302,7 +309,8 @@ def _run_scenario_once(
             f'fidelity: "{scenario.fidelity}" does not support --log, --diagram or --watch; they need fidelity "full"'
         )
     outputs.trace.check(scenario)  # raises if the scenario cannot be traced
-    seed, title = scenario.seeds[0], f"{request.file.name}, seed {scenario.seeds[0]}"
+    seed = scenario.seeds[0]
+    title = f"{request.file.name}, seed {seed}"
     config = to_config(resolve(scenario, seed), request.file.folder)  # `resolve` draws the scenario's random parts
     if watch:
         _run_config(config, outputs, title, json=json, watch=True)
@@ -310,19 +318,20 @@ def _run_scenario_once(
     folder = check_report_folder(request, out)
     entries: list[Entry] = []
     finished: list[Simulation] = []  # receives the simulation after a run at full fidelity
+    log_sink = entries.append if outputs.needs_entries else None
     with (
-        filming(entries.append if outputs.needs_entries else None, blocks=scenario.stop.blocks) as recorder,
+        filming(log_sink, blocks=scenario.stop.blocks) as recorder,
         run_progress(title) as with_progress,
     ):
-        # The recorder passes the log on to `entries`, if they are needed.
-        sink = recorder if outputs.screen else entries.append if outputs.needs_entries else None
+        # Only a playback page needs the recorder, which passes each entry on to `log_sink`.
+        sink = recorder if outputs.screen else log_sink
         outcome = run_seed(
             scenario,
             seed,
             request.file.folder,
             record=True,
             log=sink,
-            before=lambda simulation: with_progress(outputs.trace.follow(simulation)),
+            before=lambda simulation: with_progress(outputs.trace.follow(simulation)),  # attaches both observers
             after=finished.append,
         )
     outputs.trace.finish(outcome.report, outcome.record)
@@ -331,7 +340,7 @@ def _run_scenario_once(
     def film() -> "Film":
         from raclette.explorer.film import film_run
 
-        if outcome.record is None:
+        if outcome.record is None:  # `_write_playback_page` turns this error into its message
             raise Misuse(f"the run did not end: {outcome.violations[0]['detail']}")
         return film_run(
             outcome.report,
@@ -343,12 +352,12 @@ def _run_scenario_once(
             command=request.replay_command(seed, options=["--explore"]),
         )
 
-    write_error += _show_film(outputs.screen, film)
+    write_error += _write_playback_page(outputs.screen, film)
     report_outcomes(request, [outcome], json=json, folder=folder, playback=outputs.screen, write_error=write_error)
 
 
-def _show_film(playback: PlaybackFile | None, make: "Callable[[], Film]") -> str:
-    """Write the playback page; return an error message, empty on success."""
+def _write_playback_page(playback: PlaybackFile | None, make: "Callable[[], Film]") -> str:
+    """If a page is wanted, call `make` for its film and write it. Return an error message, or "" if there is none."""
     if playback is None:
         return ""
     try:
@@ -411,11 +420,12 @@ def _draw_diagram(
     """Return the space-time diagram as SVG, by default around the first violation or other notable event."""
     from raclette.sim.diagram import Broken, Diagram, around, select
 
-    # A violation without a node, such as a lack of progress, has no time either.
+    # A violation with node -1, such as a lack of progress, has no place or time that the diagram could mark.
     located = [each for each in violations if each["node"] >= 0]
-    broken = (
-        Broken(located[0]["checker"], _violation_time(entries, located[0]), located[0]["node"]) if located else None
-    )
+    broken = None
+    if located:
+        first = located[0]
+        broken = Broken(what=first["checker"], time=_violation_time(entries, first), node=first["node"])
     entries = select(entries, outputs.kinds)  # filters the messages by kind
     window = outputs.window
     if window is None and broken is not None:
@@ -424,7 +434,7 @@ def _draw_diagram(
         # `led_to` is the fraction of messages before the event: show what follows a fault, or what leads to a block.
         window = around(entries, _first_notable_time(entries, config), led_to=0.25 if config.faults else 0.75)
     begin, end = window
-    liars = {node: spec.name for node, spec in config.liars.items()}
+    liars = {node: spec.name for node, spec in config.liars.items()}  # each Byzantine node's behaviour
     return Diagram(entries, config.nodes, start=begin, end=end, title=title, liars=liars, broken=broken).svg()
 
 
@@ -437,11 +447,10 @@ def _violation_time(entries: Sequence["Entry"], violation: Mapping[str, Any]) ->
 
 def _first_notable_time(entries: Sequence["Entry"], config: "SimConfig") -> int:
     """Return the time of the first change of validators, else of the first fault, else of the first block."""
-    event_times = [entry.time for entry in entries if entry.what == "term-started"] or [
-        fault.at for fault in config.faults
-    ]
-    heads = [entry.time for entry in entries if entry.what == "head"]
-    return min(event_times or heads[:1], default=0)
+    validator_changes = [entry.time for entry in entries if entry.what == "term-started"]
+    fault_times = [fault.at for fault in config.faults]
+    block_times = [entry.time for entry in entries if entry.what == "head"]
+    return min(validator_changes or fault_times or block_times[:1], default=0)
 
 
 def _run_config(
@@ -476,14 +485,16 @@ def _run_config(
     def film() -> "Film":
         from raclette.explorer.film import film_run
 
+        # Called only with `outputs.screen`. `sim` refuses that with --watch, so `simulation` and `recorder` are set.
         assert simulation.record is not None
         return film_run(report.to_json(), simulation.record, recorder, simulation, title=title, command=command)
 
-    write_error += _show_film(outputs.screen, film)
+    write_error += _write_playback_page(outputs.screen, film)
     _report(report, config, outputs.screen, json, write_error)
 
 
 def _show(result: dict[str, Any]) -> None:
+    """Print a report, given in its JSON form, as sentences, tables and a coloured last line."""
     from raclette.lab.report.names import named
     from raclette.lab.report.run_summary import attack_result, summarise_runs
 

@@ -3,8 +3,10 @@
 `raclette node restore` and `db sign-again` show these *later* backups before they ask for confirmation. By confirming,
 the operator *gives them up*: they are not deleted, but no restore chooses them by default any more.
 
-A server keeps one local copy in its folder `backup`, and uploads it to a *repository* of the backup program restic.
-Each upload is a *snapshot*.
+The callers record that decision; this module only reads. A server has backups in two places:
+
+- The *local copy* is one file in NODE/backup, beside the data folder NODE/data. See `show_later_copy`.
+- Each upload of that copy is a *snapshot* in a *repository* of the backup program restic. See `fetch_later_backups`.
 """
 
 from collections.abc import Sequence
@@ -32,23 +34,26 @@ _LISTING_TIMEOUT_S = 60
 def fetch_later_backups(folder: Path, store: Store, date: float) -> list[Snapshot] | None:
     """Return the snapshots that have, or may have, blocks which `store` lacks.
 
-    `folder` contains the node's data folder, `DATA`. A snapshot whose blocks cannot be compared counts if it has a
-    greater height than `store`, or is newer than `date`, a Unix time.
-    Returns None if the node has no repository, or if the repository cannot be read.
+    `folder` is NODE, and `store` its database. A snapshot is compared by the hash of its last final block. If it names
+    none, or `store` has no hash for that height, it counts if it is higher than `store` or newer than `date`: the
+    Unix time up to which the caller takes `store` to be current.
+
+    An empty list means that none was found. None means that there is no repository, or that it cannot be read.
     """
     try:
         if (repository := Repository.of(folder)) is None:
             return None
         with progress_bar(elapsed=True) as progress:
             progress.add_task("listing the backups", total=None)
-            snapshots, unreadable = repository.listing(_LISTING_TIMEOUT_S)
+            snapshots, unreadable_ids = repository.listing(_LISTING_TIMEOUT_S)
     except (ConfigError, StoreRefused) as error:
         say(f"warning: {error}. The repository may have later blocks; none of its backups is given up.", to=errors)
         return None
-    warn_of_unreadable(unreadable)
-    # The marks record which backups the operator has given up before.
-    candidates = not_given_up(snapshots, read_marks(folder / DATA))
-    node_id = key_in(folder / DATA / KEY)  # `compare` ignores the snapshots of other nodes
+    warn_of_unreadable(unreadable_ids)
+    data_dir = folder / DATA
+    given_up_before = read_marks(data_dir)
+    candidates = not_given_up(snapshots, given_up_before)
+    node_id = key_in(data_dir / KEY)  # from the node's key file; `compare` ignores the snapshots of other nodes
     return later_snapshots(compare(candidates, store, node_id), date)
 
 
@@ -59,17 +64,21 @@ def warn_of_unreadable(ids: Sequence[str]) -> None:
 
 
 def show_later_copy(data_dir: Path, store: Store) -> Extent | None:
-    """Warn if the database does not continue the chain in the server's local copy.
+    """Warn if the local copy is ahead of the database `store`, or on another branch or chain.
 
     Returns the range of blocks in that copy if a warning was printed, else None.
     """
     file = data_dir.absolute().parent / FOLDER / CHAIN_FILE  # in `backup`, beside the data folder
     try:
+        # KIND asks for a backup of blocks, as opposed to a file with the state at one block.
         copy = extent_of(file, KIND)  # None if the file is absent or empty, or its manifest is damaged
     except StoreRefused:  # the file is not a backup; the next backup will not overwrite it, so nothing is given up
         return None
-    # `canonical` returns the hash of the database's block at a height.
-    if copy is None or not (problem := why_not_continued(copy, Extent.of_database(store), Archive(store).canonical)):
+    if copy is None:
+        return None
+    # A phrase such as "has blocks up to 9, but the database only up to 7", or "".
+    problem = why_not_continued(old=copy, new=Extent.of_database(store), hash_at=Archive(store).canonical)
+    if not problem:
         return None
     command = command_line(["raclette", "db", "restore", str(file), str(data_dir)])
     say(

@@ -1,9 +1,17 @@
 """Commands `raclette db sign-again` and `raclette db mark-lost`.
 
-A validator stores its votes, its *voting record*, so that it never contradicts them. If the record is marked as lost,
-as after a restore, the node does not sign. The safe remedy is a *renewal*: the other validators begin a new *term*
-(period of one validator set) that gives the node's *seat* in the set to its present database. `sign-again` is the
-unsafe remedy, which simply removes the mark; `mark-lost` sets it.
+A validator stores its votes, its *voting record*, so that it never contradicts them. A database that may lack votes
+must therefore not sign. There are three such cases:
+
+- *Marked as lost*, by a restore or by `mark-lost`.
+- *Outdated*: a metadata file in the data folder shows that the node has run on a later or another database.
+- *Replaced*: the node's *seat*, its place in the validator set, now belongs to another database with the same key.
+
+The safe remedy is a *renewal*. A marked database shows a *renewal code* that identifies it, and the other validators
+begin a new *term* (period of one validator set) that gives it the seat. `sign-again` is the unsafe remedy for the first
+two cases: it lets the node sign on the operator's word.
+
+On a server, the database is in NODE/data/db, and NODE/data is the data folder.
 """
 
 import time
@@ -42,6 +50,7 @@ from raclette.store.database import Identity, open_existing
 from raclette.store.rocks import RocksStore
 from raclette.system.locks import lock_holder, process_called
 
+# `sign-again` prints RISK, then RENEWAL or NO_SEAT if the protocol has terms, and asks QUESTION.
 RISK = (
     "This node has lost its voting record. Its last final block is {block}.",
     "If its key has voted on a later block, it can now vote against that one. The chain can then fork for good, and "
@@ -58,6 +67,7 @@ REPLACED = (
     "again, or if that database no longer exists, run `raclette db mark-lost` on this one first: see "
     "`raclette docs backup-and-upgrade#keep-a-standby-machine`"
 )
+# The warning of `mark-lost`.
 SILENCE = (
     "The node will follow the chain, but not sign until the other validators renew its seat. If they cannot, only "
     "`raclette db sign-again` lets it sign again. Earlier renewal codes of this database will no longer count."
@@ -81,41 +91,42 @@ def sign_again(
     Exit code 1 if you decline, 3 if the node runs, is `replaced`, or has lost all its blocks.
     """
     with _stopped_database(path, needs_blocks=True) as (folder, store, identity):
+        data_dir = folder.parent
         chain_genesis = matching_genesis(folder, genesis, store, identity)
         chain, _, engine, _ = open_chain_with_engine(store, chain_genesis)
-        terms = engine.terms if isinstance(engine, TermsEngine) else None
+        terms = engine.terms if isinstance(engine, TermsEngine) else None  # None: the protocol has no renewals
         final = chain.finalized
-        folder_metadata = read_metadata(folder.parent, identity.genesis_hash)
+        folder_metadata = read_metadata(data_dir, identity.genesis_hash)
         # The id of the node that last ran on this database, or else in this folder; empty if it is unknown.
-        node_id = read_stamp(store)[0] or (folder_metadata.node_id if folder_metadata else b"")
+        stamped_id, _ = read_stamp(store)
+        node_id = stamped_id or (folder_metadata.node_id if folder_metadata else b"")
         silence = silence_of(store, node_id, terms)  # why this database must not sign, if there is a reason
         if silence.is_replaced:
             raise StoreRefused(REPLACED)
-        # `silence.salt` is set while the record is marked as lost. A database that is older than the folder's last run
-        # lacks votes too, even without the mark.
-        is_lost = keeps_votes(find_protocol(chain_genesis.protocol)) and (
-            bool(silence.salt) or is_outdated(store, folder_metadata)
-        )
-        if not chain.head.number:
-            refuse_empty_chain(folder.parent, identity.genesis_hash)  # raises if the node may once have had blocks
+        is_marked_lost = bool(silence.salt)  # the mark is stored as the salt of the renewal code
+        has_voting_record = keeps_votes(find_protocol(chain_genesis.protocol))  # false if nodes only mine
+        is_lost = has_voting_record and (is_marked_lost or is_outdated(store, folder_metadata))
+        if chain.head.number == 0:
+            refuse_empty_chain(data_dir, identity.genesis_hash)  # raises if the node may once have had blocks
         if is_lost:
             lines = RISK if terms is None else (*RISK, _advice_in(terms.current, node_id))
             block = f"{final.number}:0x{final.hash.hex()}"
             say(*(line.format(block=block) for line in lines), to=errors if json else console)
             # Warn of backups with blocks that this database lacks: first the uploaded ones, then the local copy.
-            # On a server, `folder` is <node's folder>/data/db.
-            later_backups = fetch_later_backups(folder.absolute().parent.parent, store, time.time())
+            node_folder = folder.absolute().parent.parent
+            later_backups = fetch_later_backups(node_folder, store, time.time())  # None without a readable repository
             show_later_backups(later_backups)
-            later_copy = show_later_copy(folder.parent, store)
+            later_copy = show_later_copy(data_dir, store)
             if not yes:
-                confirm(QUESTION)
-            # Record that the operator gives up the blocks in those backups, then allow the node to sign.
+                confirm(QUESTION)  # exits if the operator declines
+            # List those backups as given up, so that no restore chooses them by default. `add_marks` writes to that
+            # list, which is unrelated to the mark of a lost record.
             if later_copy is not None:
-                add_marks(folder.parent, [later_copy.last_hash])
-            if later_backups is not None:
-                give_up(folder.parent, later_backups)
-            waive(store, terms)  # removes the mark
-            accept_database(folder.parent, identity.genesis_hash, final.number)  # it no longer counts as outdated
+                add_marks(data_dir, [later_copy.last_hash])
+            if later_backups is not None:  # even if empty, since this also clears the node's backup warnings
+                give_up(data_dir, later_backups)
+            waive(store, terms)  # the record is no longer marked as lost
+            accept_database(data_dir, identity.genesis_hash, final.number)  # it no longer counts as outdated
     if json:
         status = "changed" if is_lost else "already"
         print_json({"status": status, "final": final.number, "final_hash": f"0x{final.hash.hex()}"})
@@ -154,7 +165,10 @@ def mark_lost(path: Database, yes: Yes = False, json: bool = Json) -> None:
 
 @contextmanager
 def _stopped_database(path: Path, *, needs_blocks: bool = False) -> Iterator[tuple[Path, RocksStore, Identity]]:
-    """Open a stopped node's database for writing, and yield it with its folder. Raises StoreRefused."""
+    """Open a stopped node's database for writing; yield its folder, the store and its chain's identity.
+
+    `needs_blocks` matters only if the database was deleted: see `_create_if_deleted`. Raises StoreRefused.
+    """
     _create_if_deleted(path, needs_blocks=needs_blocks)
     folder = database_folder(path)
     if holder := lock_holder(folder):
@@ -171,11 +185,12 @@ def _stopped_database(path: Path, *, needs_blocks: bool = False) -> Iterator[tup
 def _create_if_deleted(path: Path, *, needs_blocks: bool) -> None:
     """If `path` is a node's data folder with a key but no database, create an empty one, as the next start would.
 
-    With `needs_blocks`, first check that the node may continue from an empty chain. Raises StoreRefused.
+    With `needs_blocks`, raise StoreRefused instead if the node may once have had blocks.
     """
     settings = settings_nearby(path / "db")
     node = settings.node
-    if node.data_dir.resolve() == path.resolve() and settings.key_path.exists() and not (path / "db").exists():
-        if needs_blocks:  # an empty database would be in the way of the restore
+    is_data_folder = node.data_dir.resolve() == path.resolve()
+    if is_data_folder and settings.key_path.exists() and not (path / "db").exists():
+        if needs_blocks:  # refuse first: an empty database would obstruct the restore that the error advises
             refuse_empty_chain(path, chain_identity(read_genesis(node.genesis)).genesis_hash)
         open_database(node.genesis, path, with_chain=True, options=settings.storage.options()).store.close()

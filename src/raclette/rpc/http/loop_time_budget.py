@@ -3,14 +3,17 @@
 Consensus and RPC share one thread, and a small request can cause seconds of work. The server therefore steps request
 coroutines itself and measures each step in thread CPU time:
 
-- All requests together run for one *slice* of `SLICE_S` seconds per loop iteration.
-- RPC then pauses until the loop is idle or other work has had several times RPC's time.
-- Clients take turns. Requests are classed by CPU time used so far, and each class gets an equal share, so a small
-  request does not queue behind hundreds of large ones.
-- Long requests get less while the node is under load and shares its processor (`load_throttle`).
+- All requests together run until they have used one *slice*, `SLICE_S` seconds. That may take many loop iterations.
+- RPC then *pauses* until the loop is idle or other work has had `OTHERS_SHARE` times RPC's time. A new slice begins.
+- Waiting requests are *classed* by CPU time used so far. Each class has a queue, in which clients take turns, and an
+  equal share of time, so a small request does not wait behind hundreds of large ones.
+- Long requests must also pass the `LoadThrottle`, which delays them while a loaded node shares its processor.
 
-Parsing uses the same slice (`at_once`, `has_time`). Long handlers must yield with `await asyncio.sleep(0)`, which costs
-a microsecond while the slice lasts.
+There is no scheduler task: each step ends in `_spend`, which wakes the next request or begins the pause. Nothing is
+preempted, so long handlers must `await asyncio.sleep(0)`, which costs a microsecond while the slice lasts.
+
+Handlers enter through `run`. Parsing has a shortcut: if a client `has_time`, its connection parses received bytes
+`at_once`, without queueing and even during a pause.
 """
 
 import asyncio
@@ -26,7 +29,7 @@ from raclette.rpc.http.load_throttle import LONG_S, LoadThrottle
 
 T = TypeVar("T")
 
-# CPU seconds for RPC per loop iteration: the delay that each consensus step may suffer.
+# CPU seconds for RPC between two pauses: the delay that each consensus step may suffer.
 SLICE_S = 0.003
 # Seconds that one client may use in each slice without queueing: enough to parse some tens of requests.
 AT_ONCE_S = 0.001
@@ -61,23 +64,23 @@ class LoopTimeBudget:
         self._queues = tuple(FairQueue() for _ in CLASS_LIMITS_S)  # one per class; false while empty
         # CPU seconds used by each class.
         self._class_used_s = [0.0] * len(CLASS_LIMITS_S)
-        self._slice_left_s = SLICE_S
+        self._slice_left_s = SLICE_S  # negative after a step that overran the slice
         self._is_paused = False
         self._rpc_s = 0.0  # CPU seconds of RPC in this slice
         self._others_s = 0.0  # CPU seconds of other work in this pause
         self._last_check = 0.0  # the CPU clock when `_others_s` was last updated
-        self._quiet_rounds = 0
-        # Seconds spent in `at_once` since the last pause, by caller and in total.
+        self._quiet_rounds = 0  # consecutive quiet loop iterations in this pause
+        # Seconds spent in `at_once` since the last pause ended, by caller and in total.
         self._at_once: dict[str, float] = {}
         self._at_once_all = 0.0
 
     def has_time(self, caller: str) -> bool:
-        """Return whether `caller` may compute briefly without queueing."""
+        """Return whether `caller` may use `at_once`, which does not check these limits itself."""
         return self._at_once_all < SLICE_S and self._at_once.get(caller, 0.0) < AT_ONCE_S
 
     def at_once(self, caller: str, work: Callable[[bytes], None], data: bytes) -> None:
         """Call `work(data)` without queueing, and charge its wall time to the caller and to the slice."""
-        began = self._wall_clock()
+        began = self._wall_clock()  # the cheaper clock stands in for CPU time
         try:
             work(data)
         finally:
@@ -108,15 +111,17 @@ class LoopTimeBudget:
         used_s = 0.0  # this request's CPU time so far
         class_index = len(CLASS_LIMITS_S) - 1 if is_large else 0
         awaited = None  # the future that `work` waits for, if any
-        charged_s = 0.0  # `used_s` at the last turn in the throttle
+        reported_s = 0.0  # the part of `used_s` that the throttle has been told of
         while True:
             thrown: BaseException | None = None
             try:
                 if awaited is not None:
                     yield awaited  # the asyncio task waits for this future
-                if used_s - charged_s >= LONG_S and is_throttled:  # one turn per LONG_S of CPU time
-                    yield from self._throttle.take_turn(caller, used_s - charged_s).__await__()
-                    charged_s = used_s
+                unreported_s = used_s - reported_s
+                if unreported_s >= LONG_S and is_throttled:
+                    # `yield from x.__await__()` is a generator's `await x`.
+                    yield from self._throttle.take_turn(caller, unreported_s).__await__()
+                    reported_s = used_s
                 if self._is_paused or any(self._queues):  # do not overtake waiting requests
                     yield from self._queues[class_index].join(caller).__await__()
             except GeneratorExit:
@@ -125,13 +130,16 @@ class LoopTimeBudget:
             except BaseException as error:  # the task was cancelled, or what it waited for has failed
                 thrown = error
                 if isinstance(error, asyncio.CancelledError):
-                    is_throttled = False  # the response to a timeout must not queue again
+                    is_throttled = False  # `work` may catch this to report a timeout, which must not be throttled
             began = self._cpu_clock()
             try:
-                awaited = self._step(work, thrown, began, CLASS_LIMITS_S[class_index] - used_s)
+                left_in_class_s = CLASS_LIMITS_S[class_index] - used_s
+                awaited = self._step(work, thrown, began, left_in_class_s)
             except StopIteration as done:
-                if charged_s:  # only a request that has taken a turn in the throttle is charged for its remainder
-                    self._throttle.charge(used_s - charged_s + self._cpu_clock() - began)
+                # Report the rest, including this step, which `used_s` still lacks. Requests that never passed the
+                # throttle are not reported: they could postpone the long ones forever.
+                if reported_s:
+                    self._throttle.charge(used_s - reported_s + self._cpu_clock() - began)
                 result: T = done.value
                 return result
             finally:
@@ -145,6 +153,7 @@ class LoopTimeBudget:
     def _step(self, work: Coroutine[Any, Any, T], thrown: BaseException | None, began: float, limit_s: float) -> Any:
         """Step `work` until it awaits a future, and return that; None after `limit_s` or at the end of the slice.
 
+        `thrown`, if any, is first raised inside `work`. Both limits count from `began`, a reading of the CPU clock.
         `asyncio.sleep(0)` yields None, so `work` continues at once while time is left. Raises StopIteration at its end.
         """
         awaited = work.send(None) if thrown is None else work.throw(thrown)
@@ -157,7 +166,7 @@ class LoopTimeBudget:
         """Charge CPU time to the slice. Then wake the next request, or pause RPC if the slice is used up."""
         self._slice_left_s -= seconds
         self._rpc_s += seconds
-        if self._is_paused:
+        if self._is_paused:  # a request that was cancelled, or woken before the pause, still takes its step
             return
         if self._slice_left_s > 0:
             self._wake_next()
@@ -167,22 +176,26 @@ class LoopTimeBudget:
     def _pause(self) -> None:
         """Pause RPC until `_resume_if_due` resumes it."""
         self._is_paused = True
-        self._others_s, self._quiet_rounds, self._last_check = 0.0, 0, self._cpu_clock()
+        self._others_s = 0.0
+        self._quiet_rounds = 0
+        self._last_check = self._cpu_clock()
         self._pause_began = self._wall_clock(), self._last_check
         asyncio.get_running_loop().call_soon(self._resume_if_due)
 
     def _resume_if_due(self) -> None:
         """Check once per loop iteration whether paused RPC may resume."""
         now = self._cpu_clock()
-        iteration_s, self._last_check = now - self._last_check, now
+        iteration_s = now - self._last_check
+        self._last_check = now
         self._others_s += iteration_s
         self._quiet_rounds = self._quiet_rounds + 1 if iteration_s < QUIET_S else 0
-        if self._quiet_rounds < QUIET_ROUNDS and self._others_s < OTHERS_SHARE * self._rpc_s:
-            # Other work is still going on, and has not had its share yet.
+        is_loop_idle = self._quiet_rounds >= QUIET_ROUNDS
+        others_had_share = self._others_s >= OTHERS_SHARE * self._rpc_s
+        if not (is_loop_idle or others_had_share):
             asyncio.get_running_loop().call_soon(self._resume_if_due)
             return
         wall_start, cpu_start = self._pause_began
-        # If the pause took more wall time than CPU time, this thread had to wait for a processor.
+        # This polling keeps the loop awake, so the throttle reads wall time beyond CPU time as waiting for a processor.
         self._throttle.observe(self._wall_clock() - wall_start, now - cpu_start)
         self._is_paused = False
         self._slice_left_s, self._rpc_s = SLICE_S, 0.0

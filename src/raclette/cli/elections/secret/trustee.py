@@ -1,12 +1,18 @@
 """The commands `raclette election ceremony` and `decrypt`, which the trustees of an election run.
 
-In the *ceremony*, a distributed key generation in rounds, the trustees make the key that encrypts the ballots. Each
-joins with a *link* (an invitation URL that holds an account's key), and saves a secret for decrypting the sum later.
-The secret's file also stores the link's *pin*, against which the node's answers are verified. Its form is "UUID-CHAIN":
-the election's UUID and, optionally, the first digits of the hash of block 0.
+Ballots are encrypted under a key that the trustees share, and only the ballots' sum is ever decrypted:
 
-`in_session` runs an async function with such a verifying connection, and `@signs` first waits until the node has caught
-up. A `status` is the node's JSON description of the election, and the *board* is all of its public data.
+1. Before the vote, each trustee runs `ceremony`, a distributed key generation in rounds. The trustee joins with a
+   *link*, an invitation URL that holds an account's private key, and saves a new secret in a file.
+2. After the vote, a threshold of trustees run `decrypt` with their files.
+
+The node is not trusted. The link has a *pin*, "UUID-CHAIN": the election's UUID and, optionally, the first digits of
+the hash of block 0. `ceremony` copies it into the secret's file for `decrypt`. `in_session` runs a command's `work` on
+a connection that checks answers against the pin, and `@signs` first waits until the node has caught up.
+
+A `status` is the node's JSON description of the election (ledgers/poll/secret/queries.py). Its "rounds" is the length
+of the ceremony, and "attempt" rises when the ceremony is restarted. In each entry of its "trustees", "rounds" counts
+the rounds that this trustee has completed, and "link" is the address of the link's account, not the URL.
 """
 
 from pathlib import Path
@@ -46,6 +52,7 @@ from raclette.wallet.secret_elections.exposure import exposure_of, read_weights
 from raclette.wallet.secret_elections.links import TRUSTEE, new_secret, pin_in
 from raclette.wallet.secret_elections.session import Session
 
+# Shown before every decryption while there is no result. The difference of two sums reveals the ballots in only one.
 _AFTER_A_RESTORE = (
     "If the server was restored from a backup, ask the other trustees first. If any of you has already decrypted this "
     "election with other ballots, do not decrypt: a second count reveals votes."
@@ -87,31 +94,35 @@ def ceremony(
     if str(secret) == "-":
         raise ConfigError("--secret cannot be - here; name a file in which the command saves your secret")
     node_url, invitation = read_link(context, link, TRUSTEE, rpc)
-    account, printed_lines = checksum_address(invitation.key.address), set()
+    account = checksum_address(invitation.key.address)
+    printed_lines: set[str] = set()
 
     def print_progress(status: dict[str, Any]) -> None:
-        done = min(one["rounds"] for one in status["trustees"])
-        awaited = ", ".join(one["name"] for one in status["trustees"] if one["rounds"] == done)
-        if (line := f"round {done + 1} of {status['rounds']}: waiting for {awaited}") not in printed_lines:
+        """Name the slowest trustees, unless the same line was printed before."""
+        rounds_done = min(one["rounds"] for one in status["trustees"])
+        awaited = ", ".join(one["name"] for one in status["trustees"] if one["rounds"] == rounds_done)
+        if (line := f"round {rounds_done + 1} of {status['rounds']}: waiting for {awaited}") not in printed_lines:
             printed_lines.add(line)
             _print_stderr(line)
 
     async def work(session: Session) -> dict[str, Any]:
-        refuse_cancelled(status := await session.status())
-        # A trustee's "link" is the address of the account in their invitation.
+        """Take part in the ceremony; return the last status, with our own entry under "trustee"."""
+        status = await session.status()
+        refuse_cancelled(status)
         own_entry = next((one for one in status["trustees"] if one["link"] == account), None)
         if own_entry is None:
             raise Refused(
                 "no-trustee", f"this link belongs to no trustee in attempt {status['attempt']} of {session.name}"
             )
-        is_first_run = not own_entry["rounds"]  # "rounds" counts the rounds that this trustee has completed
-        # A file that names this account is from an interrupted run, and is reused.
-        if is_first_run and secret.exists() and account not in read_text(secret):
+        is_before_first_round = not own_entry["rounds"]
+        # A file that names this account is from a run that was interrupted before round 1, and is reused.
+        if is_before_first_round and secret.exists() and account not in read_text(secret):
             raise ConfigError(f"{secret} exists and is not for this link; use a new file for each ceremony")
         warn_unless_proven(invitation.pin, "this link")
-        if is_first_run:
+        if is_before_first_round:
             await _confirm_election(session, status)
-        if is_first_run and not secret.exists():
+        if is_before_first_round and not secret.exists():
+            # `pin_in`, `secret_in` and the check above read this text back.
             name_with_pin = f"{session.name}?pin={invitation.pin or status['uuid']}"
             create_file(secret, f"Secret of a trustee of {name_with_pin}, for the link {account}:\n{new_secret()}\n")
             _print_stderr(f"your secret is in {secret}: keep it, private, until the result is published")
@@ -121,7 +132,7 @@ def ceremony(
     result = in_session(node_url, invitation.name, invitation.pin, work)
     if not json:
         print_trustees(result)
-    # These fingerprints identify the trustee and the election, not the chain.
+    # People compare these fingerprints of the trustee and the election. Neither is the chain's --fingerprint.
     aloud = f"confirm to the others, aloud, that {result['trustee']['name']} has {result['trustee']['fingerprint']}"
     announce = f"tell the voters the election's fingerprint, which their ballots show: {result['fingerprint']}"
     report(result, [f"the key of {invitation.name} is made; {aloud}", announce], json)
@@ -146,15 +157,16 @@ def decrypt(
     publishes the result. Your wallet's folder records the sum, and the command refuses another sum of this election.
     """
     own_secret = secret_in(secret, "trustee's secret")
-    pin = "" if str(secret) == "-" else pin_in(read_text(secret))
+    pin = "" if str(secret) == "-" else pin_in(read_text(secret))  # a typed secret comes without a pin
     if fingerprint is not None:
         # Keep the pin's election, and replace its chain.
         uuid, _, _ = pin.partition("-")
         pin = f"{uuid}-{parse_fingerprint(fingerprint).hex()}"
 
     async def work(session: Session) -> dict[str, Any]:
-        audit = await run_audit(session, trustee.review)
-        status = audit.board.status
+        """Verify, confirm and decrypt; return the new status, with the voter totals under "electorate"."""
+        audit = await run_audit(session, trustee.review)  # raises unless the election has closed in a final block
+        status = audit.board.status  # the board is all of the election's public data
         warn_unless_proven(pin, "your secret", "add --fingerprint, or use a node that you trust")
         _print_stderr(
             describe_turnout(status), *(f"{name}: {readable(value)}" for name, value in changes_of(status).items())
@@ -171,8 +183,5 @@ def decrypt(
     status = in_session(rpc, election, pin, work)
     if not json:
         print_status(status)
-    report(
-        with_results(status) if json else {},
-        ["the result is published: delete your secret" if status["result"] else ""],  # an empty line is not printed
-        json,
-    )
+    reminder = ["the result is published: delete your secret"] if status["result"] else []
+    report(with_results(status) if json else {}, reminder, json)  # prints either the JSON or the reminder
