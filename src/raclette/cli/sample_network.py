@@ -4,8 +4,14 @@
 each command that takes a node or a wallet in `sample_defaults`. A node or wallet of the user's own takes precedence. If
 several networks fit, the user must choose one.
 
-Below, `command` is a command's name and `parameters` are its parsed options. The *console* is the interactive prompt
-`raclette console`, which runs each line as a nested command.
+`_network_for` picks the network, and `_node_for` one of its nodes. They and their helpers get:
+
+- `command`: the command's full name, such as "wallet new".
+- `parameters`: its parsed options, including defaults. So `"rpc" in parameters` means that it accepts --rpc.
+- `rpc`, `wallet`: the node's URL and the wallet's folder that the user chose, by option or environment; "" if none.
+
+The *console* is the prompt `raclette console`. It passes through `sample_defaults` once to fix its network, and each
+line typed there passes through again as a nested command.
 """
 
 import os
@@ -25,15 +31,15 @@ from raclette.store.paths import parse_path
 from raclette.system.shell import quote
 from raclette.wallet.folder import SAMPLE_PASSPHRASE, UnknownAccount, default_folder, keystores_in
 
-RPC, WALLET, SECRET = "RACLETTE_RPC", "RACLETTE_WALLET", "RACLETTE_PASSPHRASE"  # environment variables
+RPC, WALLET, SECRET = "RACLETTE_RPC", "RACLETTE_WALLET", "RACLETTE_PASSPHRASE"  # names of environment variables
 # These commands never default to the sample wallet: what they store must outlast the network, or stay secret.
 _OWN_WALLET_COMMANDS = ("wallet import", "wallet pin")
 _KEY_CREATING_COMMANDS = ("wallet new", "join", "treasury join")
-# Whether a key that the running command creates becomes one of the sample accounts.
+# Whether a key that the running command creates becomes a sample account. `cli.keystores` reads it.
 makes_test_account: ContextVar[bool] = ContextVar("makes a test account", default=False)
 # The network that the open console uses. Each line decides separately whether it gets the sample wallet.
 _console_network: ContextVar[RunningNetwork | None] = ContextVar("network of the console", default=None)
-# The node that the console got by default, and passes to its lines.
+# The node that the console got by default, and passes to its lines; "" outside a console or if the user chose one.
 _console_node: ContextVar[str] = ContextVar("node of the console", default="")
 
 
@@ -71,6 +77,7 @@ def sample_defaults(command: str, context: Any) -> Iterator[None]:
     url = rpc or _node_for(command, parameters, network, is_named=bool(wallet or _console_network.get()))
     if "rpc" in parameters:
         parameters["rpc"] = url
+    # Announce the default. A console does so once, not for each line.
     if not wallet and _console_network.get() is None and command != "wallet new":
         accounts = " and its sample accounts" if command == "join" or "wallet" in parameters else ""
         errors.print(f"note: using `raclette up` at {url}{accounts}", markup=False, soft_wrap=True, style="dim")
@@ -95,8 +102,8 @@ def _network_for(command: str, parameters: Mapping[str, Any], rpc: str, wallet: 
         return None
     console_network = _console_network.get()
     networks = running_networks() if console_network is None else [console_network]
-    # Keep the networks that own the address given to the command: a tracker's (peer discovery), a node's, or a link's.
-    if command == "join":
+    # If the command was given an address, keep only the networks to which it belongs.
+    if command == "join":  # its argument "node" must be the network's tracker, the server that introduces peers
         networks = [one for one in networks if parameters["node"] == one.tracker]
     elif rpc and (console_network is None or "rpc" in parameters):
         # In a console, a command without the option --rpc keeps the console's network, whatever `rpc` is.
@@ -104,12 +111,13 @@ def _network_for(command: str, parameters: Mapping[str, Any], rpc: str, wallet: 
     elif command == "treasury join" and console_network is None:
         # A key for another community must not get the public passphrase. An invitation link is "PAGE_URL/#...".
         networks = [one for one in networks if one.has(parameters["link"].partition("/#")[0])]
-    if wallet:
+    if wallet:  # naming a sample wallet selects its network, and any other wallet turns the defaults off
         return next((one for one in networks if _is_wallet_of(one, wallet)), None)
     if not networks or (console_network is None and has_own_wallet()):
         return None
     if len(networks) == 1:
         return networks[0]
+    # Several networks fit. Unless the command needs none, list the options that would select each.
     if _works_offline(command, parameters):
         return None
     if "rpc" in parameters:
@@ -143,6 +151,7 @@ def _node_for(command: str, parameters: Mapping[str, Any], network: RunningNetwo
 
 
 def _answering_node(network: RunningNetwork) -> str | None:
+    """Probe the network's nodes, and return the URL of one that answers, or None."""
     import asyncio
 
     from raclette.cli.node_probes import answering_node
@@ -163,6 +172,7 @@ def _wallet_option(network: RunningNetwork) -> str:
 @contextmanager
 def _advising_on_error(rpc: str, wallet: str) -> Iterator[None]:
     """After an error that the node or wallet of a running network would have avoided, print their options."""
+    # Here `rpc` and `wallet` may also be defaults that the command has used. An empty `rpc` rules out advice on nodes.
     try:
         yield
     except typer.Exit as ended:
@@ -181,6 +191,7 @@ def _advice(error: BaseException | None, network: RunningNetwork, rpc: str, wall
     if rpc not in ("", DEFAULT_RPC) and not network.has(rpc):
         return ""  # the user has chosen an unrelated node
     is_account_error = isinstance(error, (UnknownAccount, OtherChain)) or "insufficient funds" in str(error)
+    # Do not suggest another node if the request may have arrived: repeating it could, for example, pay twice.
     is_node_error = bool(rpc) and isinstance(error, Unreachable) and not error.may_have_arrived
     if is_account_error and not _is_wallet_of(network, wallet):
         return f"your wallet takes precedence; for the sample accounts of `raclette up`, add {_wallet_option(network)}"
@@ -196,16 +207,18 @@ def _takes_defaults(command: str, parameters: Mapping[str, Any], rpc: str) -> bo
     if command in _KEY_CREATING_COMMANDS and os.environ.get(SECRET, SAMPLE_PASSPHRASE) != SAMPLE_PASSPHRASE:
         return False  # a new key with a passphrase of the user's own is no sample account
     if command.startswith("validators"):  # the subcommands get no default: they use the node whose key signs
-        return command == "validators" and not (rpc or parameters["config"])
+        return command == "validators" and not (rpc or parameters["config"])  # --config names a node by its file
     if command == "db stats" and parameters["path"]:  # reads a database folder, not a node
         return False
-    # These work with an election's links. A link names its own node, and a voter's secret belongs in the user's own
-    # wallet. The pattern below matches a link, or "-" for a link on standard input.
+    # In a secret election, participants get invitation URLs (links). A link names its own node, and the participant's
+    # secrets belong in the user's own wallet.
     if command in ("election ceremony", "election mail"):
         return False
+    # The argument is a link if it has "/" or "#", or is "-" (standard input). Otherwise it is an election's name.
     if command == "election vote" and re.search("^-$|[/#]", parameters["election"]):
         return False
-    return command == "join" or "wallet" in parameters or ("rpc" in parameters and not rpc)
+    needs_node = "rpc" in parameters and not rpc
+    return command == "join" or "wallet" in parameters or needs_node
 
 
 def _works_offline(command: str, parameters: Mapping[str, Any]) -> bool:

@@ -1,8 +1,12 @@
 """Runs the nodes of a `LocalNetwork` on other machines over SSH; the hosts need only Raclette.
 
-`raclette up` and the testbed call `open_hosts` with an inventory, the file that lists the machines. The tracker (the
-server that lists peers) runs locally. RPC ports are tunnelled through SSH, not opened to the network. Delays are those
-of the real network; partitions and loss are not emulated.
+`LocalNetwork` normally starts each node as a child process. Here the child is `ssh`, and the node runs at its far end.
+`open_hosts` reads the *inventory*, the file that lists the machines, and returns `Hosts`, from which the network gets a
+`RemoteNode` for each node. The tracker (the server that lists peers) stays on this machine.
+
+Peers connect to each other directly, with the real network's delays. RPC and metrics are reached only by SSH tunnels.
+Of a `Host`, `ssh` is the login (user@host), `ssh_words` the same as arguments for ssh, `address` what peers dial,
+`raclette` the program's path, and `folder` the parent of its nodes' folders.
 """
 
 import asyncio
@@ -35,13 +39,14 @@ COMMAND_TIMEOUT_S = 30.0
 # Connections to one host that may log in at the same time: sshd drops some of those beyond ten (`MaxStartups`).
 LOGINS_AT_ONCE = 8
 # A session prints this marker once it has logged in. Its log is polled until the marker appears.
-_LOGGED_IN, _POLL_INTERVAL_S = "session-begun", 0.05
-# Where pip and pipx put programs of one user, which a shell without a terminal does not look through.
+_LOGGED_IN = "session-begun"
+_POLL_INTERVAL_S = 0.05
+# Adds the folder of pipx and `pip install --user`, which a non-interactive shell's PATH often lacks.
 _PATH = 'PATH="$PATH:$HOME/.local/bin"'
-# A node's profile, beside its database.
+# The profiler's output file, in the node's remote folder.
 _PROFILE = "node.prof"
 
-# Event loop -> host -> the semaphore that limits concurrent logins.
+# Event loop -> host -> the semaphore that limits concurrent logins. A semaphore cannot be shared between loops.
 _login_limiters: WeakKeyDictionary[asyncio.AbstractEventLoop, dict[str, asyncio.Semaphore]] = WeakKeyDictionary()
 
 
@@ -73,7 +78,7 @@ async def _run_ssh(host: Host, command: str, content: bytes) -> None:
 
 
 async def fetch(host: Host, path: str, into: Path) -> None:
-    """Copy a file from the host, if it exists. `path` must already be quoted for the shell."""
+    """Copy the host's file `path`, already quoted for the shell. Failures are silent, except for a timeout."""
     async with login_limiter(host):
         await _fetch(host, path, into)
 
@@ -108,22 +113,27 @@ def claim_remotely(folder: str) -> str:
 
 
 class RemoteNode(LocalNode):
-    """A node that runs in an SSH session; signals are sent through separate sessions."""
+    """A node that runs in an SSH session; signals are sent through separate sessions.
+
+    The inherited `_process` is the local ssh (None before `spawn`), `running` says whether that is alive, and the local
+    file `log` gets its output. The inherited `start` calls `spawn`, and then waits until the RPC `client` is answered.
+    """
 
     def __init__(self, name: str, folder: Path, seed: bytes, host: Host, port: int, *, keep: bool = False) -> None:
-        """Use `port` and the next two ports on the host. With `keep`, reuse the database that the host has.
+        """Use the host's `port` for peers and the next two for RPC and metrics. `keep` reuses the host's database.
 
         `folder` is the node's folder on this machine, and `seed` is its private key.
         """
         super().__init__(name, folder, seed, host.address)
         self._host = host
-        self.is_far = True  # it may not reach the tracker, so its configuration can list its peers
-        self._copied = False
+        self.is_far = True  # lets `LocalNetwork` list the peers in node.toml, as the tracker may be out of reach
+        self._copied = False  # true after the upload, so that a restart keeps the remote folder
         self._keep = keep
-        self._profile: Path | None = None
-        self._remote_folder = remote_path(f"{host.folder}/{name}")
+        self._profile: Path | None = None  # the local file for the profile; None without profiling
+        self._remote_folder = remote_path(f"{host.folder}/{name}")  # quoted for the shell
         self.files = {"data_dir": ".", "genesis": "genesis.json"}  # for node.toml, relative to the remote folder
-        self.listen_host, self.local_host = listen_host(host.address), LOOPBACK
+        self.listen_host = listen_host(host.address)  # where the node listens for peers
+        self.local_host = LOOPBACK  # where it listens for RPC and metrics
         # The local ports that the base class chose become the local ends of the tunnels, which clients use. The port
         # attributes then get the host's ports, since they go into node.toml.
         tunnels = {"rpc": (self.rpc_port, port + 1), "metrics": (self.metrics_port, port + 2)}
@@ -131,7 +141,7 @@ class RemoteNode(LocalNode):
         self.metrics_url = f"http://{LOOPBACK}:{self.metrics_port}"
         self.client.url = self.rpc_url
         self.port, self.rpc_port, self.metrics_port = port, port + 1, port + 2
-        self._forward = [word for near, far in tunnels.values() for word in ("-L", f"{near}:{LOOPBACK}:{far}")]
+        self._forward = [word for here, there in tunnels.values() for word in ("-L", f"{here}:{LOOPBACK}:{there}")]
 
     async def spawn(self) -> None:
         """Copy the node's files on the first call, then start it in an SSH session."""
@@ -150,8 +160,9 @@ class RemoteNode(LocalNode):
 
     async def _begin_session(self, start: str) -> None:
         """Run the shell command `start` on the host; return after the login, the session's end or a timeout."""
+        # The wait only keeps the login limiter held. A failed start is detected later, by the wait for the node's RPC.
         with self.log.open("ab") as log:
-            session_offset = log.tell()
+            session_offset = log.tell()  # an earlier session's marker must not count
             self._process = await asyncio.create_subprocess_exec(
                 *SSH, *self._forward, *self._host.ssh_words, start,
                 stdin=asyncio.subprocess.PIPE, stdout=log, stderr=log, start_new_session=True,
@@ -164,18 +175,20 @@ class RemoteNode(LocalNode):
 
     async def _upload_files(self) -> None:
         """Copy the key, the configuration, the genesis and any custom protocol or ledger modules to the host."""
-        home, packed = self._remote_folder, io.BytesIO()
+        node_folder = self._remote_folder
+        packed = io.BytesIO()
         with tarfile.open(fileobj=packed, mode="w") as archive:
             for path in (self.folder / "node.key", self.folder / "node.toml", self.folder.parent / "genesis.json"):
                 archive.add(path, path.name)
             genesis = read_genesis(self.folder.parent / "genesis.json")
             for path in extension_paths(genesis.protocol, genesis.ledger):
                 archive.add(path, path.name)
-        remove_old = "" if self._keep else f"rm -rf {home} && "
+        remove_old = "" if self._keep else f"rm -rf {node_folder} && "
         claim = claim_remotely(self._host.folder)
         # With the option `o`, tar gives the files to the remote user, instead of restoring their owner.
         await self._run_on_host(
-            f"umask 077 && {claim} && {remove_old}mkdir -p {home} && tar xof - -C {home}", packed.getvalue()
+            f"umask 077 && {claim} && {remove_old}mkdir -p {node_folder} && tar xof - -C {node_folder}",
+            packed.getvalue(),
         )
         self._copied = True
 
@@ -204,7 +217,7 @@ class RemoteNode(LocalNode):
         self._profile = path
 
     async def _end(self, signal_name: str) -> None:
-        """Signal the node and wait for its exit. Then kill the local ssh, which would wait for its tunnels."""
+        """Signal the node, with SIGKILL after STOP_TIMEOUT_S. Then kill the local ssh, which its tunnels keep alive."""
         if self._process is None or not self.running:
             return
         pid = f"$(cat {self._remote_folder}/pid)"
@@ -269,7 +282,7 @@ class Hosts:
         return RemoteNode(name, folder, seed, host, port, keep=self._keep)
 
     async def command(self, words: dict[str, Any]) -> dict[str, Any]:
-        """Do nothing; callers check `emulates` first."""
+        """Ignore a request to the network emulator, such as for a partition; callers check `emulates` first."""
         return {}
 
     async def close(self) -> None:

@@ -1,9 +1,18 @@
 """Reads of the node's address index: an account's transactions, transfers and tokens; all tokens and contracts.
 
-The index records each *mention* of an address in a transaction, by kind: CREATED (the transaction created the
-contract), TOKEN (the contract logged a token transfer) or HOLDER (the account sent or received a token). A `Place`
-is the mention's block, transaction and log. Lists are paged by cursors in the URL: a `CURSOR` is an encoded place,
-and a `BALANCE_CURSOR` begins with an address.
+The block explorer's pages get their lists here. A `Reader` serves one page request: `visit.query` has the URL's
+parameters, and `context` gives access to the node, as for an RPC method.
+
+The index has a key (kind, address, place) for each *mention* of an address. A `Place` is a block number, a position in
+the block and a log's index. `find` yields mentions newest first, each as an `IndexHit` with its block and transaction.
+The kinds used here say that the address is:
+
+- CREATED: the contract that the transaction created;
+- TOKEN: a contract that logged a token transfer;
+- HOLDER: the sender or receiver of such a transfer.
+
+Each list continues at a cursor in its own URL parameter. Lists in order of time use the format `CURSOR`, an encoded
+place. Lists in order of address use `BALANCE_CURSOR`, which begins with an address, even if they show no balances.
 """
 
 from typing import Any, NamedTuple
@@ -28,11 +37,11 @@ BATCH_MAX = 10
 
 
 class Holding(NamedTuple):
-    """A token balance. `of` is the holder on a token's page and the contract on a holder's; `id` is the token id."""
+    """A token balance, as a row on an account's page."""
 
-    of: bytes
+    of: bytes  # the holder, in a token's list of holders; the token's contract, in an account's list of holdings
     amount: TokenAmount
-    id: int | None
+    id: int | None  # the ERC-721 or ERC-1155 token id; None for ERC-20
 
 
 class TokenTransfer(NamedTuple):
@@ -47,27 +56,30 @@ class TokenTransfer(NamedTuple):
 class History(NamedTuple):
     """One page of a list on an account's page, and the cursor of the next."""
 
-    rows: list[Any]
-    next: str | None = None
+    rows: list[Any]  # `read_account_history` gives the row type of each list
+    next: str | None = None  # None on the last page
 
 
 async def read_account_history(reader: Reader, address: bytes, *, is_contract: bool) -> dict[str, Any]:
-    """Return the history values of an account page. `no_history` holds the reason if they are unavailable.
+    """Return the template variables for the history on an account's page. Raises NotFound for a malformed cursor.
 
-    `gaps` name the blocks that the node lacks. Raises NotFound for a malformed query.
+    - "transactions", "transfers": a `History` of `AccountRow`s, and one of `_transfer_row`'s tuples.
+    - "holdings", "holders": a `History` of `Holding`s each: the tokens that it owns, and who owns its own token.
+    - "creation", "has_transfers": a contract's creation (`IndexHit` or None), and whether it has logged any transfer.
+    - "gaps": sentences about old blocks that the node lacks.
+    - "no_history": "", or why reading failed, as with a disabled index. What was read until then is still returned.
     """
     context = reader.context
     values: dict[str, Any] = dict.fromkeys(("transactions", "transfers", "holdings", "holders"), History([]))
     values |= {"creation": None, "has_transfers": False, "no_history": ""}
     # Every page already shows the "horizon" note, which says that the node may be out of date.
     values["gaps"] = [entry["note"] for entry in notes_of(context) if "horizon" not in entry]
-    before, transfers_cursor = read_cursor(reader, "before"), read_cursor(reader, "transfers")
-    tokens_cursor, holders_cursor = (
-        read_cursor(reader, "tokens", BALANCE_CURSOR),
-        read_cursor(reader, "holders", BALANCE_CURSOR),
-    )
+    transactions_cursor = read_cursor(reader, "before")
+    transfers_cursor = read_cursor(reader, "transfers")
+    tokens_cursor = read_cursor(reader, "tokens", BALANCE_CURSOR)
+    holders_cursor = read_cursor(reader, "holders", BALANCE_CURSOR)
     try:
-        values["transactions"] = await _account_rows(reader, address, before)
+        values["transactions"] = await _account_rows(reader, address, transactions_cursor)
         hits, next_cursor = await page_of(context, (TOKEN, HOLDER), address, transfers_cursor, ROWS_A_PAGE)
         values["transfers"] = History([await _transfer_row(reader, hit) for hit in hits], next_cursor)
         page = await tokens_of(context, address, tokens_cursor, ROWS_A_PAGE)
@@ -89,23 +101,25 @@ async def list_indexed_addresses(reader: Reader, kind: int) -> tuple[dict[bytes,
     """
     index = await up_to_date(reader.context)
     newest_mentions: dict[bytes, IndexHit] = {}
-    address = read_cursor(reader, "after", BALANCE_CURSOR) or b""
+    address = read_cursor(reader, "after", BALANCE_CURSOR) or b""  # the last one passed; empty at the start
     # The extra iteration only finds out whether there is a next page.
     for count in range(ROWS_A_PAGE + 1):
-        # A row is an address and a place. Seeking past the highest place skips to the next address.
+        # With an empty `subject`, the scan covers all keys of this kind, and `row` is an address followed by a place.
+        # Seeking past the highest possible place skips to the next address.
         after = address + b"\xff" * PLACE_BYTES if address else b""
         row = next(row_suffixes(index, kind, subject=b"", after=after), None)
         if row is None:
             return newest_mentions, None
         if count < ROWS_A_PAGE:
             address = row[:ADDRESS_BYTES]
+            # There is no hit if all its mentions are pruned or no longer on the chain. The page is then shorter.
             if (hit := await first_of(find(reader.context, (kind,), address))) is not None:
                 newest_mentions[address] = hit
     return newest_mentions, f"0x{address.hex()}"
 
 
 def read_cursor(reader: Reader, name: str, kind: Kind = CURSOR) -> bytes | None:
-    """Check a query parameter as the RPC methods check their cursors. Raises NotFound."""
+    """Parse the URL parameter `name` in the cursor format `kind`; None if it is absent or empty. Raises NotFound."""
     text = reader.visit.query.get(name, "")
     try:
         return kind.read("0x" + text.removeprefix("0x")) if text else None
@@ -128,10 +142,10 @@ async def read_transfer(reader: Reader, log: Log) -> TokenTransfer | None:
 async def _account_rows(reader: Reader, address: bytes, cursor: bytes | None) -> History:
     """Return a page of the account's transactions and block rewards before `cursor`, newest first."""
     rows: list[AccountRow] = []
-    end = Place.decode(cursor) if cursor else END
+    end = Place.decode(cursor) if cursor else END  # exclusive; END lies after every place
     # `once` lists a transaction once, even if several of its logs mention the account.
     async for event in events_of(reader.context, address, end, once=True):
-        if len(rows) == ROWS_A_PAGE:
+        if len(rows) == ROWS_A_PAGE:  # this further event shows that there is a next page
             return History(rows, hex_data(end.encode()))
         rows.append(await account_row(reader, event, address))
         end = event.place._replace(log=0)  # the next page must exclude all logs of this transaction

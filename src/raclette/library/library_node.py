@@ -1,9 +1,15 @@
 """Opens the node of a `Peer` or `Blockchain`: the ordinary node, with hooks (an `Extension`) that update `Fates`.
 
-`Peer` and `Blockchain` are the classes with which a user's program stores *values* on a chain. `Fates` tracks whether
-each value is pending, mined or lost. If this node drops a value, a peer may still mine it; the wait for that outcome is
-a *contest*. An *entry* is a transaction of the ledger `data`, the *rule* is the program's validation function, and a
-*turn* is the node's handling of one event.
+With these two classes, a user's program stores *values* on a chain, and asks whether each is pending, mined or lost.
+`Fates` keeps those answers, and learns what happens in the node through the hooks here.
+
+On the ledger `data`, each value travels in a transaction called an *entry* (a "record" in messages). The program's
+*rule*, a function, validates it against the entries before it. So a new block can invalidate a pending entry, say a
+second booking of one seat, and the node drops it. A peer that has the entries in another order may still mine it, so
+`Fates` waits before it calls the value lost. That wait is a *contest*.
+
+The node is a state machine. In one *turn* it handles one event at the time `now`, and returns *effects*, such as
+messages to send, which the caller must carry out.
 """
 
 from collections.abc import Iterator
@@ -24,7 +30,7 @@ from raclette.primitives.errors import InvalidBlock, StoreDamaged, StoreRefused
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Store
 
-_RECHECK_TIMER = "check"
+_RECHECK_TIMER = "check"  # never scheduled: `check_again` fakes its expiry, to run the check within a turn
 
 
 class FollowsFates(Extension[Node]):
@@ -38,20 +44,25 @@ class FollowsFates(Extension[Node]):
         self.fates.head_moved(moved)
 
     def status_heard(self, peer: bytes, said: wire.Status, *, is_first: bool) -> None:
-        """Tell `Fates` the head in a peer's status message. `is_first` marks the peer's first such message."""
+        """Tell `Fates` the head in a peer's status message. `is_first` marks the first on a connection."""
         self.fates.note_peer_head(peer, said.head_hash, is_first=is_first)
-        node = self.fates.node
-        # The protocol chooses among branches of equal weight.
+        node = self.fates.node  # set by `fates.attach` in `open_library_node`
+        # A new peer may be on another branch of the same weight as ours. If the consensus engine has a rule for such
+        # ties, fetch that branch so that it can choose: `Peer.connect` waits until the tie has ended.
         if is_first and optional_members(node.engine).breaks_ties:
-            node.sync.fetch_rivals()  # fetch branches of equal weight, since `Peer.connect` waits for the tie to end
+            node.sync.fetch_rivals()
 
 
 class KeepsEntries(FollowsFates):
-    """The extension for the ledger `data`, where an entry's validity can depend on the pending entries before it."""
+    """The extension for the ledger `data`, where an entry's validity can depend on the pending entries before it.
+
+    The node's constructor calls `make_mempool`, which sets `_pool`, and then `make_handler`, which sets `_handler`.
+    """
 
     def make_mempool(self, node: Node, random: Random) -> EntryPool:
         """Return a pool that keeps its entries in a valid order."""
-        # The lambda defers the lookup of `_handler`, which `make_handler` sets later.
+        # The pool calls back for an entry that has become invalid; `give_up` discards it and tells `Fates`. The lambda
+        # is needed because `_handler` does not exist yet.
         self._pool = EntryPool(node, random, lambda transaction, refusal: self._handler.give_up(transaction, refusal))
         return self._pool
 
@@ -61,12 +72,12 @@ class KeepsEntries(FollowsFates):
         return self._handler
 
     def fired(self, name: str) -> None:
-        """Handle a timer. A contest's timer needs no action here, since `end_turn` follows every event."""
+        """Handle a timer. The one that `Fates` sets for a contest only has to cause a turn, and so `end_turn`."""
         if name == _RECHECK_TIMER:
             self._pool.check_again()
 
     def end_turn(self) -> bool:
-        """Drop the invalid entries and resolve contests. Return whether a dropped value is pending again."""
+        """Drop invalid entries and resolve contests. True means that a value is pending again, so the turn goes on."""
         if self.fates.node.sync.wants_blocks():  # the missing blocks may contain an entry, or make it valid
             return False
         self._handler.end_turn()
@@ -74,17 +85,19 @@ class KeepsEntries(FollowsFates):
 
 
 def open_library_node(config: NodeConfig, store: Store, fates: Fates) -> Node:
-    """Open a node, and replay its newest blocks. Raises ConfigError, StoreRefused, StoreDamaged."""
+    """Open a node, with the state at its head ready. Raises ConfigError, StoreRefused, StoreDamaged."""
     extension_class = KeepsEntries if config.genesis.ledger == Data.name else FollowsFates
     node = Node(config, store, extension_class(fates))
     fates.attach(node)
-    node.chain.state(node.chain.head.hash)  # reading the state causes the replay
+    # The stored state may lag behind the head. Reading it executes the remaining blocks, so a failure is raised here.
+    node.chain.state(node.chain.head.hash)
     return node
 
 
 def report_head(node: Node, now: int) -> tuple[HostEffect, ...]:
-    """Return the effects that announce the head, so that peers learn before a disconnect which values have arrived."""
+    """Return effects that send our head to all peers before leaving, so they see which of their values we have."""
     node.out.begin(now)  # `out` collects the effects of a turn until `take`
+    # The lane is the message's priority class, and "status" labels its kind.
     node.out.transmit(node.links.all(), Lane.CONSENSUS, wire.encode_status(node.sync.own_status()), "status")
     return node.out.take()
 
@@ -101,7 +114,10 @@ def explaining_edited_rule() -> Iterator[None]:
     try:
         yield
     except StoreDamaged as error:
-        if not isinstance(cause := error.__cause__, InvalidBlock) or cause.reason != "rule":
+        # A stored block that fails when executed again normally means corruption. But the rule is the user's code,
+        # which may have changed since it accepted the block.
+        cause = error.__cause__
+        if not isinstance(cause, InvalidBlock) or cause.reason != "rule":
             raise
         raise StoreRefused(
             f"the stored chain is intact, but its rule now refuses one of its records ({cause.detail}). The rule was "

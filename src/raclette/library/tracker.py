@@ -1,4 +1,9 @@
-"""`Tracker`: peer discovery service for one chain, on its own thread."""
+"""`Tracker`: peer discovery service for one chain, on its own thread.
+
+Peers register with a tracker, and learn each other's addresses from it. This class is a blocking wrapper for programs
+without asyncio. Three parts run on an event loop in a `Background` thread: `TrackerMachine` has the logic,
+`TlsTransport` has the sockets, and `TrackerHost` passes events between the two. `_start` builds them at each start.
+"""
 
 import asyncio
 import atexit
@@ -52,26 +57,34 @@ class Tracker:
         folder: str | Path | None = None,
     ) -> None:
         """Prepare to listen at `host` and `port` (0: any). `folder` stores key and peers. Raises ConfigError."""
-        # `valid` is the program's rule for accepting a record, and `members` are the validators' node ids.
+        # Without a `genesis`, one is made from `valid` (the program's function that accepts or refuses a record), the
+        # consensus `protocol`, its `parameters` and `members` (the validators' node ids). It only identifies the chain.
         self.genesis = genesis or make_genesis(valid, protocol, parameters, members)
         self._chain = identity_of(self.genesis, make_ledger(self.genesis, valid))  # chain id and genesis hash
-        self._where, self._name = (host, port), name
-        self._folder = None if folder is None else Path(folder).absolute()
+        self._where = (host, port)  # as requested; `address` has the actual port
+        self._name = name
+        self._folder = None if folder is None else Path(folder).absolute()  # None: a new key at each start, no files
         self._background: Background | None = None  # the event loop's thread; None while not listening
+        # Each start sets the following attributes. They outlast `close`, so failures and counters can still be read.
+        # - `_transport`, `_host`: the `TlsTransport` and the `TrackerHost` (not a host name).
+        # - `_running`: a task that finishes when `_host` stops or fails, and then sets `_ended`.
+        # - `_ended`: the event on which `_serve` blocks the caller's thread.
+        # - `_ending`: the exit stack with which `close` stops `_host` and closes the store.
 
     @property
     def address(self) -> tuple[str, int]:
         """Host and port at which it listens. Raises NotRunning."""
         if self._background is None:
             raise NotRunning("this tracker does not listen; call start_listening first")
-        return self._where[0], self._transport.port
+        host, _ = self._where
+        return host, self._transport.port
 
     @property
     def peer_list(self) -> list[str]:
         """Names of the peers that are members now."""
         if self._background is None:
             return []
-        book = self._host.machine.book  # the peers that have joined, whether validators or not
+        book = self._host.machine.book  # all who have joined, validators or not; `call` reads it on the loop's thread
         return self._background.call(lambda: sorted(book.record(node_id).name for node_id in book.listed()))
 
     def start_listening(self, *, wait: bool = False) -> None:
@@ -86,7 +99,7 @@ class Tracker:
             self._serve()
 
     def _serve(self) -> None:
-        """Serve until the tracker ends. Raises its failure."""
+        """Block until Ctrl-C or the tracker's end, then close it. Raises the exception that ended it, if any."""
         host, port = self.address
         where = host_and_port(host, port)
         if host in WILDCARDS:
@@ -114,18 +127,20 @@ class Tracker:
     async def _start(self) -> None:
         """Open the store and start listening, on the loop's thread. Sets the attributes of a running tracker."""
         chain, folder = self._chain, self._folder
-        identity = Identity() if folder is None else Identity.kept_in(folder)
+        identity = Identity() if folder is None else Identity.kept_in(folder)  # its `seed` is the private key
         store: Store = (
             MemoryStore() if folder is None else open_store(folder / "db", chain.chain_id, chain.genesis_hash)
         )
         async with AsyncExitStack() as cleanup:
             cleanup.callback(store.close)
-            random = Random(secrets.randbits(64))  # peers see its choices, so it must not depend on the key
+            # Peers can observe the tracker's random choices, so these are not seeded from the private key.
+            random = Random(secrets.randbits(64))
             _, port = self._where
-            # With port 0 the system picks a new port that no former peer knows, so do not wait for them to rejoin.
+            # A tracker that starts empty gives former peers `rejoin_time` to return before it calls its list complete.
+            # With port 0 the system picks a port that no former peer knows, so there is nobody to wait for.
             limits = TrackerLimits() if port else TrackerLimits(rejoin_time=0)
-            # The machine has the tracker's logic, and the `TrackerHost` connects it to the network.
-            machine = TrackerMachine(store, chain.chain_id, NeighbourPolicy.parse("all"), random, limits)
+            policy = NeighbourPolicy.parse("all")  # a new peer is told of all others
+            machine = TrackerMachine(store, chain.chain_id, policy, random, limits)
             self._transport = TlsTransport(identity.seed, chain, listen=self._where, name=self._name, role=Role.TRACKER)
             self._host = TrackerHost(machine, self._transport, store)
             cleanup.push_async_callback(self._host.stop)
@@ -142,6 +157,7 @@ class Tracker:
             atexit.unregister(self._close_at_exit)
 
     def _close_at_exit(self) -> None:
+        """Close when the program ends. If no peer ever connected, its author has probably forgotten `wait=True`."""
         if self._background is not None and self._background.is_inherited:
             return  # this is a forked child, and the tracker belongs to its parent
         self.close()

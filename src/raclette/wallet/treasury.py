@@ -1,8 +1,11 @@
 """The client side of `spec/treasury.md`: queries, and the submission of actions.
 
-The *treasury* manages a community's own currency and its members. An *action* is a transaction to the address RESERVE,
-which also holds the money that is not in circulation. A *recovery* moves a member's account to a new key, its
-*successor*; the new key completes it with the action `Claim`. The commands in `cli/treasury` call this module.
+The *treasury* is the part of the ledger that manages a community's own currency and its members. The commands in
+`cli/treasury` read it here with the RPC method `raclette_query(name, arguments, block)`. They change it with *actions*:
+transactions of value 0 to the address RESERVE, whose data says what to do.
+
+A member who has lost the key of address A can *recover* the account: a new address B sends the action `Claim(old=A)`.
+B is then A's *successor*, and A is B's *predecessor*. B may be recovered in turn, so successors form a chain.
 """
 
 from collections.abc import Collection, Sequence
@@ -36,6 +39,7 @@ from raclette.wallet.sending import StepRecorder
 # Queries in one request. Twenty pages of members are about 300 kB.
 _BATCH = 20
 # Maximum recoveries of one account that a client follows. A malicious node could report an endless series.
+# At the limit, the last address reached is used, without an error.
 RECOVERIES_MAX = 100
 
 
@@ -45,9 +49,9 @@ class Treasury(NamedTuple):
     block: int
     name: str
     currency: Currency
-    circulation: int
-    reserve: int
-    recovery_seconds: int | None
+    circulation: int  # the money that members hold
+    reserve: int  # the balance of RESERVE: the money that is not in circulation
+    recovery_seconds: int | None  # the waiting time of a recovery; None if the chain has no recovery
     answer: dict[str, Any]
 
 
@@ -92,16 +96,19 @@ async def read_member(client: RpcClient, account: bytes) -> dict[str, Any]:
 async def successors_of(client: RpcClient, account: bytes) -> list[bytes]:
     """Return the addresses to which recoveries have moved an account, in order."""
     lineage = [account]
-    while len(lineage) <= RECOVERIES_MAX and (successor := (await read_member(client, lineage[-1]))["successor"]):
+    while len(lineage) <= RECOVERIES_MAX:
+        successor = (await read_member(client, lineage[-1]))["successor"]
+        if not successor:
+            break
         lineage.append(parse_address(successor))
     return lineage[1:]
 
 
 async def present_names(client: RpcClient, accounts: Collection[str]) -> dict[str, str | None]:
-    """Return each account's name. An account that was recovered gets the name of its last successor."""
+    """Map hex addresses to member names, or None if nameless. A recovered account gets its last successor's name."""
     names: dict[str, str | None] = dict.fromkeys(accounts)
     # Each pass follows one recovery of every account that has moved. Once none is left, the passes send no requests.
-    latest_address = {account: account for account in accounts}
+    latest_address = {account: account for account in accounts}  # requested address -> the one to query next
     for _ in range(RECOVERIES_MAX):
         answers = await query_each(client, "member", [[address] for address in latest_address.values()])
         members = dict(zip(latest_address, answers, strict=True))
@@ -113,43 +120,51 @@ async def present_names(client: RpcClient, accounts: Collection[str]) -> dict[st
 async def predecessor_in(client: RpcClient, entries: Sequence[dict[str, Any]]) -> bytes | None:
     """Return the address from which an account was recovered, or None.
 
-    `entries` is the account's history, newest first. A recovered account's first action is the `Claim`.
+    `entries` are the JSON rows of the account's history, newest first. A successor's first successful action is its
+    `Claim`, so only the oldest one is examined. The rows lack its data, which is fetched by the transaction's hash.
     """
     outgoing = (one for one in reversed(entries) if one["succeeded"] and one["direction"] == "out")
     # An action carries no money, unlike a payment to the reserve.
     first_action = next(
         (one for one in outgoing if one["to"] == checksum_address(RESERVE) and not int(one["amount"])), None
     )
-    transaction = first_action and await client.call("eth_getTransactionByHash", first_action["transaction"])
+    if not first_action:
+        return None
+    transaction = await client.call("eth_getTransactionByHash", first_action["transaction"])
     data = bytes.fromhex(transaction["input"].removeprefix("0x")) if transaction else b""
-    return action.old if data and isinstance(action := parse_action(data), Claim) else None
+    action = parse_action(data) if data else None
+    return action.old if isinstance(action, Claim) else None
 
 
 async def read_members(client: RpcClient, treasury: Treasury) -> list[dict[str, Any]]:
-    """Return all listed accounts at the treasury's block, so that their balances add up to its circulation."""
+    """Return all members. Every page is read at `treasury.block`, so the balances add up to its `circulation`."""
     starts = [[start] for start in range(0, treasury.answer["members"], PAGE)]  # "members" is a count
     pages = await query_each(client, "members", starts, hex(treasury.block))
     return [member for page in pages for member in page["members"]]
 
 
 async def submit_action(client: RpcClient, key: AccountKey, action: Action, keep: StepRecorder) -> Sent:
-    """Sign and submit an action. Raises as `operations.send_next`.
+    """Submit an action, and return its hash and nonce without waiting for a block. Raises as `operations.send_next`.
 
     `keep` records the signed transaction, so that an interrupted command can continue. With `keep.again`, the action
     is sent even if an equal one is pending.
     """
-    data, chain = encode_action(*words_of(action)), await operations.chain_id(client)  # `words_of`: verb and arguments
-    # Omit `from`: a node refuses the estimate for an account without the permission `send`, such as an invitation's
-    # key, a new key or a suspended account.
+    data = encode_action(*words_of(action))  # `words_of` splits the action into its verb and arguments
+    chain_id = await operations.chain_id(client)
+    # Omit `from`: a node refuses the estimate for an account that lacks the permission `send`. Some actions come from
+    # such accounts: an invited person's, a successor's or a suspended member's.
     gas = int(await client.call("eth_estimateGas", {"to": checksum_address(RESERVE), "data": "0x" + data.hex()}), 16)
 
     def sign(nonce: int) -> bytes:
         # `UniqueSigner` randomises the signature, so that two equal actions never share a transaction hash.
-        return sign_transaction(UniqueSigner(key), chain_id=chain, nonce=nonce, to=RESERVE, data=data, gas=gas)
+        return sign_transaction(UniqueSigner(key), chain_id=chain_id, nonce=nonce, to=RESERVE, data=data, gas=gas)
 
     # Check for a pending duplicate only when issuing money: no other action has a second effect if it is repeated.
-    is_duplicate = equal_request(RESERVE, value=0, data=data) if isinstance(action, Issue) and not keep.again else None
-    return await operations.send_next(client, key.address, sign, is_duplicate, keep)
+    # `equal_request` returns a predicate, which `send_next` applies to the sender's pending transactions.
+    duplicate_test = (
+        equal_request(RESERVE, value=0, data=data) if isinstance(action, Issue) and not keep.again else None
+    )
+    return await operations.send_next(client, key.address, sign, duplicate_test, keep)
 
 
 async def why_failed(client: RpcClient, transaction_hash: str) -> str:
@@ -162,6 +177,8 @@ async def why_failed(client: RpcClient, transaction_hash: str) -> str:
     try:
         await client.call(SEND, await client.call("eth_getRawTransactionByHash", transaction_hash))
     except RpcError as error:
+        # REFUSAL is a general error code, and `is_refusal` also accepts requests that were not processed. Together they
+        # mean that the node has judged the transaction. A used nonce is expected here, and explains nothing.
         if error.code == REFUSAL and is_refusal(error) and not operations.is_nonce_used(error):
             return str(error)
     except Unreachable:

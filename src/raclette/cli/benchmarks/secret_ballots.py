@@ -1,8 +1,12 @@
-"""A whole secret election for `lab bench election`. The node runs in this process and its clients in another one.
+"""Measures what a secret election costs in CPU time and bytes, for `lab bench election`.
 
-Ballots are encrypted, and only their sum is decrypted. The *organiser* opens the election. Three *trustees* generate
-its key in a *ceremony*, and any two of them can decrypt the count. A `Link` is the secret invitation of one voter or
-trustee.
+`_measure_ballot` times the check of one encrypted ballot. `_measure_election` runs a node in this process, while
+`hold_election` plays all participants in another process, so that the node's CPU time excludes theirs:
+
+1. The *organiser* announces the election. Each voter and trustee gets a `Link`: an invitation with an account's key.
+2. Three *trustees* generate the election's key in a *ceremony*, each from a secret of its own.
+3. Each voter encrypts a ballot with that key, and signs it with a new secret, its *credential*.
+4. Two trustees decrypt the sum of the ballots.
 """
 
 import asyncio
@@ -45,9 +49,9 @@ from raclette.wallet.secret_elections.export import write_archive
 from raclette.wallet.secret_elections.links import TRUSTEE, Link, new_secret
 from raclette.wallet.secret_elections.session import Session
 
-NAME, CHAIN_ID = "bench", 1337
+NAME, CHAIN_ID = "bench", 1337  # the election and the node share the name
 QUESTION = ballots.Question("Who?", tuple("ABCDE"))
-# Ballots in one request; the next request follows when they are final.
+# Ballots in one request; the next request follows when the last of them is final.
 BATCH = 100
 # Ballots whose checks are timed one by one.
 SAMPLES = 31
@@ -66,16 +70,18 @@ def measure(voters: int) -> dict[str, Any]:
 
 
 def _measure_ballot() -> dict[str, float]:
-    """Time a node's check of a ballot, alternating with scalar multiplications as the reference; return medians."""
-    # A random curve point serves as the election's public key. `base_times` and `times` are scalar multiplications.
-    point, account = base_times(random_scalar(os.urandom)), bytes(20)
+    """Return the median CPU time of a ballot's check, also in curve multiplications, which compares across machines."""
+    # `base_times(n)` is n times the curve's generator, and `times(n, point)` is n times that point.
+    point = base_times(random_scalar(os.urandom))  # serves as the election's public key
+    account = bytes(20)  # any sender will do, provided that the ballot is made and checked for the same one
     election = ballots.election_text(NAME, description="", key=point, questions=[QUESTION], uuid=new_secret())
     samples = []  # (seconds for a ballot, seconds for a multiplication)
     for _ in range(SAMPLES):
         # A *cast* is the action that carries a ballot. `selected` has the chosen answers' indexes for each question.
         cast = voter.make_cast(NAME, election, voter.new_credential(), account, nonce=0, selected=[[0]])
-        scalars, began = [random_scalar(os.urandom) for _ in range(10)], time.thread_time()
-        claims.ballot_holds(election, cast, account, weight=1)
+        scalars = [random_scalar(os.urandom) for _ in range(10)]
+        began = time.thread_time()
+        claims.ballot_holds(election, cast, account, weight=1)  # raises if the ballot is invalid
         checked = time.thread_time()
         for scalar in scalars:
             times(scalar, point)
@@ -97,7 +103,8 @@ async def _measure_election(folder: Path, voters: int) -> dict[str, Any]:
     write_file(folder / "genesis.json", json.dumps(genesis.to_json()))
     settings = {"name": NAME, "data_dir": folder, "genesis": folder / "genesis.json"}
     config = NodeConfigFile.model_validate({"node": settings, "network": {"listen": "127.0.0.1:0"}})
-    # Counts ballot checks by whether they ran on the event loop's thread. None should.
+    # A ballot's check is slow, so the node must run it only once, and in a background thread. The key True counts the
+    # checks that blocked the event loop's thread, and False the others.
     checks: Counter[bool] = Counter()
     loop_thread = threading.get_ident()
 
@@ -110,20 +117,21 @@ async def _measure_election(folder: Path, voters: int) -> dict[str, Any]:
         host, port = await server.start()
         try:
             with (
-                patch.object(claims, "check_ballot", counting_check),
+                patch.object(claims, "check_ballot", counting_check),  # `claims` has its own import of this name
                 # `embedded` starts the worker as a new interpreter, which is safe although this process has threads.
                 Workers(partial(hold_election, f"http://{host}:{port}"), count=1, embedded=True) as client,
             ):
                 began, loop_began = time.process_time(), time.thread_time()
                 # The only job is `hold_election(url, voters)`. `run` blocks, and yields (argument, result).
                 ((_, client_figures),) = await asyncio.to_thread(lambda: list(client.run(iter([voters]))))
-                if isinstance(client_figures, Died):
+                if isinstance(client_figures, Died):  # the worker ended without a result
                     raise WorkerDied(f"the election's client: {client_figures}")
                 cpu, loop_cpu = time.process_time() - began, time.thread_time() - loop_began
         finally:
             await server.stop()
-        view = process.node.view
-        state, headers = view.state(view.head.hash), map(view.canonical, range(1, view.head.number + 1))
+        view = process.node.view  # read access to the node's chain
+        state = view.state(view.head.hash)
+        headers = map(view.canonical, range(1, view.head.number + 1))  # all but the genesis
         assert state is not None
         return {
             "voters": voters,
@@ -137,7 +145,7 @@ async def _measure_election(folder: Path, voters: int) -> dict[str, Any]:
                 len(block.encoded) for header in headers if header and (block := view.block(header.hash))
             ),
             **client_figures,
-            # Each ballot must have been checked exactly once, and not on the event loop.
+            # Replaces the client's "correct", which covers only the election's result.
             "correct": client_figures["correct"] and checks == {False: voters},
         }
 
@@ -154,38 +162,46 @@ def hold_election(url: str, voters: int) -> dict[str, Any]:
 
 async def _run_participants(session: Session, voters: int) -> dict[str, Any]:
     """Play all roles: announce, invite, generate the key, vote, close, verify, decrypt and export."""
-    organiser_key, links = sample_key(0), [Link.new(NAME) for _ in range(voters)]
-    trustees, secrets = [(name, Link.new(NAME, TRUSTEE)) for name in "XYZ"], [new_secret() for _ in range(3)]
+    organiser_key = sample_key(0)  # the test account that the genesis lists as organiser
+    voter_links = [Link.new(NAME) for _ in range(voters)]
+    trustees = [(name, Link.new(NAME, TRUSTEE)) for name in "XYZ"]
+    trustee_secrets = [new_secret() for _ in range(3)]
     # `threshold` trustees can decrypt, provided that there are at least `minimum` ballots.
     terms: dict[str, Any] = {"closes": int(time.time()) + 86_400, "threshold": 2, "minimum": 1}
     await organiser.announce(session, organiser_key, title=NAME, questions=[QUESTION], trustees=trustees, **terms)
-    await organiser.invite(session, organiser_key, [(link, 1) for link in links])  # each voter has weight 1
+    await organiser.invite(session, organiser_key, [(link, 1) for link in voter_links])  # each voter has weight 1
     ceremonies = (
-        trustee.hold_ceremony(session, link, secret) for (_, link), secret in zip(trustees, secrets, strict=True)
+        trustee.hold_ceremony(session, link, secret)
+        for (_, link), secret in zip(trustees, trustee_secrets, strict=True)
     )
-    election = (await asyncio.gather(*ceremonies))[0]["election"]  # the election's parameters, with its public key
-    answer_count, chain_id = len(QUESTION.answers), int(await session.client.call("eth_chainId"), 16)
+    statuses = await asyncio.gather(*ceremonies)  # concurrently, since each trustee waits for the others
+    election = statuses[0]["election"]  # JSON text with the questions and the public key; the same for all trustees
+    answer_count = len(QUESTION.answers)
+    chain_id = int(await session.client.call("eth_chainId"), 16)
     with progress_bar() as bar:
         for start in bar.track(range(0, voters, BATCH), description=f"casting ballots, {BATCH} at a time"):
             calls = []
-            for index, link in enumerate(links[start : start + BATCH], start):
+            for index, link in enumerate(voter_links[start : start + BATCH], start):
                 cast = voter.make_cast(
                     NAME, election, voter.new_credential(), link.key.address, nonce=0, selected=[[index % answer_count]]
                 )
                 raw = sign_action(link.key, chain_id=chain_id, nonce=0, action=cast)
                 calls.append(("eth_sendRawTransaction", ["0x" + raw.hex()]))
-            for reply in (replies := await session.client.batch(calls)):
+            replies = await session.client.batch(calls)  # a transaction hash or an error for each
+            for reply in replies:
                 if isinstance(reply, RpcError):
                     raise reply
             await session.confirm(replies[-1])
-        await session.wait_for(lambda status: status["voted"] == voters, "a ballot")
-        await organiser.close(session, organiser_key)
-        task, began = bar.add_task("verifying", total=voters), time.process_time()
+        await session.wait_for(lambda status: status["voted"] == voters, "a ballot")  # the text is for errors
+        await organiser.close(session, organiser_key)  # long before the deadline "closes"
+        task = bar.add_task("verifying", total=voters)
+        began = time.process_time()
         # A trustee verifies the whole election before decrypting; `audit` is the verified data.
         audit = await trustee.review(session, lambda done, _: bar.update(task, completed=done))
         verification = time.process_time() - began
-    await trustee.decrypt(session, secrets[0], audit)
-    status = await trustee.decrypt(session, secrets[2], audit)
+    # Any two trustees will do. The second one reaches the threshold, so it also publishes the result.
+    await trustee.decrypt(session, trustee_secrets[0], audit)
+    status = await trustee.decrypt(session, trustee_secrets[2], audit)
     archive = io.BytesIO()
     write_archive(audit, archive)
     return {

@@ -1,11 +1,15 @@
 """Command `raclette lab testbed`: a scenario on real processes, compared with its simulation.
 
-A *scenario* is a file that defines a network, its workload and its faults. The *wires* are the network between the
-processes: Linux network namespaces with emulated delays, plain loopback, or remote hosts. A report's "agreed" means
-that no property was violated, and "skipped" lists what real processes could not reproduce.
+A *scenario* is a file that defines a network, its workload and its faults. The command has two modes:
 
-A single run is followed by its simulation. With --over or --repeat, `_run_series` runs a *grid* without simulations.
-Its *axes* are the keys of --over, and each *cell* is one combination of their values with one seed.
+- A single run starts a process for each node, and then simulates the same `SimConfig`, to show how well the two match.
+  The processes give a `RunResult` and the simulator a `Run`. Both have a JSON `report`, and a `record` for the charts.
+- With --over or --repeat, `_run_series` runs a *grid*, without simulations. `--over nodes=4,7 --repeat 3` has one
+  *axis* (nodes) and six *cells*, each of which is one run with one value and one seed.
+
+`Wires` connect the processes: Linux network namespaces with emulated delays, plain loopback, or remote hosts. In a
+report, "agreed" means that no checked property was violated, and "skipped" lists the parts of the scenario that
+processes could not reproduce. `fail` and `interrupted` print a message and exit.
 """
 
 import asyncio
@@ -49,7 +53,7 @@ if TYPE_CHECKING:
     from raclette.lab.testbed.run import RunResult
     from raclette.sim.config import SimConfig
 
-Progress: TypeAlias = Callable[[str], None]
+Progress: TypeAlias = Callable[[str], None]  # replaces the text of the status line
 
 
 @examples(
@@ -120,26 +124,27 @@ def run_testbed(
 
     # `put` has the overrides of --set, and `beyond` allows more Byzantine nodes than the protocol tolerates. `seeds=0`
     # keeps the file's seeds unless --seed is given.
-    request = ScenarioRequest(file, put=[*fan_out_keys(fan_out), *(put or [])], beyond=beyond, seed=seed, seeds=0)
+    overrides = [*fan_out_keys(fan_out), *(put or [])]  # --fan-out is short for a --set of the topology
+    request = ScenarioRequest(file, put=overrides, beyond=beyond, seed=seed, seeds=0)
     request.print_table_summaries()  # of the scenario's files of latencies and links
     _check_fidelity(request.scenario)
     if hosts is not None and wires == "namespaces":
         raise ConfigError("--wires namespaces: cannot be used with --hosts")
     keep, profile = folder_for(keep, "--keep"), folder_for(profile, "--profile")  # checks that they are writable
     if over or repeat is not None:
-        # --sim is the default, so it is an error only if the user has typed it.
-        refuse(
-            given(context) & {"simulate"} if simulate else (),
-            "has no effect with --over and --repeat; `raclette sweep` simulates them",
-        )
+        # --sim is the default, so it is an error only if the user has typed it. `refuse((), ...)` does nothing.
+        useless_options = given(context) & {"simulate"} if simulate else ()
+        refuse(useless_options, "has no effect with --over and --repeat; `raclette sweep` simulates them")
         seeds = range(request.scenario.seeds[0], request.scenario.seeds[0] + (repeat or 1))
         placement = _Placement(wires, hosts, neighbours)
         _run_series(request, over or [], seeds, placement, keep=keep, profile=profile, out=out, json=json)
         return
     out = check_report_folder(request, out)
     first_seed = request.scenario.seeds[0]
-    config = to_config(resolve(request.scenario, first_seed), request.file.folder)
-    # Load any custom protocol or ledger, and warn if the node processes will not see objects of this program.
+    resolved = resolve(request.scenario, first_seed)  # makes the random choices, such as which nodes fail
+    config = to_config(resolved, request.file.folder)
+    # `measured_code` imports any custom protocol or ledger. `send_to` sends nothing: it warns if that code depends on
+    # Python objects of this process, since the nodes load only files. "real nodes" is their name in the warning.
     measured_code([config.protocol], [config.ledger]).send_to("real nodes")
     status_console = errors if json else console
     with ExitStack() as stack:
@@ -147,7 +152,8 @@ def run_testbed(
         placement = _Placement(wires, hosts, neighbours)
         real = _run_with_status(lambda progress: placement.run(config, folder, profile, progress), status_console)
     simulated, has_finished = _simulated(config, status_console) if simulate else (None, True)
-    result, write_error = _combine_reports(real.report, simulated), ""
+    result = _combine_reports(real.report, simulated)
+    write_error = ""  # like an interrupted simulation, it ends the command only after the result has been printed
     result["notes"] = seed_notes(request.scenario, [real.report]) + mining_notes(request.scenario)
     if simulated is not None and result["skipped"]:
         result["notes"].append(
@@ -171,7 +177,7 @@ def run_testbed(
         fail(write_error, USAGE)
     if not has_finished:
         interrupted("the run on processes had ended, the simulator's had not")
-    if not real.report["agreed"]:
+    if not real.report["agreed"]:  # the simulator's verdict does not affect the exit code
         raise typer.Exit(VERDICT_FAILED)
 
 
@@ -198,9 +204,9 @@ def _run_with_status(
 class _Placement:
     """The options that say where processes run."""
 
-    wires: str
-    hosts: Path | None
-    neighbours: str
+    wires: str  # "auto", "namespaces" or "loopback"; `_open` ignores it if there are `hosts`
+    hosts: Path | None  # the inventory, a file that lists remote machines; None to run on this one
+    neighbours: str  # the peers that a new node is told of; "" lets the scenario's topology decide
 
     async def run(
         self, config: "SimConfig", folder: Path, profiles: Path | None, progress: Progress = lambda text: None
@@ -248,18 +254,18 @@ def _run_series(
         scenario = grid.scenario(dict(values))
         _check_fidelity(scenario)
         if inventory is not None:
-            place_nodes(inventory.hosts, scenario.nodes)
+            place_nodes(inventory.hosts, scenario.nodes)  # only to raise now if the hosts have too few slots
     # Only namespaces emulate delays and loss. `why_not` returns why they are unavailable, or "".
     emulates = placement.wires == "namespaces" or (
         placement.wires == "auto" and placement.hosts is None and not why_not()
     )
-    refuse_skipped_axes(grid, placement.neighbours, emulates=emulates)
+    refuse_skipped_axes(grid, placement.neighbours, emulates=emulates)  # raises if an axis would have no effect
     # If --over varies something that only namespaces emulate, the runs must not fall back to loopback.
     effective_placement = replace(placement, wires="namespaces") if skipped_axis(grid, emulates=False) else placement
     grid.plan.code.send_to("real nodes")  # sends nothing; it only warns, as in `run_testbed`
     series = Series(grid, effective_placement.run, keep=keep, profiles=profile)
     options = ["--repeat", str(len(seeds)), "--seed", str(seeds[0]), *placement.options()]
-    command = grid.command("lab testbed", request.put, options)
+    command = grid.command("lab testbed", request.put, options)  # the command line that repeats this series
     directory = out or Path(f"testbed-{request.file.name}")
     run_grid(
         grid, directory, series.work, command=command, json=json, skipped=partial(series.skipped, placement.neighbours)
@@ -290,6 +296,7 @@ async def _open(config: "SimConfig", wanted: str, hosts: Path | None, progress: 
         return Loopback()
     if why_no_namespaces:
         raise ConfigError(f"--wires namespaces: {why_no_namespaces}")
+    # `config.network` may be only the name of a network model, such as "lan".
     network = config.network if isinstance(config.network, NetworkSpec) else NetworkSpec(config.network)
     try:
         return await open_namespaces(config.nodes, network, config.seed)
@@ -317,6 +324,7 @@ def _simulated(config: "SimConfig", status_console: Console) -> "tuple[Run | Non
 
 
 def _combine_reports(real: Mapping[str, Any], simulated: "Run | None") -> dict[str, Any]:
+    """Return a copy of the processes' report, plus the comparison with the simulation if there is one."""
     if simulated is None:
         return dict(real)
     from raclette.lab.report.side_by_side import compare
@@ -335,6 +343,7 @@ def _write(
     *,
     notes: Sequence[str],
 ) -> None:
+    """Write the report's files into `out`. `replay` is the command line that repeats the run."""
     from raclette.lab.report import Run
     from raclette.lab.report.side_by_side import write_side_by_side
 
@@ -350,6 +359,7 @@ def _write(
 
 
 def _show(result: Mapping[str, Any], simulated: "Run | None") -> None:
+    """Print the result of `_combine_reports`, with the keys that `run_testbed` has added."""
     from raclette.lab.report.names import named
 
     if simulated is not None:

@@ -1,10 +1,13 @@
 """Command `raclette new network`: writes a new chain's genesis file and a folder for each machine.
 
-This module turns the options into a `Plan` for `deploy.network_folders`, and prints how to start the result. The
-*tracker* is a server at which nodes find peers. The *newcomer* folder is a template for machines that join later.
-`founding` has the settings of a community's own currency, if --currency is given. `start_line` is the shell command
-that copies a folder to its machine and starts it there. It needs the service files, which `HAS_SERVICES` says are
-written: everywhere but on Windows.
+`network` turns the options into a `Plan`, lets `create_network` write it, and prints how to start the nodes. It starts
+nothing itself. Besides genesis.json and usually a wallet, the result (`CreatedNetwork`) names these subfolders:
+`names`, one for each of `plan.machines`; `newcomer`, a template for machines that join later; and with --tracker,
+`tracker`, for the server at which nodes find peers.
+
+`start_line` returns the shell command that copies such a folder to its machine and starts it as a service.
+`HAS_SERVICES` is false on Windows, where no service files are written. `Machine.ssh` has the arguments for ssh; if it
+is empty, the user is told to send the folder to the machine's owner instead.
 """
 
 import os
@@ -192,29 +195,37 @@ def network(
 
     New keys are generated. The passphrase of the funded account is prompted for, or taken from $RACLETTE_PASSPHRASE.
     """
-    if hosts or compose or page:
-        refuse_on_windows("--hosts" if hosts else "--compose" if compose else "--page")
+    if hosts:
+        refuse_on_windows("--hosts")
+    elif compose:
+        refuse_on_windows("--compose")
+    elif page:
+        refuse_on_windows("--page")
     if compose and not hosts:
-        network_name = check_new(folder)
+        network_name = check_new(folder)  # raises if the folder exists
         machines = containers(network_name, port, rpc_port or RPC_PORT)
+    elif hosts or not tracker:
+        machines = _machines(hosts, port, rpc_port)
     else:
-        # With a tracker, a network may begin without machines.
-        machines = _machines(hosts, port, rpc_port) if hosts or not tracker else []
+        machines = []  # all nodes will join through the tracker
     if compose:
         check_compose(machines, bool(tracker), manual.ROOT)
     tracker_machine = parse_tracker(tracker) if tracker else None
     if alloc_cap and alloc is None:
         raise ConfigError("--alloc-cap works only with --alloc; add that option, or remove --alloc-cap")
+    # `founding` has the settings of a community's own currency; None without --currency.
     founding = read_founding(currency, symbol, decimals, ceiling, community, recovery)
     if founding is not None and ledger == DEFAULT_LEDGER:
         ledger = CURRENCY_LEDGER
+    # The parameters of the protocol and the ledger: those of --set (`put`), plus those that other options imply.
     settings = read_settings(put).with_switches(ledger, contracts=contracts, free_gas=free_gas, founding=founding)
     if founding is not None:
         founding.check(protocol, ledger)
-        if coins != Plan.coins:
+        if coins != Plan.coins:  # the option's default
             raise ConfigError("--coins cannot be used with --currency; set the total amount of money with --ceiling")
         # A chain with its own currency gives the owner no initial coins, and always restricts who may send.
-        coins, permissions = 0, f"{permissions},send"
+        coins = 0
+        permissions = f"{permissions},send"  # a leading comma or a repeated name is harmless
     parameters = settings.protocol | {LEDGER_PREFIX + key: value for key, value in settings.ledger.items()}
     plan = Plan(
         machines=machines,
@@ -226,17 +237,18 @@ def network(
         tracker=tracker_machine,
         peer_port=port,
         rpc_port=rpc_port or RPC_PORT,
-        alloc={},
+        alloc={},  # filled in below, since reading --alloc needs `plan.ledger_parameters`
         restricted=parse_restricted(permissions),
         admins=[address(text, "--admin") for text in admin or ()],
         founding=founding,
     )
     if alloc is not None:
-        cap_wei, own_currency = alloc_cap and alloc_cap * ETHER, founding and founding.settings.currency
+        cap_wei = alloc_cap and alloc_cap * ETHER  # None without --alloc-cap
+        own_currency = founding.settings.currency if founding else None
         plan = replace(plan, alloc=read_alloc(alloc, ledger, cap_wei, plan.ledger_parameters, own_currency))
 
-    # Write the folders. `add_files` adds the files of --compose or --page, and is unused without these options.
-    newcomer = Machine("0.0.0.0", plan.peer_port, plan.rpc_port)
+    # Write the folders. `create_network` calls `add_files` for the extra files of either --compose or --page.
+    newcomer = Machine(host="0.0.0.0", port=plan.peer_port, rpc_port=plan.rpc_port)  # its address is not known yet
     add_files = partial(
         write_compose, machines=machines, manual=manual.ROOT, is_one_machine=not hosts, newcomer=newcomer
     )
@@ -247,7 +259,9 @@ def network(
     created = create_network(folder, plan, new_passphrase, add_files if compose or page else None)
 
     # Print the notes and the result. With --hosts, each machine's folder is a Compose project of its own.
-    compose_folders = ([folder / name for name in created.names] if hosts else [folder]) if compose else []
+    compose_folders: list[Path] = []
+    if compose:
+        compose_folders = [folder / name for name in created.names] if hosts else [folder]
     cautions = find_protocol(protocol).cautions(created.genesis.protocol_parameters)
     genesis_notes = (
         *fork_notes(created.genesis),
@@ -285,7 +299,7 @@ def _notes_on(protocol: str) -> Iterator[str]:
         yield f"{protocol} implements a research design without a published proof of this form; {recommended}"
     else:
         yield f"{protocol} follows a published, proven design; {recommended}"
-    if has_terms(definition):
+    if has_terms(definition):  # a term is the period of one validator set
         yield CHANGING_MEMBERS.format(protocol)
 
 
@@ -305,7 +319,7 @@ def _machines(hosts: str, port: int = PEER_PORT, rpc_port: int | None = None) ->
             replace(machine, ssh=f"-p {host.ssh_port} {machine.ssh}") if host.ssh_port and machine.ssh else machine
             for machine, host in zip(machines, host_list.items, strict=True)
         ]
-    # The file is an inventory, in which a node's RPC port follows its peer port.
+    # The file is a testbed's inventory (TOML), in which a node's RPC port follows its peer port.
     return [
         Machine(
             host.address, host.first_port, rpc_port or host.first_port + 1, command_line(host.ssh_words), host.raclette
@@ -326,7 +340,8 @@ def _listed_hosts(text: str) -> Reading[ListedHost]:
 
 
 def _names_file(hosts: str) -> bool:
-    """Return whether `hosts` names a file. A list of machines may be too long for a file name."""
+    """Return whether `hosts` names a file. A lone NAME.toml counts even if it is missing: it is no host name."""
+    # `os.path.isfile` does not raise if a list of machines is too long for a file name.
     if re.search(r"[@,;\s]", hosts):
         return os.path.isfile(hosts)
     return hosts.endswith(".toml") or os.path.isfile(hosts)
@@ -373,8 +388,8 @@ def _how_to_start(created: CreatedNetwork, plan: Plan) -> str:
         lines += _how_to_start_nodes(created, plan.machines)
     else:
         lines.append("Then let peers join, one by one. On each machine:")
-    entrance = plan.tracker or plan.machines[0]
-    lines += ["", f"  raclette join {_address(entrance)} --fingerprint {_fingerprint(created)}", ""]
+    first_contact = plan.tracker or plan.machines[0]
+    lines += ["", f"  raclette join {_address(first_contact)} --fingerprint {_fingerprint(created)}", ""]
     if plan.machines:
         lines.append(f"Or copy {created.folder / created.newcomer} to it.")
     return "\n".join([*lines, "More: raclette docs create-a-network"])

@@ -1,14 +1,18 @@
 """Routing of RPC requests on a fork, between the local chain and the remote node whose chain it continues.
 
-`rpc_table` wraps every method with `Forwarder`. The route depends on what the method declares in `Method.reads`:
+A fork is a local development chain on top of one block of a real chain, the *fork block*. If that is block 100, clients
+must see a single chain: blocks up to 100 from the remote node, and local ones from 101. The remote chain's own block
+101 must stay hidden. `Forwarder` wraps every RPC method, and routes by the enum member in its `Method.reads`:
 
-1. A lookup (`Reads`) goes to the remote node if it names a block up to the fork block, or an unknown hash. The remote
-   chain may have grown since the fork, so results about its later blocks are discarded.
+1. A read of one item (`Reads`) goes to the remote node if it names a block up to the fork block, or an unknown hash.
 2. A search of history (`Finds`) joins the results of both chains.
 3. Any other request runs the ordinary handler, which is retried after missing state has been fetched.
 
-Throughout, `values` are a request's raw JSON parameters, and `arguments` are the parsed ones. `Origin` is the remote
-node: `ask` sends it a request, and `run_fetching` runs local code, retrying after each fetch of missing state.
+- `values` are a request's raw JSON parameters, which can be forwarded. `arguments` are the parsed ones, with defaults.
+- A `BlockRef` is a parsed block parameter: a `number`, a `hash`, or a `tag` such as "latest".
+- A result is either plain Python data or `Json`, which is already encoded. The server accepts both.
+- `Origin` is the remote node. `ask` returns its result or an `ErrorResponse`. `run_fetching` runs local code, and
+  repeats it after each fetch of missing state.
 """
 
 from collections.abc import Mapping, Sequence
@@ -51,7 +55,7 @@ class _NoResult(Exception):
 
 
 class _MethodWithRawValues(Method):
-    """A method whose handler also gets the raw request parameters."""
+    """A method whose handler also gets the raw request parameters: the server calls it with what `read` returns."""
 
     __slots__ = ()
 
@@ -98,7 +102,7 @@ class Forwarder:
             case Finds.FEES:
                 joined = await self._fees(context, method, values, *arguments)
                 return joined or await self._look_up(method, context, values, arguments)
-            case Finds.CALLS:
+            case Finds.CALLS:  # call traces in a range of blocks
                 first, last = await self._range(context.view, *arguments)
                 if first > self._fork_number:
                     return await self._answer_locally(method, context, arguments)
@@ -131,14 +135,15 @@ class Forwarder:
         """Answer a request about one block or transaction from the chain that has it."""
         forwarded = self._values_to_forward(method, context.view, values, arguments)
         if forwarded is not None:
-            lookup = _lookup_request(method, arguments)
+            lookup = _request_for_hash(method, arguments)
             answer = await self._ask_remote(method.name, forwarded, lookup)
-            if answer is not None or lookup is None:  # without a `lookup`, the request names no hash
+            if answer is not None or lookup is None:  # for a block named by number, even null is final
                 return answer
+            # A request by hash has no result. If the hash is a block up to the fork, null is the true answer, as for
+            # an index beyond its transactions. Otherwise the local handler answers, as for any unknown hash.
             lookup_method, _ = lookup
-            # If the block itself precedes the fork, null is the true answer, as for an index beyond its transactions.
-            # Otherwise the local handler answers, as for any unknown hash.
-            if method.reads is Reads.BLOCK and method.name != lookup_method and await self._ask_remote(*lookup):
+            reads_part_of_block = method.reads is Reads.BLOCK and method.name != lookup_method
+            if reads_part_of_block and await self._ask_remote(*lookup):
                 return None
         if method.reads is Reads.PROOF:
             await self._origin.run_fetching(lambda: self._check_proof(context, *arguments))
@@ -175,8 +180,9 @@ class Forwarder:
     async def _ask_remote(self, name: str, values: Sequence[Any], lookup: _Request | None = None) -> Json | None:
         """Return the remote result; None if it is null or concerns a block after the fork. Raises RpcError, ForkError.
 
-        Some results have no block number. The extra request `lookup` then fetches the block or transaction that they
-        are about, to find out whether it precedes the fork.
+        A hash does not tell on which side of the fork it lies, and some results, such as a transaction count, have no
+        block number either. `lookup` is then sent too: it fetches the block or transaction with that hash, which has
+        one. Errors are checked likewise, so that they do not reveal a hidden block.
         """
 
         async def fetch() -> Json:
@@ -200,6 +206,8 @@ class Forwarder:
     def _is_after_fork(self, answer: Any) -> bool:
         """Return whether the result concerns a pending block or one after the fork."""
         fields = _first_object(answer)
+        # Blocks have "number"; transactions, receipts and logs have "blockNumber". Null means pending. A result with
+        # neither field counts as block 0, so it passes.
         number = fields.get("blockNumber", fields.get("number", 0))
         try:
             return number is None or quantity(number, "number") > self._fork_number
@@ -218,7 +226,7 @@ class Forwarder:
         elif ref.number is not None:
             number = ref.number
         else:
-            number = 0 if ref.tag == "earliest" else view.head.number
+            number = 0 if ref.tag == "earliest" else view.head.number  # "latest", "safe" or "finalized"
         # The fork block itself is remote, but its state is local, since it includes the funded test accounts.
         last_remote = self._fork_number - 1 if is_state else self._fork_number
         return hex(number) if number <= last_remote else None
@@ -233,10 +241,11 @@ class Forwarder:
     async def _fees(
         self, context: Context, method: Method, values: list[Any], count: int, newest: BlockRef, percentiles: Any
     ) -> Any:
-        """Return the fee history of a range that spans the fork block; None for other ranges."""
-        last = (
-            await self._block_number(context.view, newest) if newest.tag != "pending" else context.view.head.number + 1
-        )
+        """Join both chains' fee histories. None if the range lies on one chain, or the remote node has no result."""
+        if newest.tag != "pending":
+            last = await self._block_number(context.view, newest)
+        else:
+            last = context.view.head.number + 1
         limits = context.limits
         count = min(count, limits.reward_history_max if percentiles else limits.fee_history_max)
         local_count = last - self._fork_number
@@ -252,13 +261,14 @@ class Forwarder:
         )
         for name, local_values in newer.items():
             if name != "oldestBlock" and isinstance(remote_values := history.get(name), list):
-                # Base fees have one more entry than there are blocks, for the next one.
+                # Base fees have an extra entry for the following block, which the local list already covers.
                 history[name] = (remote_values[:-1] if name.startswith("baseFee") else remote_values) + local_values
         return history
 
     async def _logs(self, context: Context, query: Search) -> Any:
         """Return logs of both chains, in order."""
-        run_locally, criteria = self._origin.run_fetching, _criteria_json(query.wanted)
+        run_locally = self._origin.run_fetching
+        criteria = _criteria_json(query.wanted)
         if query.block_hash is not None:
             if not self._is_local_hash(context.view, query.block_hash):
                 criteria["blockHash"] = hex_data(query.block_hash)
@@ -307,7 +317,7 @@ class Forwarder:
         return [log for block in blocks[:blocks_max] for log in block][:logs_max]
 
     async def _range(self, view: NodeView, query: Any) -> tuple[int, int]:
-        """Return the numbers of a search's first and last block. Raises RpcError."""
+        """Resolve the `BlockRef`s `first` and `last` of a log or trace filter to numbers. Raises RpcError."""
         first, last = await self._block_number(view, query.first), await self._block_number(view, query.last)
         if first > last:
             raise invalid_parameters("invalid block range params")
@@ -325,6 +335,7 @@ class Forwarder:
         """Raise RpcError for values unchanged since the fork: the local state root covers only changes."""
         state = cast(ForkedState, context.view.state(require_header(context.view, ref).hash))
         keys = (address, *(slot_key(address, int.from_bytes(slot.key)) for slot in slots))
+        # A key that exists on neither chain passes: the local trie rightly proves it absent.
         if any(state.get(key) is not None and not state.is_local(key) for key in keys):
             fork_block = f"block {self._fork_number}"
             raise server_error(
@@ -365,7 +376,7 @@ def _with_value(values: Sequence[Any], index: int, value: Any) -> list[Any]:
     return [*values[:index], *[None] * (index - len(values)), value, *values[index + 1 :]]
 
 
-def _lookup_request(method: Method, arguments: Sequence[Any]) -> _Request | None:
+def _request_for_hash(method: Method, arguments: Sequence[Any]) -> _Request | None:
     """Return the request that looks up the block or transaction named by hash, if any."""
     for parameter, argument in zip(method.parameters, arguments, strict=True):
         if isinstance(argument, BlockRef) and argument.hash is not None:

@@ -4,8 +4,15 @@
 `eth_subscribe` come from the server's `Feed`. Input arrives through ASGI, but output is framed here and written
 directly to the connection (`Wire`).
 
-All sessions share the server's limits: `MemoryBudget` for unsent bytes, `Slots` for subscriptions, and `LoopTimeBudget`
-for the event loop's time. The first two can evict a client that exceeds its share, through a callback.
+The feed cannot wait for a slow client, so a notification takes up to three steps:
+
+1. `_notify` parks it in `_held` if the response with its subscription's id has not been sent yet.
+2. `_offer` writes it at once if the connection is free, and otherwise appends it to `_backlog`.
+3. The task `_send_backlog` writes it later. If either queue overflows, the session ends.
+
+All sessions share the server's limits, which are counted by `context.client`, the caller's identity: `MemoryBudget` for
+unsent bytes, `Slots` for subscriptions, and `LoopTimeBudget` for CPU time. `memory.hold` opens a byte counter, and
+`Slots.add` takes a slot. Both get a callback, with which a full server evicts a client that exceeds its share.
 """
 
 import asyncio
@@ -37,7 +44,8 @@ Send: TypeAlias = Callable[[Message], Awaitable[None]]
 CLOSE_TOO_SLOW = 1013
 # Frames (RFC 6455, sections 5.2 and 5.4) are encoded here at a tenth of the library's cost, since a new head may go to
 # thousands of subscriptions.
-_FINAL, _TEXT, _CONTINUATION = 0x80, 0x1, 0x0
+_FINAL = 0x80  # the FIN bit: this frame ends its message
+_TEXT, _CONTINUATION = 0x1, 0x0  # the opcodes of a message's first frame, and of its later ones
 
 
 class Wire(Protocol):
@@ -50,7 +58,7 @@ class Wire(Protocol):
 
 
 class Session(Subscriber):
-    """An accepted connection. `run` returns when it is over."""
+    """An accepted connection. RPC handlers call its `subscribe` and `unsubscribe` through `context.subscriber`."""
 
     def __init__(
         self,
@@ -63,7 +71,8 @@ class Session(Subscriber):
         subscriptions: Slots,
     ) -> None:
         """Count unsent bytes in `memory`, and subscriptions in the server's `subscriptions`."""
-        self._receive, self._send, self._wire, self._feed, self._limits = receive, send, wire, feed, context.limits
+        self._receive, self._send = receive, send  # `_send` is used only to close; all data goes through `_wire`
+        self._wire, self._feed, self._limits = wire, feed, context.limits
         self._context = replace(context, subscriber=self)
         # Notification frames that wait until the client reads, or until a response has been sent completely.
         self._backlog: deque[bytes] = deque()
@@ -76,14 +85,14 @@ class Session(Subscriber):
         self._queued_bytes = memory.hold(context.client, self._overrun.set)
         self._slots = subscriptions
         self._subscriptions: dict[str, Slot] = {}  # by subscription id
-        self._close_reason = "too slow"
+        self._close_reason = "too slow"  # sent after `_overrun` is set, unless `give_way` replaces it
         # A notification must not overtake the response that tells the client its subscription id. These are the ids
         # that have not been sent yet, and the notifications that are held back for them.
         self._unannounced: set[str] = set()
         self._held: list[bytes] = []
 
     def give_way(self) -> None:
-        """End the session, whose client exceeds its share of a full server."""
+        """End the session, because another client needs its WebSocket slot or one of its subscription slots."""
         self._close_reason = "limit exceeded: another client needs the slot"
         self._overrun.set()
 
@@ -130,12 +139,13 @@ class Session(Subscriber):
             # The reservation counts the response's bytes until they are written.
             with self._memory.hold(self._context.client, self._overrun.set) as reservation:
                 work = dispatcher.respond(body, self._context, reservation)
+                # `run` awaits the coroutine `work` in turns with other requests; a large one gets the lowest priority.
                 answer, _admitted = await loop_budget.run(
                     self._context.client, work, is_large=len(body) > SMALL_BODY_BYTES
                 )
                 if answer:  # empty if the request expects no response
                     await self._write(answer)
-            self._unannounced.clear()
+            self._unannounced.clear()  # requests are sequential, so all these ids belong to the one just answered
             held, self._held = self._held, []
             for frame in held:
                 self._queued_bytes.add(-len(frame))  # `_offer` counts the frame again if it has to queue it
@@ -162,7 +172,7 @@ class Session(Subscriber):
                 self._queued_bytes.add(-len(frame))
                 self._wire.write(frame)
             else:
-                self._wake.clear()
+                self._wake.clear()  # `_offer` sets it again for a new frame, and `_write` at the end of a response
 
     def _notify(self, subscription: str, frame: bytes) -> None:
         """Deliver a notification, or hold it until the subscription's id has been sent."""
@@ -192,6 +202,8 @@ class Session(Subscriber):
             self._overrun.set()
 
     def subscribe(self, kind: str, options: Any) -> str:
+        """Start a subscription and return its id. `options` is the client's unchecked JSON value. Raises RpcError."""
+        # The feed's WHOLE_HEADS and PENDING_FULL are variants that are chosen below; clients cannot name them.
         if kind not in (NEW_HEADS, PENDING_HASHES, LOGS, SYNCING):
             raise RpcError(METHOD_NOT_FOUND, f'no "{kind[:80]}" subscription in eth namespace')
         criteria = _read_options(kind, options)
@@ -204,8 +216,9 @@ class Session(Subscriber):
         if not self._slots.can_take(client):
             raise RpcError(LIMIT_EXCEEDED, limit_exceeded(self._slots, "subscriptions", "max_websockets"))
         subscription = hex(secrets.randbits(128))
-        head = f'{{"jsonrpc":"2.0","method":"eth_subscription","params":{{"subscription":"{subscription}","result":'
-        prefix = head.encode()
+        # The feed delivers encoded JSON. `deliver` puts it after this prefix, and closes the two open braces.
+        envelope = f'{{"jsonrpc":"2.0","method":"eth_subscription","params":{{"subscription":"{subscription}","result":'
+        prefix = envelope.encode()
 
         def deliver(result: bytes) -> None:
             self._notify(subscription, text_frame(b"%b%b}}" % (prefix, result)))
@@ -214,9 +227,10 @@ class Session(Subscriber):
             self._feed.add_logs(criteria, subscription, deliver, client)
         elif kind == NEW_HEADS and self._context.whole_extra_data:  # this client gets `extraData` untruncated
             self._feed.add(WHOLE_HEADS, subscription, deliver)
+        elif kind == PENDING_HASHES and options:  # the option `true` asks for whole transactions instead of hashes
+            self._feed.add(PENDING_FULL, subscription, deliver)
         else:
-            # For pending transactions, the option `true` asks for whole transactions instead of hashes.
-            self._feed.add(PENDING_FULL if kind == PENDING_HASHES and options else kind, subscription, deliver)
+            self._feed.add(kind, subscription, deliver)
         self._subscriptions[subscription] = self._slots.add(client, self.give_way)
         self._unannounced.add(subscription)
         return subscription
@@ -230,7 +244,7 @@ class Session(Subscriber):
 
 
 def _read_options(kind: str, options: Any) -> LogCriteria:
-    """Validate subscription options and return the log filter. `{}` means no options. Raises RpcError."""
+    """Validate the options (`{}` if omitted); return the log filter, which only LOGS uses. Raises RpcError."""
     if kind == PENDING_HASHES and not isinstance(options, bool) and options != {}:
         raise invalid_parameters("invalid argument 1: not a boolean")
     if kind in (NEW_HEADS, SYNCING) and options:
@@ -255,7 +269,7 @@ def text_frame(payload: bytes) -> bytes:
 
 def text_fragments(pieces: Iterable[bytes]) -> Iterator[bytes]:
     """Encode a message as several frames. Only control frames may be sent between them."""
-    parts = in_parts(pieces)
+    parts = in_parts(pieces)  # regroups the bytes into parts of bounded size; always at least one
     # Stay one part behind, since the last frame needs the flag `_FINAL`.
     opcode, part = _TEXT, next(parts)
     for following in parts:

@@ -3,8 +3,15 @@
 Elections follow the Belenios protocol. The *trustees* generate a shared key in the *ceremony*. Voters encrypt their
 ballots with it, and only the encrypted *sum* of each voter's last ballot is decrypted, by `threshold` trustees.
 
-The checks here need no old blocks, and recompute the sum instead of trusting the ledger's. A trustee's web page runs
-the same checks.
+A dishonest node could present a single ballot as the sum, to have it decrypted. So `check_board` recomputes the key,
+the sum and the result from what `read_board` has fetched, without old blocks. A trustee's web page does the same.
+
+`session.ask("x")` runs the ledger's query `secret_x`; "Queries" in spec/belenios.md has all fields. In a `status`:
+
+- "election" is the JSON text with the questions and the public key; None until the ceremony is complete.
+- "voters" and "weight" are the number and the total votes of those who may vote; "voted" and "voted_weight" are the
+  same for those who did. With fewer than "minimum" of them, nothing may be decrypted.
+- "result" has a list of counts for each question; None until it is published.
 """
 
 from collections.abc import Callable, Iterator
@@ -41,21 +48,17 @@ _UNAVAILABLE_REASONS = (
 
 
 class Board(NamedTuple):
-    """An election's public data, as the node's queries return it.
+    """An election's public data, as the node's queries return it. It is unverified until `check_board` passes."""
 
-    `status` comes from `secret_election`, and `voters` from `secret_ballots`. `decryptions` has the partial decryptions
-    by trustee number, from 1. `events` is the log of all the election's actions, in order.
-    """
-
-    status: dict[str, Any]
-    ceremony: keys.Ceremony
-    voters: list[dict[str, Any]]
-    sum: bytes
-    decryptions: dict[int, tally.Decryption]
-    events: list[dict[str, Any]]
+    status: dict[str, Any]  # the answer of `secret_election`
+    ceremony: keys.Ceremony  # `messages[round - 1][trustee - 1]` is a text, or "" if it was not sent yet
+    voters: list[dict[str, Any]]  # all who may vote; "ballots" is how often one has voted, and "ballot" is the last
+    sum: bytes  # for each count of the result, an ElGamal ciphertext: the two curve points alpha and beta
+    decryptions: dict[int, tally.Decryption]  # partial decryptions of `sum`, by trustee number from 1
+    events: list[dict[str, Any]]  # the log of all the election's actions, in order; not checked in this module
 
     def with_electorate(self, electorate: dict[str, Any] | None) -> "Board":
-        """Return the board with `electorate` in its status."""
+        """Return a copy whose status has `electorate`: a summary of the voters at the opening, and later changes."""
         return self._replace(status=self.status | {"electorate": electorate})
 
 
@@ -124,18 +127,21 @@ def expect(what: str, stated: object, found: object) -> None:
 
 def check_setup(status: dict[str, Any], ceremony: keys.Ceremony) -> None:
     """Verify the trustees' messages so far, and recompute the election's text and fingerprints in `status`."""
-    threshold, size, rounds = ceremony.threshold, ceremony.size, len(ceremony.messages)
+    threshold, size = ceremony.threshold, ceremony.size  # trustees needed to decrypt, and all trustees
+    rounds = len(ceremony.messages)  # includes those that have not begun
     if not 1 <= threshold <= size or rounds != keys.rounds_of(threshold, size):
         raise mismatch(f"the ceremony for {threshold} of {size} trustees has {rounds} rounds")
     for round_, texts in enumerate(ceremony.messages, 1):
         for trustee, text in enumerate(texts, 1):
             if text:
                 keys.check_contribution(ceremony, round_, trustee, text)
+    # A trustee's fingerprint is a short hash of its message in round 1, by which people confirm its key.
     fingerprints = [trustee_fingerprint(text) if text else None for text in ceremony.messages[0]]
     expect("the list of trustees' fingerprints", [one["fingerprint"] for one in status["trustees"]], fingerprints)
     election = None
-    if not ceremony.round:  # the ceremony is complete
-        key, questions = keys.election_key(ceremony), [*map(Question.of, status["questions"])]
+    if not ceremony.round:  # `round` is the first unfinished one, or 0 if the ceremony is complete
+        key = keys.election_key(ceremony)
+        questions = [*map(Question.of, status["questions"])]
         election = election_text(status["title"], status["description"], key, questions, status["uuid"])
     expect("the election", (status["election"], status["fingerprint"]), (election, election and fingerprint(election)))
 
@@ -160,6 +166,7 @@ def check_board(board: Board, progress: Callable[[int, int], None] = lambda done
         )
         expect(f"the number {count_key!r}", status[count_key], len(voters))
         expect(f"the number {weight_key!r}", status[weight_key], sum(voter["weight"] for voter in voters))
+    # No two voters may share a credential, the key that signs a ballot.
     expect("the number of credentials", len(voted), len({voter["credential"] for voter in voted}))
     if (status["phase"] in (CLOSED, COUNTED) or board.decryptions) and len(voted) < status["minimum"]:
         raise mismatch(f"the election is counted with {len(voted)} ballots; its minimum is {status['minimum']}")
@@ -167,8 +174,8 @@ def check_board(board: Board, progress: Callable[[int, int], None] = lambda done
     # Threads suffice, since libsodium does nearly all the work and releases the interpreter's lock.
     pool = ThreadPoolExecutor(usable_cores())
     try:
-        for done, added in enumerate(pool.map(partial(_check_ballot, status), voted), 1):
-            ciphertexts = tally.combine(ciphertexts, added)
+        for done, weighted_ballot in enumerate(pool.map(partial(_check_ballot, status), voted), 1):
+            ciphertexts = tally.combine(ciphertexts, weighted_ballot)
             progress(done, len(voted))
     finally:
         pool.shutdown(cancel_futures=True)
@@ -182,21 +189,25 @@ def _check_ballot(status: dict[str, Any], voter: dict[str, Any]) -> bytes:
     The *receipt* is the ballot's hash, and the *credential* is the key that signs the ballot. The *binding* is a second
     signature, which ties the ballot to the account and nonce that sent it.
     """
-    election, ballot, what = status["election"], ballot_of(voter["ballot"]), f"the ballot of {voter['account']}"
+    election, ballot = status["election"], ballot_of(voter["ballot"])
+    what = f"the ballot of {voter['account']}"
     receipt = claims.receipt_of(parameters_of(election), ballot)
+    # `receipt` hashes the ballot as encoded here. The node's text must have the same hash, so it is canonical too.
     stated = voter["receipt"], fingerprint(voter["ballot"]), voter["credential"]
     expect(what, stated, (receipt, receipt, text_of(ballot.credential)))
     if voter["weight"] < 1:
         raise mismatch(f"{what} has the weight {voter['weight']}")
     cast = Cast(status["id"].encode(), voter["nonce"], ballot, proof_of(voter["binding"]))
     claim = claims.ProofCheck(claims.ballot_holds, (election, cast, parse_address(voter["account"]), voter["weight"]))
-    # `settle` runs the check. It returns an error text, or the weighted ciphertexts.
-    if isinstance(verdict := claims.VERDICTS.settle(claim), str):
+    # `VERDICTS` caches such checks. `settle` calls `ballot_holds` on a miss, and returns its bytes or an error text.
+    verdict = claims.VERDICTS.settle(claim)
+    if isinstance(verdict, str):
         raise mismatch(f"{what} is invalid: {verdict}")
     return verdict
 
 
 def _check_result(board: Board) -> None:
+    """Verify each partial decryption's proof and, if a result is published, that the decryptions yield it."""
     status, ceremony = board.status, board.ceremony
     for trustee, decryption in board.decryptions.items():
         # Unlike a list index, this lookup also fails for a trustee number below 1.
@@ -213,4 +224,7 @@ def _check_result(board: Board) -> None:
     expect("the number of counts of each question", [*map(len, status["result"])], sizes)
     if not all(0 <= count <= status["voted_weight"] for count in counts):
         raise mismatch(f"the result {counts!s:.80} has a count outside 0 to {status['voted_weight']}")
-    tally.check_counts(tally.plain_points(board.sum, factors, is_shared=ceremony.is_shared), counts)
+    # Removing the trustees' `factors` from a ciphertext leaves the point count * generator. `is_shared` says how they
+    # combine: by interpolation if fewer than all trustees suffice, and otherwise by addition.
+    decrypted_points = tally.plain_points(board.sum, factors, is_shared=ceremony.is_shared)
+    tally.check_counts(decrypted_points, counts)
