@@ -226,7 +226,7 @@ def test_interrupted_commands_continue_with_the_saved_links(chain: Shell, monkey
     assert done(chain, *OPEN, *THREE)["files"][0] == "board-links/trustees-2.csv"
     solo = ("election", "ceremony", *links("trustees-2"))
     assert "name a file" in chain.refusal(USAGE, *solo, "--secret=-")
-    assert "not for this link" in chain.refusal(USAGE, *solo, "--secret=members.csv")
+    assert "does not hold the secret for this trustee link" in chain.refusal(USAGE, *solo, "--secret=members.csv")
     assert [done(chain, *solo, "--secret=s")["phase"] for _ in range(2)] == ["voting"] * 2
 
 

@@ -319,7 +319,9 @@ def _simulated(config: "SimConfig", status_console: Console) -> "tuple[Run | Non
     except KeyboardInterrupt:
         return None, False
     if simulation.record is None:
-        raise ConfigError("a simulation that was asked to record did not")
+        raise ConfigError(
+            "the simulation did not record its events, although it was asked to; this is a bug in Raclette"
+        )
     return Run(report, simulation.record), True
 
 

@@ -112,12 +112,17 @@ def ceremony(
         own_entry = next((one for one in status["trustees"] if one["link"] == account), None)
         if own_entry is None:
             raise Refused(
-                "no-trustee", f"this link belongs to no trustee in attempt {status['attempt']} of {session.name}"
+                "no-trustee",
+                f"this link belongs to no trustee in attempt {status['attempt']} of {session.name}; each restart "
+                "of the key ceremony makes new links, so ask the organiser for your current one",
             )
         is_before_first_round = not own_entry["rounds"]
         # A file that names this account is from a run that was interrupted before round 1, and is reused.
         if is_before_first_round and secret.exists() and account not in read_text(secret):
-            raise ConfigError(f"{secret} exists and is not for this link; use a new file for each ceremony")
+            raise ConfigError(
+                f"{secret} exists and does not hold the secret for this trustee link; give --secret a new file for "
+                "each ceremony"
+            )
         warn_unless_proven(invitation.pin, "this link")
         if is_before_first_round:
             await _confirm_election(session, status)

@@ -121,7 +121,9 @@ def _choose(questions: Sequence[Question], choices: Sequence[str]) -> list[list[
     if choices and len(choices) != len(questions):
         message = f"{len(choices)} arguments for {len(questions)} questions"
         raise Refused(
-            "bad-choice", f"{message}; give one per question, with commas between choices, or none to be asked"
+            "bad-choice",
+            f"{message}; give one argument per question, with commas between its choices, or give none and the "
+            "command will ask you",
         )
     if choices:
         return [selection_of([typed], question) for typed, question in zip(choices, questions, strict=True)]
