@@ -238,7 +238,9 @@ class OwnLedger(Accounts):
             raise Refused("bad-action", 'an action must be a list that begins with its name, such as ["add", 5]')
         # This bounds calls into C such as `math.factorial(n)`, which count as one step however long they take.
         if (largest := largest_integer(action)) > self.integer_max:
-            raise Refused("bad-action", f"an integer is {largest}; accepted: at most {self.integer_max}")
+            raise Refused(
+                "bad-action", f"an integer in the action is too large: {largest}; accepted: at most {self.integer_max}"
+            )
         try:
             # Check the name and the number of arguments. The two None stand for `book` and `who`.
             self._method(_DO, action[0], (None, None, *action[1:]))

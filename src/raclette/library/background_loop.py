@@ -67,7 +67,10 @@ class Background:
                 "create it after the fork (with gunicorn, omit --preload)"
             )
         if threading.current_thread() is self._thread:
-            raise Misuse("a peer cannot be called from the peer's own thread, as in a rule: it cannot wait for itself")
+            raise Misuse(
+                "a peer cannot be called from the peer's own thread, where it would wait for itself forever; do not "
+                "call the peer's methods inside your `valid` function"
+            )
 
     def _submit(self, work: Coroutine[Any, Any, T], *, is_last: bool = False) -> "Future[T]":
         """Schedule `work` on the loop. With `is_last`, refuse all later work."""

@@ -209,7 +209,10 @@ class Blockchain(WithoutDataCrit):
         chain and the mempool. Repeating a pending value is ACCEPTED and adds nothing.
         """
         if traits_of(self.genesis.ledger).model != "entries":
-            raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; pass its transactions to `submit`")
+            raise Misuse(
+                f"the ledger {self.genesis.ledger!r} keeps no data records, so add_data cannot be used; pass a signed "
+                "transaction to `submit`"
+            )
         return self.submit(sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(value)))
 
     def submit(self, raw: bytes) -> Answer:
@@ -247,7 +250,10 @@ class Blockchain(WithoutDataCrit):
     def _mine_on(self, data: Any, parent_hash: bytes) -> Block:
         """Mine a block with one value on the given parent, without adding it to the chain."""
         if traits_of(self.genesis.ledger).model != "entries":
-            raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; call `submit`, then mine_block()")
+            raise Misuse(
+                f"the ledger {self.genesis.ledger!r} keeps no data records, so mine_block takes no data; pass a "
+                "signed transaction to `submit`, then call mine_block()"
+            )
         encoded = encode_value(data)
         with self._turn():
             try:

@@ -131,7 +131,7 @@ class EntryHandler(TransactionHandler):
 
     def dropped(self, transaction: Transaction, reason: str) -> None:
         """Give up an entry that the node has dropped for its age or its author's permissions."""
-        self.give_up(transaction, Refused(reason, "the mempool has dropped it"))
+        self.give_up(transaction, Refused(reason, "this entry was dropped from the pending transactions"))
 
     def left_behind(self) -> Iterator[bytes]:
         """Recover no entries from side branches, since those include entries that were given up."""

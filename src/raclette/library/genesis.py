@@ -162,7 +162,11 @@ def make_ledger(genesis: Genesis, valid: Valid | None) -> Any:
         return ledger_of(genesis)
     genesis_rule = genesis.ledger_parameters.get("rule")
     if valid is not None and genesis_rule != rule_name(valid):
-        raise ConfigError(f"the rule of this genesis is {genesis_rule!r}, the program's is {rule_name(valid)!r}")
+        raise ConfigError(
+            f"the rule of this genesis is {genesis_rule!r}, the program's is {rule_name(valid)!r}; the function "
+            "passed as `valid` must have the name that the genesis stores, so pass that function or create a new "
+            "chain"
+        )
     return Data(
         genesis.chain_id,
         base_fee=genesis.base_fee,

@@ -33,7 +33,10 @@ def draft(node: Node, genesis: Genesis, parent_hash: bytes, raw: bytes, now: int
     """Return a block on `parent_hash` with this one transaction, without its nonce. Raises Refused, Misuse."""
     plan_block = declaration_of(genesis.protocol).draft
     if plan_block is None:
-        raise Misuse(f"{genesis.protocol} blocks need more than a nonce; call add_data(value), then mine_block()")
+        raise Misuse(
+            f"{genesis.protocol} blocks need more than a nonce (proof of work), so mine_block takes no data; call "
+            "add_data(value), then mine_block()"
+        )
     parent = node.chain.header(parent_hash)
     if parent is None:
         raise Misuse(f"there is no block {parent_hash.hex()} here")
@@ -84,4 +87,4 @@ def search(header: Header, target: int) -> Header:
         nonce = kernel.search(header.prehash, target, start, HASHES_PER_CALL)
         if nonce is not None:
             return header.sealed_with(nonce.to_bytes(NONCE_BYTES, "big"))
-    raise Misuse("no nonce seals this block")
+    raise Misuse("mining failed: no nonce gives this block a hash that meets the difficulty; lower the difficulty")

@@ -84,8 +84,9 @@ def _explaining_folder() -> Iterator[None]:
         if refusal.may_pass:  # the error is temporary
             raise
         raise StoreRefused(
-            f"{refusal}. A folder serves one open Peer, with the rule's name and the parameters that it began with: "
-            "close an earlier Peer (of a notebook's cell, or of a web server's reloader), or use another folder"
+            f"{refusal}. Only one Peer at a time can use a folder, and the rule's name (the `valid` function) and the "
+            "chain's parameters must be the same as on the first run. Restore them, close an earlier Peer (a "
+            "notebook cell or a web server's reloader may have left one open), or use another folder"
         ) from None
 
 
@@ -290,7 +291,10 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
         has won, or `timeout` seconds have passed.
         """
         if traits_of(self.genesis.ledger).model != "entries":  # a custom `genesis` may have a ledger of payments, say
-            raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; pass its transactions to `submit`")
+            raise Misuse(
+                f"the ledger {self.genesis.ledger!r} keeps no data records, so you cannot add a value; pass a signed "
+                "transaction to `submit`"
+            )
         raw = sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(value))
         answer = self.submit(raw)
         should_wait = self._waits if wait is None else wait

@@ -37,7 +37,10 @@ def tracker_address(tracker: str | tuple[str, int]) -> tuple[str, int] | None:
     except (ConfigError, TypeError) as error:
         raise ConfigError(f"tracker={tracker!r}: accepted: 'host:port', or (host, port)") from error
     if not port:
-        raise ConfigError(f"tracker={tracker!r}: accepted: the port at which it listens, by default 7044")
+        raise ConfigError(
+            f"tracker={tracker!r}: the port cannot be 0; accepted: the port at which the tracker listens, by default "
+            "7044"
+        )
     return host, port
 
 

@@ -46,7 +46,7 @@ def _each_block(view: NodeView, first: int) -> Iterator[Block]:
 def records(view: NodeView, number: int | None = None) -> list[Record]:
     """Return all records, oldest first, or one block's; non-JSON stays bytes. Raises Misuse for other ledgers."""
     if view.ledger.name != Data.name:
-        raise Misuse(f"the ledger {view.ledger.name!r} keeps no data; ask it by `query`")
+        raise Misuse(f"the ledger {view.ledger.name!r} keeps no data records; read its state with `query`")
     if number is None:
         chosen: Iterable[Block] = _each_block(view, 1)
     else:

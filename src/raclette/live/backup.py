@@ -157,7 +157,9 @@ def _check_no_database(database: Path) -> None:
     if holder := lock_holder(database):
         raise StoreRefused(f"{database}: in use by a running node, {process_called(holder)}; nothing was changed")
     if (database.parent / "CURRENT").exists():  # every RocksDB folder has this file
-        raise StoreRefused(f"{database.parent}: is a database; give a node's data_dir that has no database yet")
+        raise StoreRefused(
+            f"{database.parent}: is a database folder itself; restore into a node's data_dir that has no database yet"
+        )
     if database.is_symlink() or (database.exists() and visible(database)):  # `visible` ignores hidden files
         raise StoreRefused(
             f"{database}: exists, and a restore never replaces a database, which has the node's voting record. "
@@ -170,7 +172,10 @@ def load_rows(reader: RowReader, store: RocksStore, progress: Callable[[int], No
     batch, size, counts = Batch(), 0, Counter[Table]()
     for table, key, value in reader:
         if not belongs(table, key):
-            raise StoreRefused(f"forged backup: table {table.value}, key {key[:64].hex()}: no backup has this row")
+            raise StoreRefused(
+                f"forged backup: table {table.value}, key {key[:64].hex()}: no backup has this row unless it was "
+                "altered; use another backup"
+            )
         # The row FILE_KEY has the digest of the genesis file, followed by a cached copy of the file's rules. Zero the
         # digest, so that the node reads its own genesis file and does not trust the backup's copy.
         is_genesis_cache = table is Table.META and key == FILE_KEY

@@ -387,7 +387,7 @@ class LiveHost:
     def view(self) -> NodeView:
         """The node's read side. Raises Misuse if the host was made without one."""
         if self._view is None:
-            raise Misuse("this host was made without a view")
+            raise Misuse("cannot read the chain: this Host object was created without a view (NodeView)")
         return self._view
 
     def now(self) -> int:
@@ -415,7 +415,7 @@ class LiveHost:
             raise Refused("no-faucet", "this node has no faucet: its configuration has no [faucet] with a key_file")
         # The horizon says which blocks the node has, and how far the chain is known to reach.
         if (horizon := self.watch.horizon()) is not None and horizon.is_behind:
-            raise Refused("syncing", f"the faucet signs nothing now; try again later. {horizon.note}")
+            raise Refused("syncing", f"the faucet cannot pay until its node has caught up; try later. {horizon.note}")
         return await self.faucet.give(address, amount, name=name, request=request, client=client)
 
     async def request_block(self, *, client: str) -> Header:

@@ -39,8 +39,8 @@ def check_keep_blocks(keep_blocks: int, history: int, windows: Retention = RETEN
         raise ConfigError(f"keep_blocks is {keep_blocks}; accepted: at least {windows.keep_min}, or 0 to keep all")
     if 0 < keep_blocks < history:
         raise ConfigError(
-            f"keep_blocks is {keep_blocks}, but history keeps the states of more blocks; lower history to at most "
-            f"{keep_blocks}, or set keep_blocks = 0 to keep all blocks"
+            f"keep_blocks is {keep_blocks}, but the setting history needs more blocks than that; lower history to at "
+            f"most {keep_blocks}, or set keep_blocks = 0 to keep all blocks"
         )
 
 

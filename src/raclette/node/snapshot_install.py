@@ -56,7 +56,7 @@ def install_snapshot(old: Reader, new: Store, snapshot: Snapshot, known: Known) 
     Raises StoreRefused if the last final block of `old` has changed since `known` was read.
     """
     if old.get(Table.META, FINALIZED_KEY) != known.final.hash:
-        raise StoreRefused("the node has run meanwhile, so nothing was changed; stop the node and try again")
+        raise StoreRefused("the snapshot was not installed, as the node has run meanwhile; stop it and try again")
     for table in (Table.META, Table.CONSENSUS, Table.OUTBOX, Table.PEERS, Table.EVIDENCE):
         batch = Batch()
         rows = (

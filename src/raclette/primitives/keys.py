@@ -64,7 +64,7 @@ class AccountKey:
         try:
             point = points.pubkey_from_prvkey(secret, compressed=False)
         except ValueError:
-            raise Misuse("an account secret must be at least 1 and below the curve's order") from None
+            raise Misuse("this private key is 0 or too large: it must be below the secp256k1 curve's order") from None
         # The private key. Never log it or send it.
         self.secret = bytes(secret)
         self.public_key = _compressed(point)

@@ -120,7 +120,10 @@ def _phrase_of(lines: list[str]) -> str:
     readings = [words] if is_numbered else [words, *_read_down_columns(lines)]
     valid = {" ".join(reading) for reading in readings if _is_valid(reading)}
     if len(valid) > 1:
-        raise Misuse("its columns are two recovery phrases, one read across and one read down: write one word per line")
+        raise Misuse(
+            "the order of the words is unclear: its columns are two recovery phrases, one read left to right and one "
+            "read top to bottom; write one word per line"
+        )
     if not valid:
         raise _phrase_error(words)
     return valid.pop()

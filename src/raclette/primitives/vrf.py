@@ -165,7 +165,7 @@ def _encode_to_curve(salt: bytes, alpha: bytes) -> bytes:
             continue  # no point of the curve has this y
         if _is_point(point):  # rules out the identity, which a candidate of small order gives
             return point
-    raise Misuse("no point of the curve in 256 tries: once in 2**256 inputs")
+    raise Misuse("the VRF input could not be hashed to a curve point in 256 tries; report this as a bug")
 
 
 def _times_eight(point: bytes) -> bytes:

@@ -37,7 +37,7 @@ class MachineFactory(Protocol):
 def machine_called(name: str) -> MachineFactory:
     """Import an interpreter by name. Raises Misuse for an unknown name."""
     if name not in MACHINES:
-        raise Misuse(f"there is no machine {name!r}; accepted: {', '.join(MACHINES)}")
+        raise Misuse(f"there is no machine {name!r} (EVM interpreter); accepted: {', '.join(MACHINES)}")
     module, attribute = MACHINES[name].split(":")
     factory: MachineFactory = getattr(import_module(module), attribute)
     return factory

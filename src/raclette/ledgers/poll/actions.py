@@ -118,7 +118,9 @@ def decode_action(data: bytes, sender: bytes) -> Action | SecretAction:
         if FIRST_KIND <= number < FIRST_KIND + len(KINDS):  # an action of an election with encrypted ballots
             return check_secret(read_secret(number, fields))
         if not 1 <= number <= len(_KINDS) or len(fields) != _FIELD_COUNTS[number - 1]:
-            raise Refused("bad-action", f"poll: no action {number} with {len(fields)} fields")
+            raise Refused(
+                "bad-action", f"poll: invalid transaction data: there is no action {number} with {len(fields)} fields"
+            )
         return _read_action(number, fields, sender)
     except DecodeError as error:
         raise Refused("bad-action", f"poll: {error}") from None

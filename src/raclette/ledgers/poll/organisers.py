@@ -23,7 +23,8 @@ def check_organisers_named_once(rules: Permissions | None, parameters: Mapping[s
     """Raise ConfigError if genesis has both the permission `organise` and the fixed list `organisers`."""
     if rules is not None and ORGANISE in rules.names and "organisers" in parameters:
         raise ConfigError(
-            "config.ledger.organisers and permissions.organise both name the organisers; move the addresses to organise"
+            "config.ledger.organisers and permissions.organise both name the organisers; move the addresses to "
+            "permissions.organise, and remove config.ledger.organisers"
         )
 
 

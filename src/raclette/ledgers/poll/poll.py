@@ -197,17 +197,25 @@ class Poll(Accounts):
             )
         action = decode_action(detail.data, sender)
         if isinstance(action, SecretAction) and not self._has_secret_ballots:
-            raise Refused("bad-action", "poll: secret ballots need a genesis with secretBallots and rules 3")
+            raise Refused("bad-action", "poll: secret ballots need secretBallots = true and rules = 3 in the genesis")
         if isinstance(action, Correction) and not self._has_corrections:
             raise Refused(
-                "bad-action", "poll: removing links, extending and cancelling need a genesis with corrections"
+                "bad-action",
+                "poll: this chain cannot remove voting links, or extend or cancel an election; that needs a genesis "
+                "with corrections = true in config.ledger",
             )
         # A secret ballot (`Cast`) is signed for one nonce, so that it cannot be replayed in a later transaction.
         if isinstance(action, Cast) and action.nonce != detail.nonce:  # SEC-13
-            raise Refused("bad-action", f"poll: the ballot is for nonce {action.nonce}, not {detail.nonce}")
+            raise Refused(
+                "bad-action", f"poll: the ballot is for nonce {action.nonce}, but its transaction has {detail.nonce}"
+            )
         # `Open` is the action that creates an election with public or sealed votes.
         if isinstance(action, Open) and action.election.is_timed and self._rules < 3:
-            raise Refused("bad-action", f"poll: a timed election needs rules 3, and this chain has {self._rules}")
+            raise Refused(
+                "bad-action",
+                "poll: an election that closes at a time, not at a block, needs rules 3, but config.ledger.rules in "
+                f"this chain's genesis is {self._rules}",
+            )
         if isinstance(action, Open) and not self._every_script:
             check_printable(action.election)
         if isinstance(action, Open) and self._rules >= 2:

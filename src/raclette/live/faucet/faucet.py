@@ -215,7 +215,7 @@ class Faucet:
         view = self._host.view
         state = view.state(view.head.hash)
         if state is None:
-            raise Refused("faucet-state", "the head's state is not available; try again")
+            raise Refused("faucet-state", "the faucet cannot read the balances of the newest block now; try again")
         return state
 
     def _query(self, path: str, argument: Any) -> Any:

@@ -214,7 +214,7 @@ class Outbox:
             raise Refused("oversized", f"a payload is larger than {self.limits.payload_bytes_max} bytes")
         size = sum(map(len, new.values()))
         if len(self._entries) + len(new) > self.limits.count_max or self._bytes + size > self.limits.bytes_max:
-            raise Refused("outbox-full", "the outbox is full")
+            raise Refused("outbox-full", "the outbox is full: too many messages wait for delivery; try again later")
         batch = Batch()
         for key, payload in new.items():
             entry = Entry(destination, key, payload, now, due=now)

@@ -76,7 +76,7 @@ class TermHandler:
         # Each claim is one signature, with its author and the signed digest.
         for claim in approvals.claims():
             if not verifier.holds(claim):
-                raise Refused("approval-signature", f"the signature is not that of 0x{claim.author.hex()}")
+                raise Refused("approval-signature", f"the signature is not that of signer 0x{claim.author.hex()}")
         self.engine.check_approvals(approvals, self._out.now)
         # The engine gets local input as a message from this node itself.
         self._port.enqueue(Received(self._out.now, self._links.node_id, approvals))

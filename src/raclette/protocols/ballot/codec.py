@@ -55,7 +55,7 @@ class Codec(Immutable):
             return frame(ELECTED, [int_to_bytes(message.number), message.block_hash, message.certificate])
         if isinstance(message, Question):
             return frame(QUESTION, [int_to_bytes(message.number), message.block_hash])
-        raise Misuse(f"ballot has no message {message.kind!r}")
+        raise Misuse(f"cannot encode the message: the protocol ballot has no message of kind {message.kind!r}")
 
     def decode(self, payload: bytes) -> Message:
         """Decode a message. Raises DecodeError."""

@@ -116,7 +116,7 @@ class Codec:
                 return frame(COMPLAINT, [election, claim.author, claim.signature])
             case FreshFruit(fruit):
                 return frame(FRUIT, [fruit.encode()])
-        raise Misuse(f"hybrid has no message {message.kind!r}")
+        raise Misuse(f"cannot encode the message: the protocol hybrid has no message of kind {message.kind!r}")
 
     # --- from bytes -----------------------------------------------------------------------------------------------
 

@@ -156,7 +156,7 @@ class SnailChain:
         """Build a block without proof of work. It joins the tree through `check`, once it is mined."""
         tree_block = self._find(parent.hash)
         if tree_block is None:
-            raise Misuse(f"building on unknown snail block {parent.number}")
+            raise Misuse(f"cannot build a block: its parent is an unknown snail (mined) block, number {parent.number}")
         records = self._make_records(tree_block.schedule, parent)
         header = Header(
             parent_hash=parent.hash,

@@ -137,8 +137,9 @@ class Speaker(CommitteeCore):
             if seats < committee.quorum:
                 raise ConfigError(
                     f"{self.name}: {type(message).__name__} holds a quorum of {quorum.word.kind} with {seats} of "
-                    f"{committee.seats} seats; the kit has one quorum size, here {committee.quorum}. Send a smaller "
-                    "certificate as a tuple of words (raclette docs write-a-protocol)"
+                    f"{committee.seats} seats (votes), which is too few; the kit has one quorum size, here "
+                    f"{committee.quorum}. To send fewer votes, use a tuple of signed messages instead of a Quorum "
+                    "(raclette docs write-a-protocol)"
                 )
 
     def said(self, kind: type[WordT]) -> WordT | None:

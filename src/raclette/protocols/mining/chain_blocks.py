@@ -98,7 +98,8 @@ class ChainBlock:
     def _recorded_arrival(self) -> Arrival | None:
         if self._source.arrivals is None:
             raise Misuse(
-                "nodes differ in `arrival`, so only the methods weight, compare, tie and references may read it"
+                "nodes differ in when they receive a block, so reading `arrival` here would make them disagree; read "
+                "it only in the methods weight, compare, tie and references"
             )
         return self._source.arrivals.get(self._key)
 
@@ -117,7 +118,7 @@ class NewBlock(ChainBlock):
 
     @property
     def hash(self) -> bytes:
-        raise Misuse("a block's hash depends on its payments, so `rewards` cannot read it")
+        raise Misuse("`rewards` cannot read the new block's hash, which is known only after the rewards are paid")
 
 
 class StaleBlock(ChainBlock):

@@ -32,14 +32,14 @@ class BlockAnnouncement:
     def with_block(self, block: Block) -> "BlockAnnouncement":
         """Return a copy with the body attached. Raises Misuse if it belongs to another header."""
         if block.hash != self.header.hash:
-            raise Misuse("this body belongs to another header")
+            raise Misuse("cannot attach the block to this message, which announces another header")
         return replace(self, block=block)
 
 
 def encode(message: Message) -> bytes:
     """Return the header's RLP. Raises Misuse for another protocol's message."""
     if not isinstance(message, BlockAnnouncement):
-        raise Misuse(f"nakamoto has no message {message.kind!r}")
+        raise Misuse(f"cannot encode the message: the protocol nakamoto has no message of kind {message.kind!r}")
     return message.header.encoded
 
 

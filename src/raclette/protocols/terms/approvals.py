@@ -95,14 +95,18 @@ class ApprovalBook:
         # `precedes` holds if the record has the next term's number and names this term as its predecessor.
         if not term.precedes(record):
             other = f"term {record.number}" + (" of another chain" if record.number == term.number + 1 else "")
-            raise Refused("approval-term", f"the approval is for {other}; the next term here is {term.number + 1}")
+            raise Refused(
+                "approval-term",
+                f"the approval is for {other}, but the next term here is {term.number + 1} (a term is a period with "
+                "one set of validators); approve the change again for that term",
+            )
         # Newcomers may approve only a record that is backed, by a stored approval or by this message.
         backed_hashes = {latest_record.hash for latest_record, _ in self._latest.values()}
         is_backed = record.hash in backed_hashes or seats_of(term.committee, approvals.signers) > 0
         for approval in approvals.signed:
             signer = "0x" + approval.signer.hex()
             if approval.signer not in (*term.record.validators, *(record.validators if is_backed else ())):
-                raise Refused("approval-signer", f"{signer} is not a validator, and no validator has proposed it")
+                raise Refused("approval-signer", f"{signer} is not a validator, and no validator proposed adding it")
             if approval.is_withdrawal and approval.signer not in term.committee.numbers:
                 raise Refused("approval-signer", f"{signer} is not a validator, so it has no approval to withdraw")
             if now >= approval.expires and not approval.is_withdrawal:
@@ -115,7 +119,11 @@ class ApprovalBook:
                 # Submitting the same approval or withdrawal again is no error.
                 if (latest_record, latest.is_withdrawal) != (record, approval.is_withdrawal):
                     action = "withdrawn its approval" if latest.is_withdrawal else "approved a change"
-                    raise Refused("approval-replaced", f"{signer} has {action} in the same second or later; sign again")
+                    raise Refused(
+                        "approval-replaced",
+                        f"{signer} has {action} in the same second as it signed this request, or later; only the "
+                        "newest one counts, so wait a second and sign again",
+                    )
         # Check the parameters last, and only for a new record: that takes milliseconds, and any client can submit or
         # replay an approval.
         if record.hash not in backed_hashes:

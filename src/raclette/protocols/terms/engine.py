@@ -557,13 +557,18 @@ class TermsEngine:
         """Raise Refused unless this node has followed the reset, or can without reverting a final block (TERM-41)."""
         final, term, header, record = self._chain.finalized, self.terms.current, border.header, border.record
         if not border.is_reset:
-            raise Refused("reset-certified", f"block {header.number} is a certified border: it needs no reset")
+            raise Refused(
+                "reset-certified", f"no reset is needed: validators signed the change at block {header.number}"
+            )
         if border in self.terms.borders:  # already followed
             return
         if header.number <= final.number and header.hash != final.hash:
             mark("reset-below-final")
             last = f"{final.number}:0x{final.hash.hex()}"
-            raise Refused("reset-block", f"the reset is at block {header.number}; the last final block here is {last}")
+            raise Refused(
+                "reset-block",
+                f"the reset is at block {header.number}; applying it would undo the last final block here, {last}",
+            )
         # A reset at the last final block must begin the very next term. A reset at a higher block may begin any later
         # term, since other terms may begin before that block.
         if header.hash == final.hash and record.number > term.number + 1:
@@ -573,7 +578,9 @@ class TermsEngine:
             )
         if record.number <= term.number or (header.hash == final.hash and not term.precedes(record)):
             raise Refused(
-                "reset-term", f"term {record.number} of the reset does not follow this node's term {term.number}"
+                "reset-term",
+                f"the reset does not fit this node's chain: its term (validator set) {record.number} does not follow "
+                f"this node's term {term.number}",
             )
         try:
             term.check_parameters(record)

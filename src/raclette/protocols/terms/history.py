@@ -339,7 +339,7 @@ class Terms:
         """Return term 0 of the chain that begins with `header`. Raises ConfigError."""
         parsed = parse_parameters(protocol.parameters, parameters)
         if not isinstance(parsed, CommitteeParameters):
-            raise ConfigError(f"protocol {protocol.name} has no terms: its genesis lists no validators")
+            raise ConfigError(f"protocol {protocol.name} has no terms (validator sets): its genesis lists none")
         weights = tuple(parsed.weights) or (1,) * parsed.voters  # by default, one seat for each validator
         record = TermRecord(0, ZERO_HASH, parsed.node_ids, weights, encode_parameters(parameters))
         return cls((Term(protocol, record, header, chain_id),))

@@ -89,7 +89,7 @@ class TermRecord:
         if len(self.weights) != count or not all(1 <= weight <= VALIDATORS_MAX for weight in self.weights):
             raise ConfigError(f"weights {list(self.weights)}; give each validator a weight from 1 to {VALIDATORS_MAX}")
         if sum(self.weights) > SEATS_MAX:
-            raise ConfigError(f"{sum(self.weights)} seats; accepted: at most {SEATS_MAX}")
+            raise ConfigError(f"the weights add up to {sum(self.weights)} seats; accepted: at most {SEATS_MAX}")
         if not (0 <= self.number <= TERMS_MAX and 1 <= self.rules <= TERMS_MAX):
             raise ConfigError(f"term {self.number} must be 0 to 2^32 - 1, and rules version {self.rules} 1 to 2^32 - 1")
         if self.number:  # Term 0 takes its parameters from genesis, and its record is never sent.

@@ -249,7 +249,7 @@ def _examine_contribution(action: Contribute, sender: bytes, records: Records) -
     if action.round > 1 and action.account != sender:
         raise Refused("bad-action", f"only round 1 changes a trustee's account, and this is round {action.round}")
     if action.message in round_messages:
-        raise Refused("duplicate-key", "another trustee has sent this message")
+        raise Refused("duplicate-key", "another trustee has sent the same key setup message; each must make its own")
     # A missing message is "". Only the check of a round's last message can need the others of that round. Blank them
     # otherwise, so that the claim's cache key stays the same when another trustee's message arrives first.
     if round_messages.count("") > 1:  # this trustee is not the only one still to send
@@ -272,9 +272,12 @@ def _examine_ballot(action: Cast, sender: bytes, records: Records) -> ProofCheck
         raise Refused("link-used", "this link is already used; voting again needs the credential from its receipt")
     # The records "credential" and "receipt" exist for each credential and ballot that has been used.
     if not ballots and records.get("credential", ballot.credential):
-        raise Refused("duplicate-credential", "this credential belongs to another link")
+        raise Refused("duplicate-credential", "this credential (ballot signing key) was used by another voting link")
     if ballots >= BALLOTS_MAX:
-        raise Refused("too-many-ballots", f"this link has cast {ballots} ballots, which is the limit; the last counts")
+        raise Refused(
+            "too-many-ballots",
+            f"this voting link has cast {ballots} ballots, which is the limit; its last ballot counts",
+        )
     # This checks only the numbers of ciphertexts and proofs. The returned claim verifies the proofs themselves.
     check_shape(parameters_of(election), ballot)
     if records.get("receipt", receipt_of(parameters_of(election), ballot)):

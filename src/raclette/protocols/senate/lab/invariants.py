@@ -86,7 +86,7 @@ def _owner_of_point(lengths: dict[bytes, int], point: int) -> bytes:
         point -= lengths[node]
         if point < 0:
             return node
-    raise Misuse("the point is beyond the last node")
+    raise Misuse("cannot pick a node: the number drawn is not below the sum of all nodes' weights")
 
 
 def _multinomial(stakes: dict[bytes, int], seed: bytes, seats: int) -> tuple[bytes, ...]:
