@@ -85,4 +85,4 @@ def test_register_explains_a_chain_without_names(shell: Shell, people: Wallet) -
         shell("wallet", "new", "erin")
         shell("send", "erin", "1", "--from", "bob")
         refusal = shell.refusal(5, "register", "erin", "--from", "erin")
-    assert "only genesis gives names on this chain" in refusal
+    assert "you cannot register a name on this chain, since its genesis file" in refusal

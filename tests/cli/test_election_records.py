@@ -82,7 +82,7 @@ def test_commands_correct_an_election_and_believe_only_proofs(shell, tmp_path, m
 
             patch.setattr(Session, "submit", dropped)
             patch.setattr(Session, "confirm", confirmed)
-            assert "the election lacks it" in shell("election", "vote", ada, "no").err
+            assert "not among the election's ballots" in shell("election", "vote", ada, "no").err
         with monkeypatch.context() as patch:
             asked, call = set(), RpcClient.call
             patch.setattr(RpcClient, "call", lambda client, *words: asked.add(words[0]) or call(client, *words))

@@ -265,7 +265,7 @@ def test_import_that_misses_a_sibling_is_refused_with_both_paths(tmp_path, monke
     Path("second/rival.py").write_text(FORUM + line)
     monkeypatch.setenv("RACLETTE_PATH", "second")
     name = Path(Path(sibling).parts[0]).stem
-    with pytest.raises(ConfigError, match=f"`import {name}` gives /.*{name}.*, not its sibling /.*/second/{name}"):
+    with pytest.raises(ConfigError, match=f"`import {name}` gives /.*{name}.*, not /.*/second/{name}.* from its own"):
         measured_code(["rival"])
 
 
@@ -284,7 +284,7 @@ def test_helper_of_an_earlier_folder_is_refused_unless_it_is_shared(tmp_path, mo
     monkeypatch.chdir("1")
     measured_code(["rival"])
     monkeypatch.chdir("../2")
-    with pytest.raises(ConfigError, match=r"uses /.*/1/knobs.py, a helper of a folder that was loaded earlier"):
+    with pytest.raises(ConfigError, match=r"uses /.*/1/knobs.py, which .* other folder was loaded earlier"):
         measured_code([name])
     monkeypatch.setenv("RACLETTE_PATH", "../1")
     assert "knobs.py" in measured_code([name]).digests
@@ -298,7 +298,7 @@ def test_protocol_with_a_wrong_helper_stays_refused_after_the_right_one_is_impor
     monkeypatch.syspath_prepend(tmp_path / "2")
     del sys.modules["knobs"]
     import_module("knobs")
-    with pytest.raises(ConfigError, match=r"was loaded with /.*/knobs.py, not its sibling /.*/2/knobs.py"):
+    with pytest.raises(ConfigError, match=r"was loaded with /.*/knobs.py, not /.*/2/knobs.py from its own folder"):
         measured_code(["rival"])
 
 
@@ -312,7 +312,7 @@ def test_package_that_imports_its_namesake_from_another_folder_is_refused(monkey
     monkeypatch.chdir("1")
     measured_code(["rival"])
     monkeypatch.chdir("../2")
-    with pytest.raises(ConfigError, match=r"`import rival` gives /.*/1/rival, not its sibling /.*/2/rival"):
+    with pytest.raises(ConfigError, match=r"`import rival` gives /.*/1/rival, not /.*/2/rival from its own folder"):
         measured_code(["rival"])
 
 
@@ -331,7 +331,7 @@ def test_linked_protocol_runs_only_with_the_helper_beside_the_link(tmp_path, mon
     monkeypatch.chdir("1")
     measured_code(["forum"])
     monkeypatch.chdir("../2")
-    with pytest.raises(ConfigError, match=r"gives /.*/1/knobs.py, not its sibling /.*/2/knobs.py"):
+    with pytest.raises(ConfigError, match=r"gives /.*/1/knobs.py, not /.*/2/knobs.py from its own folder"):
         measured_code(["forum"])
 
 

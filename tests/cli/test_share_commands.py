@@ -216,7 +216,7 @@ def test_share_and_get_refuse_invalid_arguments(shell: Shell, node: World, peopl
     assert "has published no public key" in shell.refusal(5, "share", str(tmp_path / "scan"), "--for", stranger)
     assert "accepted: at most 49" in shell.refusal(2, "share", str(tmp_path / "scan"), "--for", "bob," * 50)
     assert "there is no transaction" in shell.refusal(5, "get", "0x" + "00" * 32)
-    assert "is not an entry; give the hash" in shell.refusal(2, "get", "scan")
+    assert "does not identify a shared file; give the hash" in shell.refusal(2, "get", "scan")
     for nobody in ("", " ", ","):  # an unset variable must not make a file public
         said = shell.refusal(2, "share", str(tmp_path / "scan"), "--for", nobody)
         assert said.startswith("--for is empty")

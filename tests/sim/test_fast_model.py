@@ -189,7 +189,7 @@ def test_an_impossible_run_is_refused_with_its_key(key: str, changes: dict[str, 
 def test_a_cut_must_be_a_link() -> None:
     wiring = make_wiring(12, topology="regular", degree=2, delay_ms=5)
     strangers = next(node for node in range(1, 12) if node not in wiring.graph[0])
-    with pytest.raises(ConfigError, match="not a link"):
+    with pytest.raises(ConfigError, match="does not name two connected nodes"):
         make_wiring(12, topology="regular", degree=2, delay_ms=5, cuts=(Cut(0, strangers, 0, MILLISECOND),))
 
 

@@ -59,7 +59,9 @@ def test_reset_replaces_a_change_that_is_not_complete():
 @pytest.mark.slow
 def test_reset_recovers_a_chain_with_unknown_rules():
     unknown = ValidatorChange(SECOND // 3, rules=2)
-    with pytest.raises(ConfigError, match="rules 2 are unknown and would stop all nodes; add a later reset"):
+    with pytest.raises(
+        ConfigError, match=r"version 2 of the rules is unknown and would stop all nodes; .* later .* reset"
+    ):
         Simulation(replace(SMALL, changes=(unknown,)))
     simulation = Simulation(replace(SMALL, changes=(unknown, RESET)))
     assert found(simulation) == {}

@@ -100,7 +100,7 @@ def test_senate_invariants_weigh_by_the_aged_stakes() -> None:
 
 def test_default_invariant_with_a_hook_that_is_never_called_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pbft_invariants, "ON_NODES", OnNodes({"leaders": pbft_invariants.Leaders}))
-    with pytest.raises(ConfigError, match="'leaders' has the hook said; expected only after and sample"):
+    with pytest.raises(ConfigError, match=r"'leaders' defines said\(\), but only after\(\) and sample"):
         Simulation(SMALL)
 
 

@@ -141,7 +141,7 @@ def answer_of(tmp_path, head, part):
 
 def test_client_gives_up_a_dripping_node(tmp_path, monkeypatch):
     monkeypatch.setattr(proven_client, "TIMEOUT_S", 0.2)
-    with pytest.raises(Unreachable, match="no whole answer"):
+    with pytest.raises(Unreachable, match="arrives too slowly"):
         answer_of(tmp_path, b"", b" ")
 
 

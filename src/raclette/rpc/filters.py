@@ -167,7 +167,8 @@ class Filters:
             per_client = self._total // CLIENTS_MIN
             raise RpcError(
                 LIMIT_EXCEEDED,
-                f"limit exceeded: {per_client} filters for a client, {self._total} in all (rpc.max_filters)",
+                f"limit exceeded: {per_client} filters for a client, {self._total} in all (rpc.max_filters); remove "
+                "unused filters with eth_uninstallFilter",
             )
         filter_id = hex(secrets.randbits(128))
         self._filters[filter_id], self._clients[filter_id] = new, client

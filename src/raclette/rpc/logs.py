@@ -101,10 +101,18 @@ def check_room(installed: Iterable[tuple[str, LogCriteria]], client: str, new: L
         total += wanted.choices
         own += wanted.choices if other == client else 0
     if total > CHOICES_KEPT_MAX:
-        raise RpcError(LIMIT_EXCEEDED, f"limit exceeded: {CHOICES_KEPT_MAX} addresses and topics in all")
+        raise RpcError(
+            LIMIT_EXCEEDED,
+            f"limit exceeded: the log filters of all clients may name at most {CHOICES_KEPT_MAX} addresses and topics "
+            "in all; name fewer, or try again later",
+        )
     limit = max(CHOICES_KEPT_MAX // CLIENTS_MIN, CHOICES_MAX)
     if own > limit:
-        raise RpcError(LIMIT_EXCEEDED, f"limit exceeded: {limit} addresses and topics for a client")
+        raise RpcError(
+            LIMIT_EXCEEDED,
+            f"limit exceeded: log filters may name at most {limit} addresses and topics for a client; name fewer, or "
+            "remove your unused filters or subscriptions",
+        )
 
 
 class Search(NamedTuple):

@@ -37,7 +37,7 @@ class BlockArchive:
     def view_of(self, host: Host) -> NodeView:
         """Return an honest node's view, with the archive's blocks. Raises Misuse if it is not a whole node."""
         if not isinstance(host.node, Node):
-            raise Misuse(f"node {host.index} is not a whole node")
+            raise Misuse(f"node {host.index} has no chain to read: it is not running as an ordinary `Node`")
         # `observe` may not have seen this head: its `NewHead` notice can wait for an fsync, or be lost in a crash.
         self._copy(host, host.node.chain.head.hash)
         return self.view(host.node)

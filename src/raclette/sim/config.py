@@ -252,7 +252,10 @@ class SimConfig:
                 raise ConfigError(f"faults: a restore has source {restore.source}; accepted are 0 to {self.nodes - 1}")
         for fault in self.returns_without_loss:
             accepted = "machine 0 after its first `restore` or `move`, 1 after its second, and so on"
-            raise ConfigError(f"faults: node {fault.node} has no old machine {fault.machine}; accepted are {accepted}")
+            raise ConfigError(
+                f"faults: node {fault.node} has no old machine {fault.machine} that could come back (a machine is old "
+                f"once it has been replaced); accepted are {accepted}"
+            )
         check_settings(self.settings, self.nodes)
         planned_terms(self)  # raises for invalid `changes`
 

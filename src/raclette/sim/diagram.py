@@ -161,7 +161,9 @@ class Diagram:
     ) -> None:
         """Lay out the diagram; `liars` labels nodes. Raises Misuse without entries or with too many nodes."""
         if not entries or not 1 <= nodes <= NODES_MAX:
-            raise Misuse(f"a diagram needs events and 1 to {NODES_MAX} nodes")
+            raise Misuse(
+                f"a diagram needs events and 1 to {NODES_MAX} nodes, but got {len(entries)} events and {nodes} nodes"
+            )
         self._nodes = nodes
         self._name_of = name_of
         self._title = title

@@ -129,7 +129,7 @@ class LightChain(Stateless):
             raise UnknownParent("unknown-parent", header.parent_hash.hex())
         slot = self._slots.get(header.hash)
         if slot is None:
-            raise Misuse("this block is not in the register of the run")
+            raise Misuse(f"block {header.number} cannot be checked, since no node of this simulation has mined it")
         held = self._holders[slot]
         if not held[self._node]:
             held[self._node] = 1

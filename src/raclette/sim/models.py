@@ -172,7 +172,10 @@ class Regions:
         check_choice("ports", ports, PORTS)
         check_choice("delays", delays, DELAYS)
         if places and not 0 <= min(places) <= max(places) < len(table.names):
-            raise ConfigError(f"network.regions: numbers 0 to {len(table.names) - 1} are accepted")
+            raise ConfigError(
+                f"network.regions: a node is in a region that does not exist; numbers 0 to {len(table.names) - 1} are "
+                "accepted"
+            )
         self.places = list(places)
         self.table = table
         self.ports = ports

@@ -187,7 +187,10 @@ def run_pow(
     chosen = choose_kernel(kernel)
     if fidelity == "model" and (chosen != "fast" or parameters):
         why = f"; {reason}" if (reason := why_not()) else ""  # why the fast kernel is unavailable
-        raise ConfigError(f"fidelity: the model runs on the fast kernel only, and takes no engine parameters{why}")
+        raise ConfigError(
+            f"fidelity: 'model' runs on the fast kernel only, and takes no engine parameters{why}; set fidelity to "
+            "'engine' or 'auto'"
+        )
     rates = draw_power(wiring.nodes, wiring.seed) if power is None else power
     if fidelity == "engine" or parameters or chosen != "fast":
         relay = make_miners(wiring, rates, interval_ms, kernel=chosen, parameters=parameters)

@@ -210,7 +210,10 @@ class RunRecord:
     def from_json(cls, data: dict[str, Any]) -> "RunRecord":
         """Parse the output of `to_json`. Raises Misuse for another version or shape."""
         if data.get("version") != RECORD_VERSION:
-            raise Misuse(f"record version {data.get('version')!r}; this program reads {RECORD_VERSION}")
+            raise Misuse(
+                f"the run was saved with record version {data.get('version')!r}, but this release reads only version "
+                f"{RECORD_VERSION}; run the simulation again"
+            )
         try:
             rows = {
                 "blocks": [BlockRecord(**row) for row in data["blocks"]],

@@ -65,7 +65,10 @@ def search_work(target: int) -> int:
 def reject_unsupported(effect: Effect) -> None:
     """Raise Misuse for an unsupported effect. `Fetch` is ignored, since the relay delivers every block."""
     if not isinstance(effect, Fetch):
-        raise Misuse(f"engine fidelity has no {type(effect).__name__}; this engine needs the full fidelity")
+        raise Misuse(
+            f"the engine returned the effect {type(effect).__name__}, which engine fidelity cannot simulate; run it "
+            "at full fidelity, which simulates complete nodes"
+        )
 
 
 @contextmanager
@@ -169,7 +172,7 @@ class Relayed(ABC):
         """Seal and register the node's candidate; return its header and slot."""
         candidate = self._candidates[node]
         if candidate is None:
-            raise Misuse(f"node {node} found a nonce without a running search")
+            raise Misuse(f"node {node} found a block although it was not mining; please report this bug in Raclette")
         sealed = self._seal.seal(candidate)
         self.sealed_at.append(time)
         self.miners.append(node)
@@ -348,7 +351,9 @@ class Relay(Relayed):
         self._searches.stop(node)
         sealed, slot = self._make_block(time, node)
         if slot != self.wires.add(time, node):  # gives the block to its miner, and returns the wires' slot for it
-            raise Misuse("the block registry and the relay kernel number blocks differently")
+            raise Misuse(
+                "two parts of the simulator gave one block different numbers; please report this bug in Raclette"
+            )
         if len(self.sealed_at) > self._blocks_wanted:
             self._searches.close()  # stops all mining for good
         self._handle(node, Sealed(self._epoch + time, sealed))

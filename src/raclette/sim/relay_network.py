@@ -163,7 +163,10 @@ class RelayNetwork:
             raise ConfigError("network.relay: 'pushed' with stop_and_wait is not supported; use 'announced'")
         if (self.upload or self.download) and not len(self.upload) == len(self.download) == len(self.transmit):
             sizes = f"{len(self.upload)} and {len(self.download)} entries"
-            raise ConfigError(f"network.upload, download: {sizes}; accepted are {len(self.transmit)} each, or none")
+            raise ConfigError(
+                f"network.upload, download: {sizes}; give {len(self.transmit)} entries in each list, or leave both "
+                "lists empty"
+            )
         if self.lookahead < 1:
             raise ConfigError("network.latency: a message must take at least one nanosecond")
         if self.retry < 1 or self.processing < 0:
@@ -171,8 +174,8 @@ class RelayNetwork:
         for cut in self.cuts:
             if not (0 <= cut.a < nodes and cut.b in self.graph[cut.a] and 0 <= cut.start < cut.end):
                 raise ConfigError(
-                    f"faults.cuts: {tuple(cut)} is not a link with a period; "
-                    "give (node, its neighbour, start, end), with 0 <= start < end"
+                    f"faults.cuts: {tuple(cut)} does not name two connected nodes and a valid time span; give (node, "
+                    "its neighbour, start, end), with 0 <= start < end"
                 )
 
     @property

@@ -51,7 +51,10 @@ class Stateless(NoAccounts):
         return b""
 
     def state(self, block_hash: bytes) -> StateReader:
-        raise Misuse("a light chain has no state; this engine needs the full fidelity")
+        raise Misuse(
+            "the engine reads the ledger's state, but this simplified chain has no state; run the engine at full "
+            "fidelity, which simulates complete nodes"
+        )
 
     def has_pending(self, parent: Header) -> bool:
         return False

@@ -103,7 +103,7 @@ def _number_nodes(names: Sequence[Any], edges: Sequence[tuple[Any, Any]], attrib
         if str(end) not in numbers:
             raise TextError(f"a link has the end {end!r}, which is not a node of this file")
     if not edges:
-        raise TextError("has names, but no links")
+        raise TextError("has names, but no links between nodes; add at least one pair of connected nodes")
     return _distinct_links([(0, numbers[str(a)], numbers[str(b)]) for a, b in edges], _notes_on_ignored(attributes))
 
 
@@ -130,7 +130,11 @@ def _from_lines(text: str) -> Reading[Link]:
         is_item=lambda cell: parse_number(cell) is not None,
     )
     if not table.rows:
-        raise TextError("has names, but no links" if table.header else f"is empty; {ACCEPTED}")
+        raise TextError(
+            "has names, but no links between nodes; add at least one pair of connected nodes"
+            if table.header
+            else f"is empty; {ACCEPTED}"
+        )
     rows = list(_rows_as_links(table))
     extra_column_notes = [_ONLY_LINKS_NOTE] if table.width > 2 else []
     return _distinct_links(rows, [*table.remarks(), *extra_column_notes, *_notes_on_ignored(attributes)])

@@ -141,7 +141,10 @@ def plan_terms(first: Term, ids: Sequence[bytes], changes: Sequence[ValidatorCha
         seats = change.apply(plan[-1].seats, voters, path)
         plan.append(PlannedTerm(seats, change))
         if lost := [node for planned in plan for node in planned.change.lost if node in seats]:
-            raise ConfigError(f"{path}: node {lost[0]} is lost but still a validator; remove it with the reset")
+            raise ConfigError(
+                f"{path}: node {lost[0]} is lost but still a validator; a node in `lost` never runs again, so list it "
+                "in `remove` too, and do not add it again"
+            )
         try:
             # Building each record now reveals invalid changes before the run. The real borders are not known yet, so
             # each term borrows term 0's starting block (`base`) and signing domain.
@@ -150,7 +153,10 @@ def plan_terms(first: Term, ids: Sequence[bytes], changes: Sequence[ValidatorCha
             raise ConfigError(f"{path}: {error}") from None
     # Only the last term must be able to run, since a reset can end an earlier one with unknown rules.
     if term.record.rules > RULES_KNOWN:
-        raise ConfigError(f"changes: rules {term.record.rules} are unknown and would stop all nodes; add a later reset")
+        raise ConfigError(
+            f"changes: version {term.record.rules} of the rules is unknown and would stop all nodes; set `rules` to "
+            f"at most {RULES_KNOWN}, or add a later change with reset = true"
+        )
     return plan
 
 

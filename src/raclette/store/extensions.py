@@ -164,8 +164,8 @@ def refuse_borrowed(place: Path, sources: "Iterable[Source]") -> None:
         has_namesake = any((other.parent, other.stem) == (folder, place.stem) for other in _places.values())
         if is_only_appended or has_namesake:
             raise ConfigError(
-                f"{place} uses {source.place}, a helper of a folder that was loaded earlier; measure each folder in "
-                f"a process of its own, or name a shared folder in ${PATH_VARIABLE}"
+                f"{place} uses {source.place}, which Python found only because a module of that other folder was "
+                f"loaded earlier; use a separate process for each folder, or add the shared folder to ${PATH_VARIABLE}"
             )
 
 

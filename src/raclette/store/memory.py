@@ -52,7 +52,7 @@ class MemoryStore:
 
     def write(self, batch: Batch) -> None:
         if self._closed:
-            raise Misuse("write to a closed store")
+            raise Misuse("cannot write to a closed store")
         if self.full:
             raise StoreRefused("the store in memory: the disk is full")
         tables, order, operations = self._rows, self._order, batch.operations

@@ -56,7 +56,10 @@ def parse_path(text: str, base: Path = _HERE) -> Path:
     path = _with_home(_with_variables(_without_backslashes(_without_scheme(text), text), text), text)
     # The data lies under a literal name such as "~/node". Using the expanded path would silently abandon it.
     if literal_exists and not _exists(base / path):
-        raise ConfigError(f"{text!r} is now read as {path}; move the existing {(base / literal).absolute()} there")
+        raise ConfigError(
+            f"{text!r} means {path}, which does not exist; your data is under the unexpanded name, so move the "
+            f"existing {(base / literal).absolute()} there"
+        )
     if "~" in Path(path).parts:
         raise ConfigError(f"{text!r}: ~ is the home folder only where a path begins with it")
     return Path(path)

@@ -147,7 +147,7 @@ class RocksStore:
                 runs.append((table, new_count - count - deletes, deletes, new_size - size))
                 count, size = new_count, new_size
         except KeyError as error:
-            raise Misuse(f"no such table, or not bytes, in a batch: {error}") from error
+            raise Misuse(f"a batch names an unknown table, or has a key or value that is not bytes: {error}") from error
         try:
             self._db.write(native)
         except Exception as error:

@@ -92,13 +92,13 @@ def refuse_shadowed(place: Path, imports: Iterable[str], loaded: Iterable[Source
         actual = _places(name)
         if actual and _is_shadowed(siblings[0], actual[0], place):
             raise ConfigError(
-                f"{place.name}: `import {name}` gives {actual[0]}, not its sibling {siblings[0]}; rename the sibling, "
-                "or move it into a package with relative imports"
+                f"{place.name}: `import {name}` gives {actual[0]}, not {siblings[0]} from its own folder; rename that "
+                "second module, or move it into a package with relative imports"
             )
         if name in loaded_from and _is_shadowed(siblings[0], loaded_from[name], place):
             raise ConfigError(
-                f"{place.name} was loaded with {loaded_from[name]}, not its sibling {siblings[0]}; measure each "
-                "folder in a process of its own"
+                f"{place.name} was loaded with {loaded_from[name]}, not {siblings[0]} from its own folder; Python "
+                "loads each module name only once, so use a separate process for each folder"
             )
 
 

@@ -150,7 +150,9 @@ class InProcessChain:
         with self._lock:
             reverted_blocks = self.complete(lambda: self.dev.restore(mark.point)) if self.dev is mark.dev else None
             if reverted_blocks is None:
-                raise Misuse("the chain was reset meanwhile: it cannot be restored")
+                raise Misuse(
+                    "the chain was reset meanwhile, so the state that was saved before the reset cannot be restored"
+                )
             self.backend.publish_reverted(reverted_blocks)
             if mark.mode != self.backend.mode:
                 self.run(self.backend.restore(mark.mode))
@@ -204,7 +206,11 @@ class InProcessChain:
         except RpcError as error:
             raise Refused("impossible", error.message) from None
         if outcome is None:
-            raise Refused("waits", f"{sent_hash} waits for an earlier transaction of its sender")
+            raise Refused(
+                "waits",
+                f"{sent_hash} waits for an earlier transaction of its sender and is not in a block yet; send the "
+                "transactions with the lower nonces first",
+            )
         return outcome
 
     def _outcome_of(self, transaction_hash: str) -> Outcome | None:

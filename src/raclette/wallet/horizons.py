@@ -73,7 +73,9 @@ async def caught_up(client: RpcClient, progress: Callable[[Horizon, float], None
     while (horizon := await horizon_of(client)) is not None and horizon.is_behind:
         if now() - start >= CATCH_UP_S:
             advice = "Repeat the command when `raclette status` shows it caught up, or use another node (--rpc)."
-            raise Refused("node-behind", f"{horizon.note} Nothing is signed from an old state. {advice}")
+            raise Refused(
+                "node-behind", f"{horizon.note} Nothing is signed while the node's data is out of date. {advice}"
+            )
         progress(horizon, now() - start)
         await asyncio.sleep(POLL_S)
     return horizon

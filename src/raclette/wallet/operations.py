@@ -256,7 +256,11 @@ async def _register_with_coins(
         # A registration has an output without value, which a chain without `names` refuses.
         if not isinstance(error.data, dict) or error.data.get("reason") != "amount-zero":
             raise
-        raise Refused("no-names", "only genesis gives names on this chain: its config.ledger has no `names`") from None
+        raise Refused(
+            "no-names",
+            "you cannot register a name on this chain, since its genesis file does not turn on `names` in "
+            "config.ledger; use your address instead",
+        ) from None
 
 
 async def enroll(

@@ -250,7 +250,7 @@ class ProvenClient(RpcClient):
 
     async def batch(self, calls: Sequence[tuple[str, Sequence[Any]]]) -> list[Any]:
         """Raise RpcError, as a node that takes no batches does."""
-        raise RpcError(METHOD_NOT_FOUND, "a batch cannot be verified")
+        raise RpcError(METHOD_NOT_FOUND, "a batch of requests cannot be verified; send them one by one")
 
     async def _resolve(self, name: str) -> dict[str, Any] | None:
         """Look up an account in the chain's directory of names. A node also tries its peers' names, which lack proof.
@@ -267,7 +267,10 @@ class ProvenClient(RpcClient):
             return {"address": entry["address"], "publicKey": entry["public_key"]}
         if is_like_address(name):
             return None
-        raise ConfigError(f"unknown account {name!r} (searched the wallet and the chain's directory, not the peers)")
+        raise ConfigError(
+            f"unknown account {name!r} (searched the wallet and the names registered on the chain, not the peers' "
+            "names, which cannot be verified); give the account's address"
+        )
 
     async def _query(self, path: str, arguments: Sequence[Any]) -> Any:
         ledger = self.ledger
@@ -324,9 +327,9 @@ class ProvenClient(RpcClient):
                     if len(body) > RECEIPT_BYTES_MAX:  # a receipt's limit serves for all answers
                         raise DecodeError("too-large", f"more than {RECEIPT_BYTES_MAX:,} bytes")
         except TimeoutError:
-            lag = f"it fell {TIMEOUT_S:g} s behind {SLOWEST_BYTES_PER_SECOND:,} bytes a second, at {len(body):,} bytes"
+            lag = f"{len(body):,} bytes came, {TIMEOUT_S:g} s late even at {SLOWEST_BYTES_PER_SECOND:,} bytes a second"
             raise Unreachable(
-                f"no whole answer from {self.url}: {lag}; try again, or use another node (--rpc)"
+                f"the answer from {self.url} arrives too slowly: {lag}; try again, or use another node (--rpc)"
             ) from None
         check_density(data := bytes(body))  # refuses JSON that would take too much memory to parse
         return httpx.Response(response.status_code, content=data)

@@ -102,7 +102,8 @@ def check_receipt(document: Any, expect: Callable[[bytes], Pin]) -> ProvenTransa
         rules = pin.rules if text is None else verified_rules(genesis_header, text.encode(errors="replace"))
     if rules is None:
         raise ConfigError(
-            "neither the receipt nor the wallet has the genesis file: `raclette wallet pin --genesis FILE`"
+            "neither the receipt nor the wallet has the genesis file, which is needed to check the receipt; get it "
+            "from the chain's operator, and run `raclette wallet pin --genesis FILE`"
         )
     chain = TrustedChain(pin, genesis_header, rules)
     with _blaming_fields("borders"):

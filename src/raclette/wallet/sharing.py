@@ -119,14 +119,19 @@ async def find(client: RpcClient, entry: str) -> SignedRecord:
     digits = _HASH.fullmatch(text)
     if digits is None:
         raise ConfigError(
-            f"{entry!r} is not an entry; give the hash (64 hex digits) that `raclette file share` printed"
+            f"{entry!r} does not identify a shared file; give the hash (64 hex digits) that `raclette file share` "
+            "printed"
         )
     transaction = await client.call("eth_getTransactionByHash", "0x" + digits[1])
     if transaction is None:
         where = "here" + pruning_note(first) if (first := await first_block(client)) else "on this chain"
         raise Refused("no-entry", f"there is no transaction 0x{digits[1]} {where}")
     if is_impersonated(transaction):  # a development chain accepts unsigned transactions from any sender
-        raise Refused("unsigned", f"0x{digits[1]} is of an impersonated sender; expected a signed transaction")
+        raise Refused(
+            "unsigned",
+            f"0x{digits[1]} has no signature (its sender was impersonated on a development chain), so its author "
+            "cannot be checked; give the hash of a signed transaction",
+        )
     if "input" not in transaction:  # only Ethereum transactions have this field
         author, data = decode_entry(bytes.fromhex(transaction["raw"][2:]), chain_id)
     else:

@@ -108,7 +108,11 @@ class TermReader:
                 return await self._verify(client, answer)
         except PeerFault as fault:  # what the protocol's code raises for invalid evidence
             if fault.reason == "border-reset":  # a term began with a reset that is not stored here
-                raise Refused("reset-unknown", f"{fault.detail}: see `raclette validators reset --file`") from None
+                raise Refused(
+                    "reset-unknown",
+                    f"{fault.detail}; get the reset's file from another operator, and give it to "
+                    "`raclette validators reset --file`",
+                ) from None
             raise FalseAnswer("raclette_terms", str(fault)) from None
 
     async def _verify(self, client: RpcClient, answer: dict[str, Any]) -> Standing:
@@ -129,7 +133,11 @@ class TermReader:
         for reset in self._resets:
             if reset not in self._terms.borders:  # the node may be on the branch that the reset has abandoned
                 lacks = f"has not followed your reset of term {reset.record.number}"
-                raise Refused("reset-missing", f"the node at {client.url} {lacks}: it is behind, or lacks the file")
+                raise Refused(
+                    "reset-missing",
+                    f"the node at {client.url} {lacks}: it is behind, or its operator has not yet applied the reset "
+                    "with `raclette validators reset --file`",
+                )
         # The node offers a final block. Above the term's base it needs a quorum's signatures, its certificate.
         # Otherwise take the base, which genesis or the last border vouches for.
         term = self._terms.current

@@ -41,7 +41,9 @@ async def sent_before(client: RpcClient, request: Request, taken: IdTaken, steps
     ]
     more = f"; and {len(sent) - SHOWN_MAX:,} more" if len(sent) > SHOWN_MAX else ""
     message = f"{taken}. That command has sent {'; '.join(descriptions)}{more}"
-    raise Refused(taken.reason, f"{message}. Nothing was sent now; another --id would send a further transaction")
+    raise Refused(
+        taken.reason, f"{message}. Nothing was sent now; use another --id only if you want to send one more transaction"
+    )
 
 
 async def _is_same_by_recovery(client: RpcClient, request: Request, taken: IdTaken) -> bool:

@@ -147,7 +147,7 @@ _SEAL = IdealSeal(sha256(b"raclette instant world"))
 def powers_of(alpha: float, gamma: float) -> tuple[int, int, int]:
     """Return the hash power of the three groups in `PARTS`. Raises ConfigError."""
     if not 0 <= alpha < 1:
-        raise ConfigError(f"alpha: {alpha}; accepted are 0 up to, not including, 1")
+        raise ConfigError(f"alpha: {alpha}; the attacker's share of the hash power must be at least 0 and less than 1")
     if not 0 <= gamma <= 1:
         raise ConfigError(f"gamma: {gamma}; accepted are 0 to 1")
     pool_power = round(alpha * PARTS)

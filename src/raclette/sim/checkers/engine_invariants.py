@@ -163,7 +163,10 @@ class Invariant(_AroundEngines):
         super().__init__(subject)
         for hook in ("said", "finalized"):
             if _hooks([invariant], hook):
-                raise ConfigError(f"ON_NODES: invariant {name!r} has the hook {hook}; expected only after and sample")
+                raise ConfigError(
+                    f"ON_NODES: invariant {name!r} defines {hook}(), but only after() and sample() are called on "
+                    "nodes; move the check into one of those methods"
+                )
         self.name = name
         self.invariant = invariant
         invariant.sampled = True  # tells the invariant that its hook `sample` will be called

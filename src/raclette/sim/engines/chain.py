@@ -221,7 +221,9 @@ class WorkChain(NoAccounts):
         """Build and store a block with the grains that the draft names, or else with the branch's next items."""
         registry = self.registry
         if parent.hash not in self._headers:
-            raise Misuse(f"building on unknown block {parent.number}")
+            raise Misuse(
+                f"building on unknown block {parent.number}: build() needs a parent that this chain has stored"
+            )
         first = registry.items_included[parent.hash]
         if draft.transactions is None:
             body = body_of(first, min(registry.work.block_capacity, registry.work.arrived(registry.now) - first))

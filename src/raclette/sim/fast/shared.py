@@ -211,7 +211,9 @@ class SharedRelay(Relayed):
         self._replay_missed(node)
         header, slot = self._make_block(time, node)
         if slot != storage.allocate_slot():
-            raise Misuse("the block registry and the relay kernel number blocks differently")
+            raise Misuse(
+                "two parts of the simulator gave one block different numbers; please report this bug in Raclette"
+            )
         reactions.seal(storage.net, arrays, slot)  # the miner now has the block, but has not announced it
         storage.free_finished_row()  # frees the relay's row for a block that has reached all nodes, if any
         self._queue_effects(

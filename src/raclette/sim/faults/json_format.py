@@ -89,7 +89,9 @@ def fault_from_json(data: Any, path: str = "faults", nodes: int | None = None) -
             raise ConfigError(f"{path}.{name}: missing")
     fault = cls(**arguments)
     if nodes is not None and not all(0 <= node < nodes for node in fault.involved):
-        raise ConfigError(f"{path}: names a node beyond {nodes - 1}; accepted are 0 to {nodes - 1}")
+        raise ConfigError(
+            f"{path}: names a node beyond {nodes - 1}, the last node of this run; accepted are 0 to {nodes - 1}"
+        )
     return fault
 
 

@@ -47,7 +47,9 @@ def make_honest_node(context: LiarContext, disk: str = "") -> Node:
     """
     node = context.make(disk)
     if not isinstance(node, Node):
-        raise Misuse(f"node {context.index} is not a whole node: this lie needs its engine")
+        raise Misuse(
+            f"node {context.index} is a simplified node, but this attack needs a real `Node` with its consensus engine"
+        )
     return node
 
 
@@ -74,7 +76,10 @@ def pool_of(context: LiarContext, strategy: Callable[[], Strategy]) -> Pool:
         context.shared[POOL] = Pool(strategy())
     pool = context.shared[POOL]
     if not isinstance(pool, Pool):
-        raise Misuse("the shared state of the liars has something else under the key of the pool")
+        raise Misuse(
+            f"context.shared[{POOL!r}] is reserved for the attackers' mining pool, but holds a {type(pool).__name__}; "
+            "store your own data under another key"
+        )
     return pool
 
 

@@ -29,9 +29,10 @@ def claim_sum(wallet: Path, account: bytes, board: Board) -> None:
     if recorded != record:
         raise Refused(
             "other-sum",
-            f"you have already decrypted another sum of {board.status['id']}, as recorded in {path.parent}. Two sums "
-            "would reveal the ballots in which they differ, so nothing was decrypted. Tell the other trustees not to "
-            "decrypt, and ask the organiser to cancel the election",
+            f"you have already decrypted another sum of {board.status['id']} (the encrypted total of a different set "
+            f"of ballots), as recorded in {path.parent}. Two sums would reveal the ballots in which they differ, so "
+            "nothing was decrypted. Tell the other trustees not to decrypt, and ask the organiser to cancel the "
+            "election",
         )
 
 

@@ -25,7 +25,7 @@ async def with_electorate(session: Session, status: dict[str, Any], warn: Callab
             try:
                 steps = await read_steps(session, events, chain_id)
             except (RpcError, Refused) as error:
-                warn(f"the weight of the corrections is unknown: {error}")
+                warn(f"cannot tell how much voting weight the changes to the list of voters added or removed: {error}")
             else:
                 weights = weigh(events, (step.raw for step in steps), chain_id)
         return status | {"electorate": electorate_of(status, trace, weights)}

@@ -22,7 +22,11 @@ def write_archive(audit: Audit, file: BinaryIO) -> None:
     """
     board, status = audit.board, audit.board.status
     if status["election"] is None:
-        raise Refused("election-pending", f"{status['id']} has no key, so there is nothing to export")
+        raise Refused(
+            "election-pending",
+            f"{status['id']} has no key (its trustees have not made one), so voting has not begun and there is "
+            "nothing to export",
+        )
     election, voted = parameters_of(status["election"]), [voter for voter in board.voters if voter["ballots"]]
     has_weights = any(voter["weight"] != 1 for voter in voted)
     credentials = sorted(voter["credential"] + f",{voter['weight']}" * has_weights for voter in voted)

@@ -40,7 +40,9 @@ def pin_in(text: str) -> str:
     """Return the value of the last `pin=` in a query or a trustee's file; empty without one. Raises Misuse."""
     pin: str = ["", *re.findall(r"[?&]pin=([\w-]*)", text)][-1]
     if pin and not _PIN.fullmatch(pin):
-        raise Misuse(f"the link's pin {pin!r:.70} is damaged; copy the whole link exactly as it was sent")
+        raise Misuse(
+            f"the link's pin {pin!r:.70} is damaged (the part after `pin=`); copy the whole link exactly as it was sent"
+        )
     return pin
 
 

@@ -113,8 +113,9 @@ def check_record(
         custom_modules = _untrusted_modules(fields["proof"], pins, given) if fields["proof"] else []
     if custom_modules:
         raise ConfigError(
-            f"the record asks to run the custom module {custom_modules[0]!r:.60}, and its chain is not pinned; "
-            "if you trust the chain and this machine's module of that name, add the chain's --fingerprint"
+            f"the record asks to run the custom module {custom_modules[0]!r:.60}, and its chain is not pinned (saved "
+            "as trusted in your wallet); if you trust the chain and this machine's module of that name, add the "
+            "chain's --fingerprint"
         )
     with verifying("the record"):
         replay = Replay(fields["id"], fields["chainId"], fields["organiser"])

@@ -105,7 +105,11 @@ class Session:
             receipt = await self.client.call("eth_getTransactionReceipt", transaction)
             if receipt is not None and (height := int(receipt["blockNumber"], 16)) <= final:
                 if receipt["status"] != "0x1":
-                    raise Refused("failed", f"{transaction} failed in block {height}: the election has changed")
+                    raise Refused(
+                        "failed",
+                        f"{transaction} failed in block {height}: the election has changed since this transaction was "
+                        "made; check the election's status before you try again",
+                    )
                 return height
             if receipt is None and await self.client.call("eth_getTransactionByHash", transaction) is None:
                 raise Refused("dropped", f"the node has dropped {transaction}: the election has changed or closed")
@@ -130,7 +134,14 @@ class BlockWait:
         if self._now() >= self._next_look:
             self._next_look = self._now() + STALL_CHECK_S
             if stall := await stall_of(session.client):
-                raise Refused(reason, f"{what} is in no final block here, and may still come or be dropped: {stall}")
+                raise Refused(
+                    reason,
+                    f"{what} is not yet in a final block on this node, and may still be included or dropped: {stall}",
+                )
         if self._now() > self._deadline:
-            raise Refused(reason, f"{what} is in no final block after {session.patience:g} s; it may still come")
+            raise Refused(
+                reason,
+                f"{what} is not yet in a final block after {session.patience:g} s; it may still be included, so check "
+                "again later",
+            )
         await asyncio.sleep(session.interval)

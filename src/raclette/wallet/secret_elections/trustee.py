@@ -58,7 +58,9 @@ async def advance(session: Session, link: Link, secret: str) -> dict[str, Any]:
     link_accounts = [one["link"] for one in status["trustees"]]
     if checksum_address(link.key.address) not in link_accounts:
         raise Refused(
-            "no-trustee", f"this link is not a trustee's link in attempt {status['attempt']} of {session.name}"
+            "no-trustee",
+            f"this link is not a trustee's link in attempt {status['attempt']} to make the key of {session.name}; "
+            "ask the organiser for your current link",
         )
     trustee = link_accounts.index(checksum_address(link.key.address)) + 1
     # Read and verify the messages so far. `messages` is indexed by round and trustee, and is empty where none was sent.
@@ -70,9 +72,17 @@ async def advance(session: Session, link: Link, secret: str) -> dict[str, Any]:
     has_account = status["trustees"][trustee - 1]["account"] == checksum_address(own_key.address)
     if ceremony.messages[0][trustee - 1] and not (has_account and keys.trustee_with(ceremony, secret) == trustee):
         remedy = "a restart" if ceremony.round else "a new election"
-        raise Refused("link-used", f"this link was used with another secret; if that is not yours, ask for {remedy}")
+        raise Refused(
+            "link-used",
+            "this link was used with another secret; give the secret that you used first, or, if you never used this "
+            f"link, ask the organiser for {remedy}",
+        )
     if ceremony.round and status["phase"] != CEREMONY:
-        raise Refused("election-void", f"{session.name} has ended before its key was made")
+        raise Refused(
+            "election-void",
+            f"{session.name} has ended before its key was made by the trustees, so nobody could vote; ask the "
+            "organiser for a new election",
+        )
     if ceremony.round and not ceremony.messages[ceremony.round - 1][trustee - 1]:
         message = keys.make_message(ceremony, trustee, secret, os.urandom)
         action = Contribute(session.name.encode(), status["attempt"], trustee, ceremony.round, message, own_key.address)
@@ -122,7 +132,11 @@ async def decrypt(
     secret = read_secret(secret, "the trustee's secret")
     board = (audit or await review(session)).board  # the election's verified public data
     if board.status["phase"] not in (CLOSED, COUNTED):
-        raise Refused("not-closed", f"{session.name} was not closed in the verified block")
+        raise Refused(
+            "not-closed",
+            f"{session.name} cannot be decrypted: it was not closed at the block that was verified; try again when it "
+            "has closed",
+        )
     trustee = keys.trustee_with(board.ceremony, secret)
     if trustee is None:
         raise Refused("no-trustee", f"this secret belongs to no trustee of {session.name}")

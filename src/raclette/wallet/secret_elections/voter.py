@@ -72,9 +72,15 @@ async def check_link(session: Session, link: Link, credential: str | None = None
     if voter.get("removed"):
         raise Refused("link-removed", "the organiser has removed this link; if you may vote, report it to the trustees")
     if voter["replaced"]:
-        raise Refused("link-replaced", "the organiser has replaced this link; if you did not ask for that, report it")
+        raise Refused(
+            "link-replaced",
+            "the organiser has replaced this link; if you did not ask for that, report it to the trustees",
+        )
     if status["phase"] == CEREMONY:
-        raise Refused("election-pending", f"{session.name} has not begun: its trustees are making the key")
+        raise Refused(
+            "election-pending",
+            f"{session.name} has not begun: its trustees are making the key that encrypts the ballots; try again later",
+        )
     if status["phase"] != VOTING:
         raise Refused("election-closed", f"{session.name} is closed")
     await read_setup(session, status)  # called only for its checks of the status
@@ -82,7 +88,7 @@ async def check_link(session: Session, link: Link, credential: str | None = None
     # The chain stores the credential's public key: the group's base point times the secret.
     if voter["credential"] not in (None, text_of(base_times(secret))):
         problem = "this link is already used; voting again needs the credential from its receipt"
-        raise Refused("link-used", f"{problem}. If you did not vote, report it")
+        raise Refused("link-used", f"{problem}. If you did not vote, report it to the trustees")
     return status
 
 
@@ -104,5 +110,9 @@ async def vote(session: Session, link: Link, credential: str, selected: Sequence
     block = await session.confirm(transaction)
     # Look the ballot up, too. A session that verifies proofs can prove this answer, but not that of `confirm`.
     if await session.ask("receipt", receipts[-1]) is None:
-        raise Refused("not-recorded", f"the node reports your ballot in block {block}, but the election lacks it")
+        raise Refused(
+            "not-recorded",
+            f"the node reports your ballot in block {block}, but it is not among the election's ballots and may not "
+            "be counted; tell the trustees",
+        )
     return Counted(receipts[-1], block, transaction)

@@ -235,7 +235,9 @@ def _with_columns(guessed: Layout, titles: Sequence[str], choices: Choices) -> L
         for word in [] if text == NONE else words:
             column = _find_column(f"--{_OPTIONS[role]}", word.strip(), titles)
             if roles[column] in typed:  # guesses of these roles were cleared above, so an option has set it
-                raise ConfigError(f"column {quoted(word)} is chosen twice; use it only for names, emails or weights")
+                raise ConfigError(
+                    f"column {quoted(word)} is chosen twice; give it to only one of --names, --emails and --weights"
+                )
             roles[column] = role
     return guessed._replace(roles=tuple(roles))
 

@@ -58,7 +58,7 @@ def translated(letter: Letter, language: str, catalogues: Path) -> Letter:
         raise ConfigError(f"unknown language {language!r}; accepted: {', '.join(sorted(['en', *files]))}")
     texts = json.loads(files[language].read_bytes())
     if letter.subject not in texts or letter.text not in texts:
-        raise ConfigError(f"the language {language!r} lacks this message; write it yourself, and give --message FILE")
+        raise ConfigError(f"this mail has no translation into {language!r}; write it yourself, and give --message FILE")
     return Letter(texts[letter.subject], texts[letter.text])
 
 
