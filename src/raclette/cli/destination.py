@@ -1,8 +1,15 @@
 """Guards against signing for the wrong chain: the node must be on the chain that the wallet expects at its URL.
 
-A chain's *fingerprint* is the hash of its block 0. A wallet *pins* the chains that it trusts, and also remembers which
-chain it has used at each URL; `Pins` stores both. A *sample chain* is a test chain of `raclette up` or `dev`, and is
-not remembered. Below, `given` is the value of --fingerprint, which overrides the wallet for one command.
+The same URL may serve another chain tomorrow. So, like SSH's known_hosts, the wallet remembers the *fingerprint* (the
+hash of block 0) that it found at each URL. A command calls `accept_chain` before it signs.
+
+`Pins` stores two separate things in the folder `wallet`:
+
+- The *pinned* chains, which the wallet trusts when it verifies proofs (`find`, `is_empty`).
+- The chain *remembered* for each URL, whether it is pinned or not (`chain_at`). `check_chain` compares with this one.
+
+A *sample chain* is a throwaway chain of `raclette up` or `dev`, and is never remembered for a URL here. `given` is the
+value of --fingerprint, which replaces the remembered chain for one command.
 """
 
 from contextlib import suppress
@@ -22,12 +29,14 @@ async def check_chain(client: RpcClient, wallet: Path, given: bytes | None = Non
 
     Raises OtherChain if it differs from `given` or, without `given`, from the chain that the wallet expects at the URL.
     """
-    pins, node_chain = Pins(wallet), await fingerprint_of(client)
+    pins = Pins(wallet)
+    node_chain = await fingerprint_of(client)
     if given is not None:
         return pins.expect(node_chain, given, client.url).fingerprint  # raises unless `node_chain` equals `given`
     if (expected := pins.chain_at(client.url)) is None or expected == node_chain:
         return node_chain
-    node, wallet_option = node_of(client.url), f"--wallet {quote(str(wallet))}"  # `node_of` normalises the URL
+    node = node_of(client.url)  # the normalised URL
+    wallet_option = f"--wallet {quote(str(wallet))}"
     if await is_sample_chain(client):
         kind, command = "the sample chain", f"raclette wallet pin --forget {node} {wallet_option}"
     else:
@@ -40,15 +49,17 @@ async def check_chain(client: RpcClient, wallet: Path, given: bytes | None = Non
 
 
 async def accept_chain(client: RpcClient, wallet: Path, given: bytes | None = None) -> bytes:
-    """Run `check_chain`, and remember the chain for this URL, unless it is a sample chain or `given` is set.
+    """Return the fingerprint as `check_chain` does, and remember it for the URL, except a sample or `given` chain.
 
     If the wallet pins only other chains, the user may have reached this node by accident, so only a note is printed.
     `Sender.send` remembers such a chain later, once the node has accepted a transaction.
     """
-    pins, node_chain = Pins(wallet), await check_chain(client, wallet, given)
+    pins = Pins(wallet)
+    node_chain = await check_chain(client, wallet, given)
     if given is not None:
         return node_chain
-    await pin_first_use(client, wallet)  # a wallet without pins trusts the first verifiable chain
+    # Trust on first use: a wallet without pins gets one for this chain, if it offers proofs and is no sample chain.
+    await pin_first_use(client, wallet)  # `pins` reads the folder on each use, so it sees the new pin
     if pins.is_empty or pins.find(node_chain) is not None:  # the wallet pins no chain, or this one
         if await is_new_destination(client, pins):
             remember_chain(pins, client.url, node_chain)
@@ -72,7 +83,10 @@ def remember_chain(pins: Pins, url: str, fingerprint: bytes) -> None:
 
 
 async def warn_of_other_chain(client: RpcClient, wallet: Path) -> None:
-    """Print the error of `check_chain` as a warning, for commands that only read. Raises Unreachable."""
+    """Print the error of `check_chain` as a warning, for commands that only read.
+
+    A damaged wallet or an error response skips the check. A node that does not answer raises Unreachable.
+    """
     with suppress(ConfigError, OSError, RpcError):
         try:
             if Pins(wallet).chain_at(client.url) is not None:

@@ -1,18 +1,20 @@
 """Submits a command's transactions, waits for their blocks, and prints the outcome.
 
 Repeating an interrupted command must not pay twice. A command therefore consists of *steps*, each of which submits one
-transaction, and the wallet keeps a record of what each step has sent: see `wallet.sending`.
+transaction, and the wallet keeps a record of what each step has sent: see `wallet.sending`. A command calls
+`Sender.run` to connect, `Sender.send` within that, and finally `report_outcome`.
 
-An *outcome* is the dictionary that --json prints. Besides `hash`, it may have these keys:
+An *outcome* is the dictionary that --json prints. Besides `hash` and `nonce`, it may have these keys:
 
-- `block`, `succeeded`: the transaction is in this block, with this result.
-- `waits`: the wait ended without a block; the value says why.
+- `block`, `succeeded`: the transaction is in this block, with this result. A command may add a failure's `reason`.
+- `waits`: the wait ended without a block; the value says why. If there was no wait, `block` and `waits` are absent.
 - `unanswered`: the node stopped answering during the wait.
 - `halted`: present if the node makes no progress or may be behind; true if it reports a halt.
-- `sent_before`: an earlier run of the command sent the transaction.
+- `sent_before`: an earlier run of the command sent the transaction, and this run found it in a block.
+- `id`: the value of --id.
 
-A node has a *doubt* if it cannot tell whether later blocks exist, or cannot get them. `command_horizon()` holds the
-doubt for the running command. The doubt `is_outdated` once it has ended, or a block contains the transaction.
+A node may report that it cannot tell whether it is up to date. `command_horizon().doubted` keeps this *doubt* for a
+warning at the command's end. `is_outdated` cancels the warning: the doubt has ended, or the transaction is in a block.
 """
 
 import asyncio
@@ -70,14 +72,14 @@ R = TypeVar("R")
 class Sender:
     """Sends the transactions of one command, according to its options. Raises ConfigError if they conflict."""
 
-    command: str
-    wallet: Path | None
-    wait: bool
-    # --again: send a new transaction even if an earlier run has sent an equal one.
+    command: str  # its name, such as "deploy"; a repetition must have the same
+    wallet: Path | None  # None for the default folder
+    wait: bool  # whether to wait for the transactions' blocks
+    # --again: send a new transaction even if an earlier run has sent an equal one. `run` sets it if the user agrees.
     again: bool
     # --id: an idempotency key.
     payment_id: str | None
-    # Whether --fingerprint names the chain, which holds for this command only.
+    # Whether --fingerprint names the chain, which holds for this command only. The wallet then does not remember it.
     is_chain_given: bool = False
 
     def __post_init__(self) -> None:
@@ -120,10 +122,12 @@ class Sender:
         folder = Wallet(self.wallet).folder
         pins = Pins(folder)  # the chains that the wallet trusts
         # Once a node at a new URL accepts a transaction, the wallet expects the same chain there: see `destination`.
-        is_new = not (self.is_chain_given or pins.is_empty) and await is_new_destination(client, pins)
+        # For a wallet without pins, `accept_chain` has seen to that before signing.
+        may_remember = not self.is_chain_given and not pins.is_empty
+        should_remember = may_remember and await is_new_destination(client, pins)
 
         def remember_destination() -> None:
-            if is_new:
+            if should_remember:
                 remember_chain(pins, client.url, parse_fingerprint(request.genesis))
 
         async def outcome(sent: dict[str, Any]) -> dict[str, Any]:
@@ -145,27 +149,28 @@ class Sender:
             except IdTaken as taken:
                 from raclette.wallet.used_ids import sent_before  # loads the treasury's modules
 
-                # The --id belongs to another request. This raises Refused, unless that request has succeeded and
-                # differs only by an account's recovery.
+                # The --id was used for other contents. This raises Refused, unless that payment has succeeded and
+                # differs only in that a recovery of a lost key has since given the payer or payee a new address.
                 results = await sent_before(client, request, taken, len(steps))
             except (RpcError, Refused, Unreachable):
                 if len(steps) > 1 and (count := len(record.transactions)):
                     warn(f"{count} of {len(steps)} transactions are sent; repeat the command to send the rest")
                 raise
             finally:
+                # Any later error message mentions what was sent, lest the user conclude that nothing was paid.
                 note_sent(one["hash"] for one in record.transactions.values())
-        note_sent(one["hash"] for one in results if "hash" in one)
+        note_sent(one["hash"] for one in results if "hash" in one)  # the record may no longer list these
         if results:
             remember_destination()  # also if none needed a wait
-        unfinished = (one for one in results if "waits" in one or not one.get("succeeded", True))
-        result = next(unfinished, results[0] if results else {})
+        waiting_or_failed = (one for one in results if "waits" in one or not one.get("succeeded", True))
+        result = next(waiting_or_failed, results[0] if results else {})
         # The command counts as sent before only if all its transactions were.
         if not all("sent_before" in one for one in results):
             result.pop("sent_before", None)
         return result if self.payment_id is None else result | {"id": self.payment_id}
 
 
-async def _run_step(client: RpcClient, account: bytes, step: Step, keeper: StepRecorder) -> dict[str, Any] | None:
+async def _run_step(client: RpcClient, account: bytes, step: Step, recorder: StepRecorder) -> dict[str, Any] | None:
     """Run a step. If its nonce fills a gap that holds back older transactions, warn first, and ask at a terminal."""
     if released := await released_by_next(client, account):
         warn(
@@ -174,7 +179,7 @@ async def _run_step(client: RpcClient, account: bytes, step: Step, keeper: StepR
         )
         if prompts.is_terminal():
             prompts.confirm("Send it, and the older ones with it?", "not confirmed, so this transaction was not sent")
-    return await step(keeper)
+    return await step(recorder)
 
 
 def gas_price_source(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
@@ -198,9 +203,13 @@ async def wait_for_outcome(client: RpcClient, sent: dict[str, Any], *, is_fundin
     try:
         if not is_funding and await _mines_on_request(client):
             return sent
+        # A `Sent` is an outcome that also has the signed bytes, for resending if the node loses the transaction.
         receipt = await included(client, sent["hash"], raw=sent.raw if isinstance(sent, Sent) else b"")
-    except NotIncluded as waits:
-        return sent | {"waits": str(waits)} | ({"unanswered": True} if waits.is_unanswered else await _diagnose(client))
+    except NotIncluded as error:
+        waiting = sent | {"waits": str(error)}
+        if error.is_unanswered:
+            return waiting | {"unanswered": True}
+        return waiting | await _diagnose(client)
     except asyncio.CancelledError:  # by Ctrl-C
         errors.print(f"sent as {sent['hash']}, and waits for a block: do not send it again", soft_wrap=True)
         raise
@@ -234,12 +243,13 @@ def report_outcome(result: dict[str, Any], what: str, json: bool, notes: Iterabl
         command_horizon().is_outdated = True  # suppresses the warning that the node may be behind
     else:
         warn_of_doubt()
-    if result.get("succeeded", True):
-        for line in () if json else (*_outcome_lines(result, what), *notes):
+    has_failed = not result.get("succeeded", True)  # the key is absent while the transaction is pending
+    if not has_failed and not json:
+        for line in (*_outcome_lines(result, what), *notes):
             console.print(line, soft_wrap=True, markup=False)
     if json:
         print_json(result)
-    if not result.get("succeeded", True):
+    if has_failed:
         why = result.get("reason", "nothing was moved")
         message = f"block {result['block']} contains {result['hash']}, but there it failed: {why}"
         retry_note = (

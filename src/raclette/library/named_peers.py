@@ -3,9 +3,15 @@
 A node id is a public key, and a peer without a data folder has a new one after each start. So a task watches each
 address and connects to the new key, unless the old key is *pinned*: the program has passed it as `node_id`.
 
-The transport dials a peer repeatedly from `want` until `unwant`. Its `obstacles` give the last failure for each peer
-that it cannot reach. A link has a `hello` once the peer has declared its name and role: a node, or a *tracker* (a
-server that lists peers). `Deliveries.named` maps each named address ("host:port") to its current node id.
+`Peer` is the library's handle on the local node; a variable `peer` is a remote node's id. An `endpoint` is "host:port",
+and a `PeerAddress` has a node id as well. This module steers two objects:
+
+- The transport makes the connections (*links*), and redials a node id from `want` until `unwant`. A link has a `hello`
+  once the other side has declared its name and role: a node, or a *tracker* (a server that lists peers).
+  `obstacles()` has the last failure of each wanted id without a link. That text begins with "wrong-peer" if another
+  key has answered, and with "refused-" if the right one has answered but rejected us.
+- `Deliveries` lets `Peer.close` wait until the named peers have our blocks. Its `named` (endpoint -> current node id)
+  is the register of named peers, which this module updates.
 """
 
 import asyncio
@@ -27,7 +33,7 @@ _IS_TRACKER = "is a tracker, not a peer; create Peer(name, tracker=(host, port))
 
 
 class NamedPeers:
-    """The links to named peers in one run of a peer's node. Call its methods on the peer's thread."""
+    """The links to named peers, from the local node's start to its stop. Use it only on that node's event loop."""
 
     def __init__(
         self,
@@ -38,11 +44,10 @@ class NamedPeers:
         tracker_id: Callable[[], bytes | None],
     ) -> None:
         self._identity, self._transport, self._deliveries = identity, transport, deliveries
-        # `disconnected` has the ids that the program has disconnected; the caller keeps it up to date. `tracker_id`
-        # returns the id of this peer's own tracker, if it has one.
-        self._disconnected, self._tracker_id = disconnected, tracker_id
-        self._pinned: set[bytes] = set()
-        # The task that looks for a new key, by "host:port".
+        self._disconnected = disconnected  # the ids that the program has disconnected; the caller updates it
+        self._tracker_id = tracker_id  # returns the id of the local node's configured tracker, or None
+        self._pinned: set[bytes] = set()  # never shrinks: a later `connect` without `node_id` does not unpin a key
+        # The tasks of `_watch_for_new_key`, by endpoint. A task needs its endpoint to be in `Deliveries.named`.
         self._watches: dict[str, asyncio.Task[None]] = {}
 
     async def link(self, address: PeerAddress, deadline: float, *, is_pinned: bool) -> str:
@@ -52,7 +57,8 @@ class NamedPeers:
             self._pinned.add(address.node_id)
             if (watch := self._watches.pop(endpoint, None)) is not None:
                 watch.cancel()
-                await asyncio.wait([watch])  # a cancelled `_dial` calls `unwant`, perhaps for the key dialled below
+                # Let it end first: its cancelled `_dial` calls `unwant`, which could undo our `want` of the same key.
+                await asyncio.wait([watch])
         hello = await self._dial(address, deadline)
         if hello.role is Role.NODE and not is_pinned and endpoint not in self._watches:
             self._watches[endpoint] = asyncio.create_task(self._watch_for_new_key(address.host, address.port))
@@ -85,15 +91,17 @@ class NamedPeers:
     async def _dial(self, address: PeerAddress, deadline: float) -> PeerHello:
         """Link with a peer and record it as named. Raises NotConnected for a permanent refusal, or TimeoutError.
 
+        A refusal is permanent if the other side has another chain, does not permit us, or is a tracker other than ours.
         The text of the TimeoutError is the last obstacle. After a failure the peer is no longer dialled.
         """
-        transport, peer, endpoint = self._transport, address.node_id, f"{address.host}:{address.port}"
-        refusals_before = transport.counters.refusals.copy()  # only newer refusals count below
+        transport, peer = self._transport, address.node_id
+        endpoint = f"{address.host}:{address.port}"  # only for messages; keys come from `host_and_port`
+        refusals_before = transport.counters.refusals.copy()  # counts by reason, to tell new refusals from old ones
         transport.want(address)
         try:
-            # Test the link first and the deadline second: a new link's blocks may keep this thread busy past it.
+            # A link counts even after the deadline: importing its blocks may have kept this loop from waking in time.
             while (link := transport.live_link(peer)) is None or link.hello is None:
-                # Give up if the address has answered as a tracker, unless that is this peer's own tracker.
+                # `dialled_tracker` is the last dialled id that turned out to be a tracker.
                 if peer == transport.dialled_tracker and peer != self._tracker_id():
                     raise NotConnected(f"{endpoint} {_IS_TRACKER}")
                 if why := transport.permanent_refusal(refusals_before, peer):
@@ -104,7 +112,7 @@ class NamedPeers:
         except BaseException:
             transport.unwant(peer)
             raise
-        if link.hello.role is Role.NODE:
+        if link.hello.role is Role.NODE:  # our own tracker does not become a named peer
             self._record(address, link.hello.name)
         return link.hello
 
@@ -113,24 +121,24 @@ class NamedPeers:
         endpoint = host_and_port(address.host, address.port)
         former_key = self._deliveries.named.get(endpoint, address.node_id)
         # The former key may by now be dialled at another address, and then it must stay wanted.
-        if (
-            former_key != address.node_id
-            and PeerAddress(former_key, address.host, address.port) in self._transport.wanted
-        ):
+        former_address = PeerAddress(former_key, address.host, address.port)
+        if former_key != address.node_id and former_address in self._transport.wanted:
             self._transport.unwant(former_key)
         self._deliveries.named[endpoint] = address.node_id
         self._deliveries.names[address.node_id] = name  # `names` maps node ids to the names that peers declare
 
     async def _watch_for_new_key(self, host: str, port: int) -> None:
-        """Link with each new key at the address. A key that has refused the link permanently is not dialled again."""
-        endpoint, refusing_key = host_and_port(host, port), b""
+        """Poll the address until cancelled, and link with each new key there. Network errors wait for the next poll."""
+        endpoint = host_and_port(host, port)
+        refusing_key = b""  # the last key that has refused us permanently, if any; it is not dialled again
         while True:
             await asyncio.sleep(KEY_CHECK_SECONDS)
             if not self._may_change_key(endpoint):
                 continue
             with suppress(OSError, PeerFault):  # TimeoutError is an OSError
                 async with asyncio.timeout(CONNECT_SECONDS):
-                    key = await identify(self._identity.seed, host, port)  # a TLS handshake reveals the key
+                    # A TLS handshake, for which `seed` is our private key, reveals the other side's public key.
+                    key = await identify(self._identity.seed, host, port)
                 is_new = key not in (self._deliveries.named[endpoint], self._identity.node_id, refusing_key)
                 # Ask `_may_change_key` again, since the known key may have linked during the handshake.
                 if is_new and key not in self._disconnected and self._may_change_key(endpoint):

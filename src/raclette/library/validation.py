@@ -1,9 +1,13 @@
 """Validation of submitted transactions and blocks, with results as `Answer`. Call it only on the node's thread.
 
-`Peer` and `Blockchain` share these functions. The *engine* is the node's consensus protocol, and a *certificate* is a
-quorum's proof that a block is final. The *rule* is the function by which the user's program validates values.
-`apply_effects` is a callback that performs the effects which the node returns. An `Answer` is true if it accepts.
-Times are in nanoseconds.
+A program that hands a transaction or block to `Peer` or `Blockchain` expects a verdict with a reason. These functions
+run the node's checks in advance, and turn their exceptions into an `Answer`, which is truthy only if it is ACCEPTED.
+Only `offer` and `offer_chain` change the chain.
+
+- The *engine* is the node's consensus protocol. A *certificate* is a quorum's proof that a block is final; b"" is none.
+- The *ledger* is the application. It may call the *rule*, the program's own function that validates values.
+- The node performs no I/O itself, but returns effects, such as messages to send. `apply_effects` performs them.
+- `now` and `clock()` are in nanoseconds.
 """
 
 from collections.abc import Callable, Iterable
@@ -26,9 +30,10 @@ _VERIFIER = Ed25519Verifier()
 
 
 def objection_to(node: Node, raw: bytes) -> Answer | None:
-    """Return an answer if the transaction is pending already, or invalid once the pending ones have run; else None.
+    """Return the answer for a transaction that need not go to the mempool, or None if the caller should submit it.
 
-    Of two conflicting transactions the second is thus refused at once.
+    The answer is ACCEPTED if it is pending already. It is a refusal if the transaction is malformed, or invalid once
+    the pending ones have run, so that the second of two conflicting transactions is refused at once.
     """
     try:
         transaction = node.decode(raw)
@@ -50,13 +55,14 @@ def objection_after_head(node: Node, raw: bytes) -> Answer | None:
     except Refused as refusal:
         return Answer.refused(refusal)
     state = node.chain.state(node.chain.head.hash)
-    # A `StateLayer` is a block's read-only state, and the journal is a temporary overlay on it.
+    # A journal is a temporary overlay, which needs a `StateLayer` below it. With any other state, nothing is checked.
     return _ledger_refusal(node, transaction, StateJournal(state)) if isinstance(state, StateLayer) else None
 
 
 def _ledger_refusal(node: Node, transaction: Transaction, journal: StateJournal) -> Answer | None:
     """Return the ledger's refusal of the transaction on this state, or None."""
-    node.out.begin(node.out.now)  # renews the ledger's budget for running the program's validation rule
+    # The ledger limits the rule's work for each input of the node. Begin a new input, without advancing the time.
+    node.out.begin(node.out.now)
     try:
         admission = node.ledger.admit(transaction, journal)
         # `futile` is (reason code, message) for a transaction that is admissible but would fail.
@@ -70,12 +76,12 @@ def _ledger_refusal(node: Node, transaction: Transaction, journal: StateJournal)
 def _verify_certificate(node: Node, block: Block, certificate: bytes) -> None:
     """Raise InvalidCertificate unless a quorum has signed. The engine checks the signers, but not their signatures."""
     for claim in node.engine.check_certificate(block.header, certificate):
-        if not _VERIFIER.holds(claim):
+        if not _VERIFIER.holds(claim):  # a claim is one signature, with its author and the signed bytes
             raise InvalidCertificate("bad-signature", f"of {claim.author.hex()[:16]}")
 
 
 def verify(node: Node, block: Block, certificate: bytes, now: int) -> Answer:
-    """Check a block's seal or certificate, header, body, signatures, rule and roots without adding it."""
+    """Validate a block on top of its parent, for both the engine and the ledger, without adding it."""
     try:
         parent = node.chain.header(block.parent_hash)  # None for a block that the chain lacks
         if block.hash == node.chain.genesis.hash:
@@ -85,9 +91,10 @@ def verify(node: Node, block: Block, certificate: bytes, now: int) -> Answer:
         if node.engine.needs_certificate:
             _verify_certificate(node, block, certificate)
         # A certified block may be ahead of the local clock; it is then checked at its own timestamp.
-        time = time_for(node.engine, block.header, certificate, now)
-        node.engine.check_header(block.header, parent, node.chain.header, time)
-        node.chain.examine(block)  # validates the block without adding it
+        check_time = time_for(node.engine, block.header, certificate, now)
+        header_by_hash = node.chain.header
+        node.engine.check_header(block.header, parent, header_by_hash, check_time)  # such as the proof of work
+        node.chain.examine(block)  # the body, the transactions' signatures, the rule and the roots
     except PeerFault as fault:  # any rejection of a block, although no peer is involved here
         return Answer.fault(fault, block.hash)
     return Answer(Status.ACCEPTED, "", block.hash)
@@ -105,12 +112,13 @@ def offer(
     """Verify a block and pass it to the engine. A block from a saved chain (`is_saved`) may be ahead of the clock."""
     if node.chain.header(block.hash) is not None:
         return Answer(Status.ACCEPTED, "already-known", block.hash)
-    # With `before`, `judged_at` returns at least the block's own timestamp.
-    answer = verify(node, block, certificate, judged_at(block.header, now, before=is_saved))
+    # `before` means "accepted before": the time is then at least the block's timestamp, in case our clock is wrong.
+    check_time = judged_at(block.header, now, before=is_saved)
+    answer = verify(node, block, certificate, check_time)
     if not answer:
         return answer
     apply_effects(node.offer(now, block, certificate))
-    if node.chain.header(block.hash) is None:
+    if node.chain.header(block.hash) is None:  # `node.offer` gives no verdict, and the engine may ignore a valid block
         return Answer(Status.RETRY, "not-taken: the engine has no use for it now", block.hash)
     return answer
 
@@ -124,9 +132,10 @@ def offer_chain(
     """Offer a file's blocks with their certificates, oldest first. Return why one is refused; empty if none is.
 
     On a chain with changing validator sets (`node.terms`), a block may lack a certificate of its own. Such blocks are
-    held back until a descendant's certificate proves them.
+    held back until a descendant's certificate proves them. If only block 7 of 5 to 7 has one, it is verified first, and
+    then 5, 6 and 7 are added. Blocks that were added before a refusal stay in the chain.
     """
-    ancestors: list[Block] = []
+    ancestors: list[Block] = []  # the blocks held back, oldest first
     for block, certificate in blocks:
         if node.terms is not None and not certificate and node.chain.header(block.hash) is None:
             ancestors.append(block)
@@ -144,7 +153,7 @@ def offer_chain(
 
 
 def _certifies_ancestors(node: Node, ancestors: list[Block], block: Block, certificate: bytes) -> bool:
-    """Return whether the certificate is valid, and its block follows the `ancestors` (TERM-36)."""
+    """Return whether the certificate is valid, and its block follows the `ancestors` (rule TERM-36 in spec/)."""
     try:
         _verify_certificate(node, block, certificate)
     except PeerFault:

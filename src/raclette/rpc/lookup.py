@@ -3,12 +3,18 @@
 Handlers share the event loop with consensus, and reach the server's `Lookup` through `Context.lookup`. The functions
 after that class resolve block references and test what the chain's ledger (its application) supports.
 
-Worker threads read snapshots instead of the node's live state. A `FrozenState` is a snapshot of a recent state. A
-`PastState` is an older state, which must first be rebuilt from the history. The *pending* block is a preview of the
-next block, built from the mempool; it is not in the chain, so lookups check its cache first.
+The live state changes with each block, so worker threads read immutable copies:
+
+- A `FrozenState` (from `view.frozen`) is a recent state, ready to read.
+- A `PastState` (from `view.past`) is an older one. Its `state()` rebuilds it from the history, which is slow.
+- A `StateSnapshot` is what handlers get of either: the state, and a function that gives earlier blocks' hashes.
+
+The *pending* block is a preview of the next block, built from the mempool. It is not in the chain, so lookups check
+its cache first.
 
 A `NodeView` gives read access to the node; only a view that `has_snapshots` offers snapshots and the node's caches.
-`view.first` is the oldest block that the node keeps, or 0 if it has pruned none. `caller` names the RPC client.
+`view.first` is the oldest block that the node keeps, or 0 if it has pruned none. `caller` names the RPC client, so
+that clients can take turns at a thread.
 """
 
 import asyncio
@@ -49,7 +55,7 @@ DECODED_BLOCKS_MAX = 8
 JSON_BYTES_KEPT_MAX = 16 * MEBIBYTE
 # Mempool transactions whose JSON is cached, at about 700 bytes each. That is enough for a full mempool.
 WAITING_KEPT_MAX = 10_000
-# Slots proven between two yields: about a millisecond's work.
+# Storage slots proven before other tasks get the event loop: about a millisecond's work.
 SLOTS_PER_TURN = 16
 # The receipts of a block that used at most this much gas are read on the event loop, in a few milliseconds at most.
 RECEIPTS_IN_PLACE_GAS = 1_000_000
@@ -67,12 +73,13 @@ class _Worker:
 
     def __init__(self, name: str) -> None:
         self._thread = ThreadPoolExecutor(1, name)
-        self._admission = Admission(RpcLimits(in_flight_max=1))
+        self._admission = Admission(RpcLimits(in_flight_max=1))  # the server's queue class, used as a fair lock
 
     async def run(self, caller: str, work: Callable[[], T]) -> T:
-        """Run `work` in the thread. The request releases its admission slot meanwhile."""
+        """Run `work` in the thread, when it is this caller's turn. Raises QueueFull."""
+        # The server limits its concurrent requests. One that only waits for this thread must not keep others out.
         release_request_slot()
-        async with self._admission.slot(caller, size=0):
+        async with self._admission.slot(caller, size=0):  # `size` is that of a request body, irrelevant here
             return await asyncio.get_running_loop().run_in_executor(self._thread, work)
 
     def close(self) -> None:
@@ -91,24 +98,31 @@ class _InlineWorker:
 
 
 class Lookup:
-    """Bounded caches of decoded blocks, their JSON and state snapshots, with the worker threads."""
+    """Bounded caches of decoded blocks, their JSON and state snapshots, with the worker threads.
+
+    Each kind of work has its own thread, so that a slow kind does not delay a quick one:
+
+    - `run_in_helper`: decoding, database reads and proofs, first come, first served.
+    - `run_contract_work`: contract calls, which take up to a second, mostly without the GIL.
+    - `trace`: execution traces, which take several seconds.
+    - `run_throttled`: long work that holds the GIL.
+    """
 
     def __init__(self, *, has_one_caller: bool = False) -> None:
         """Create worker threads unless `has_one_caller`, where long work delays no other request."""
+        # LRU caches, whose `recall(key, make)` computes a missing entry once, even for concurrent requests.
         self._decoded: ResultCache[tuple[Transaction, ...]] = ResultCache(DECODED_BLOCKS_MAX)
         self._json: ResultCache[Json] = ResultCache(JSON_BYTES_KEPT_MAX, lambda json: len(json.text))
-        self._mempool_json: dict[bytes, bytes] = {}
+        self._mempool_json: dict[bytes, bytes] = {}  # by transaction hash; emptied when full
+        # By block hash. `get(hash, make)` calls `make(hash)` on a miss, which may give None. Entries expire.
         self._past: SnapshotCache[PastState] = SnapshotCache()
         self._frozen: SnapshotCache[FrozenState] = SnapshotCache()
         self._pending_blocks = PendingBlocks()
         # One thread: several would only compete with each other and the loop for the GIL.
         self._helper = None if has_one_caller else ThreadPoolExecutor(1, "rpc-helper")
-        # Contract calls take up to a second, mostly without the GIL, and traces several seconds: each has its own
-        # thread.
-        self._contracts, self._traces, self._throttled = (
-            _InlineWorker() if has_one_caller else _Worker(name)
-            for name in ("rpc-contracts", "rpc-traces", "rpc-throttled")
-        )
+        self._contracts = _InlineWorker() if has_one_caller else _Worker("rpc-contracts")
+        self._traces = _InlineWorker() if has_one_caller else _Worker("rpc-traces")
+        self._throttled = _InlineWorker() if has_one_caller else _Worker("rpc-throttled")
 
     def close(self) -> None:
         """Stop the worker threads."""
@@ -146,8 +160,7 @@ class Lookup:
         return await self._throttled.run(caller, work_then_sleep)
 
     async def pending(self, view: NodeView, caller: str) -> Pending:
-        """Return the pending block."""
-
+        """Return the pending block. If it is not cached, the contract thread builds it on a snapshot of the head."""
         return await self._pending_blocks.get(
             view, lambda head: self.snapshot(view, head), lambda work: self.run_contract_work(caller, work)
         )
@@ -194,7 +207,7 @@ class Lookup:
             return executed.receipts
         receipts = None
         if block.header.gas_used > RECEIPTS_IN_PLACE_GAS:
-            # Read a large block's receipts in the helper thread, through the snapshot of the head.
+            # Read a large block's receipts in the helper thread, through the head's snapshot of the whole database.
             head = view.head.hash
             frozen = self._frozen.get(head, view.frozen) if has_snapshots(view) else None
             receipts = None if frozen is None else await self.run_in_helper(lambda: frozen.receipts(block.hash))
@@ -205,7 +218,7 @@ class Lookup:
         return receipts
 
     def waiting_json(self, transaction: Transaction) -> bytes:
-        """Return a pending transaction's JSON, cached because clients poll the mempool."""
+        """Return a mempool transaction's JSON, cached because clients poll the mempool."""
         text = self._mempool_json.get(transaction.hash)
         if text is None:
             if len(self._mempool_json) >= WAITING_KEPT_MAX:
@@ -214,7 +227,7 @@ class Lookup:
         return text
 
     async def state(self, view: NodeView, header: Header) -> StateReader | None:
-        """Return the state after a block, or None if it is no longer kept."""
+        """Return the state after a block, or None if it is no longer kept. It may be live: threads need `snapshot`."""
         if (pending := self._pending_blocks.find(header.hash)) is not None:
             return pending.snapshot.state
         past = self._past_of(view, header)
@@ -298,12 +311,13 @@ def first_reorganisable(view: NodeView, first: int, last: int) -> int:
 
 def on_branch(view: NodeView, first: int, last: int, *, newest_first: bool = False) -> Iterator[Header]:
     """Iterate over the canonical headers `first` to `last` as of now, even if the chain reorganises meanwhile."""
-    movable = first_reorganisable(view, first, last)
+    first_unstable = first_reorganisable(view, first, last)
     # Read the headers that may be replaced now, and the older ones only as the caller iterates.
-    newest = [view.canonical(number) for number in range(movable, last + 1)]
+    # `canonical` gives None for a height that the node does not have, and `filter` skips it.
+    newest = [view.canonical(number) for number in range(first_unstable, last + 1)]
     if newest_first:
-        return filter(None, chain(newest[::-1], map(view.canonical, range(movable - 1, first - 1, -1))))
-    return filter(None, chain(map(view.canonical, range(first, movable)), newest))
+        return filter(None, chain(newest[::-1], map(view.canonical, range(first_unstable - 1, first - 1, -1))))
+    return filter(None, chain(map(view.canonical, range(first, first_unstable)), newest))
 
 
 def require_header(view: NodeView, ref: BlockRef) -> Header:
@@ -378,7 +392,7 @@ class ContractLedger(Protocol):
         strict: bool,
         watcher: "ExecutionObserver | None" = None,
     ) -> Result:
-        """Execute a message and write its changes. `strict` checks payment and nonce. Raises Refused."""
+        """Execute as `call` does, and write the changes. Only `strict` charges and checks the nonce. Raises Refused."""
         ...
 
     def simulate_transaction(
@@ -390,7 +404,10 @@ class ContractLedger(Protocol):
         strict: bool,
         watcher: "ExecutionObserver | None" = None,
     ) -> Result:
-        """Execute a simulated transaction and charge its fee. `strict` checks fee and nonce. Raises Refused."""
+        """Execute a message of any sender, and write its changes. `strict` checks fee and nonce. Raises Refused.
+
+        Unlike `call_and_write`, it charges the offered fee even without `strict`.
+        """
         ...
 
     def environment(self, context: BlockContext) -> Environment:
@@ -402,7 +419,7 @@ class ContractLedger(Protocol):
         ...
 
     def advance(self, messages: Iterable[Message], context: BlockContext, state: StateWriter) -> list[Result]:
-        """Begin a block on the state before it, and execute its first transactions again. Raises Refused."""
+        """Replay a block's start and its first `messages` on `state`, which is its parent's. Raises Refused."""
         ...
 
 
@@ -439,7 +456,10 @@ def up_to_certified(view: NodeView, header: Header) -> list[Header]:
     """
     headers: list[Header] = []
     for number in range(header.number, view.finalized.number + 1):
-        if (canonical := view.canonical(number)) is None or (not headers and canonical.hash != header.hash):
+        canonical = view.canonical(number)
+        if canonical is None:
+            break
+        if not headers and canonical.hash != header.hash:  # `header` itself is on another branch
             break
         headers.append(canonical)
         if view.certificate(canonical.hash):

@@ -1,11 +1,14 @@
 """Verifies that a block is final on a chain, for the light client and for offline proofs.
 
-Trust starts at the wallet's *pin*, which holds the hash of block 0. Block 0 commits to the genesis file (the `rules`),
-which names the first validators. A *term* is the period of one validator set, and its `base` is the block before its
-first. A *border* proves the change to the next term, and a *certificate* that a term's validators finalised a block. A
-*reset* is a border that operators made without a vote; it counts only if the user has added it to the pin.
+The wallet's *pin* of a chain holds the trusted hash of block 0. Block 0 commits to the genesis file (the `rules`),
+which names the first validators, and each validator set signs the change to the next. A caller passes these changes to
+`TrustedChain.follow`, checks blocks with `verify`, and may store the updated `pin` to resume from there.
 
-A border's `record` defines the term that it begins. `term.precedes(record)` holds only for the very next term.
+- A *term* is the period of one validator set, numbered from 0. Its `base` is the header before its first block.
+- A *certificate* has the signatures by which a term's validators made a block final.
+- A *border* has the last `header` of a term, its `certificate`, and the `record` that defines the next term.
+  `term.precedes(record)` says whether the record directly continues that term.
+- A *reset* is a border that operators made without a vote. It counts only if the user has added it to the pin.
 """
 
 from collections.abc import Iterable
@@ -24,7 +27,8 @@ from raclette.wallet.pins import Pin
 
 # Parsed JSON takes up to 60 bytes of memory for each "[". A real genesis file's accounts have at least this many bytes
 # of text for each opening bracket and each comma, so denser text is refused.
-_BYTES_PER_BRACKET, _BYTES_PER_COMMA = 32, 8
+_BYTES_PER_BRACKET = 32
+_BYTES_PER_COMMA = 8
 
 
 def read_hex(value: Any) -> bytes:
@@ -33,36 +37,39 @@ def read_hex(value: Any) -> bytes:
         data = bytes.fromhex(value[2:])
     except (LookupError, TypeError, ValueError):
         data = None
-    if data is None or value[:2] != "0x" or len(value) != 2 + 2 * len(data):
+    if data is None or value[:2] != "0x" or len(value) != 2 + 2 * len(data):  # `fromhex` skips whitespace
         raise DecodeError("hex", "expected 0x and pairs of hexadecimal digits")
     return data
 
 
 def check_density(text: bytes) -> None:
     """Raise DecodeError for JSON that would take far more memory than a genesis file of its size."""
-    needed = _BYTES_PER_BRACKET * (text.count(b"{") + text.count(b"[")) + _BYTES_PER_COMMA * text.count(b",")
-    if needed > len(text) + MEBIBYTE:
+    least_size = _BYTES_PER_BRACKET * (text.count(b"{") + text.count(b"[")) + _BYTES_PER_COMMA * text.count(b",")
+    if least_size > len(text) + MEBIBYTE:  # the allowance lets small files be dense
         raise DecodeError("too-dense", f"too many JSON values for {len(text):,} bytes")
 
 
 def verified_rules(first: Header, file: bytes) -> Genesis:
-    """Return an untrusted genesis file without its accounts, if block 0 commits to it. Raises DecodeError."""
+    """Parse an untrusted genesis file, and check it against `first`, the header of block 0. Raises DecodeError.
+
+    The result omits the initial accounts (`alloc`), which play no part in verifying finality.
+    """
     check_density(file)
     try:
         genesis = Genesis.from_json(file)
         digest = genesis.digest
     except ConfigError as error:
         raise DecodeError("genesis", f"{error!s:.200}") from None
-    if digest != first.mix_hash:
+    if digest != first.mix_hash:  # in block 0, this field holds the genesis file's digest
         raise DecodeError("genesis", "block 0 commits to another genesis file")
     return replace(genesis, alloc={})
 
 
 class TrustedChain:
-    """A pinned chain with its verified `terms`. `first` is the header of block 0.
+    """A pinned chain with its verified `terms`, an immutable list that `follow` replaces by a longer one.
 
-    `rules` only names the protocol and the ledger; their code comes from this machine. Raises ConfigError, and Refused
-    ("no-terms") if the protocol cannot be verified in this way.
+    The caller must have checked `first`, the header of block 0, against the pin, and `rules` against `first`.
+    Raises ConfigError for an unknown protocol or a damaged pin, and Refused ("no-terms") for a protocol without terms.
     """
 
     def __init__(self, pin: Pin, first: Header, rules: Genesis) -> None:
@@ -76,8 +83,9 @@ class TrustedChain:
             raise ConfigError(f"the wallet's pin of chain 0x{pin.fingerprint.hex()} is damaged: {error}") from None
         self.terms = self._after_resets(Terms.of_genesis(rules, first))
         # The pin's borders were verified before they were stored, so `extended` appends them unchecked.
+        # Skip the resets, which `_after_resets` appends, and the borders of a history that a reset has replaced.
         for border in remembered:
-            if self.terms.current.precedes(border.record):  # unless a reset has abandoned it
+            if self.terms.current.precedes(border.record):
                 self.terms = self._after_resets(self.terms.extended(border))
 
     @property
@@ -86,12 +94,13 @@ class TrustedChain:
         return replace(self._pin, rules=self.rules, borders=tuple(border.encode() for border in self.terms.borders))
 
     def follow(self, borders: Iterable[Border]) -> None:
-        """Verify the borders that follow the last known term. Raises InvalidCertificate, Refused ("reset-unknown")."""
+        """Verify borders, oldest first, and add the new ones. Raises InvalidCertificate, Refused ("reset-unknown")."""
         for border in borders:
             number = border.record.number
             if 0 < number <= self.terms.current.number:
                 self._check_known(border)
             elif border.is_reset and self.terms.current.precedes(border.record):
+                # Had the user accepted this reset, `_after_resets` would have made it a known term.
                 raise Refused(
                     "reset-unknown",
                     f"term {number} began with a reset, which no signature proves: get an operator's "
@@ -102,7 +111,8 @@ class TrustedChain:
 
     def verify(self, header: Header, certificate: bytes) -> None:
         """Check that the validators of the block's term have made it final. Raises InvalidCertificate, Refused."""
-        # `problem` is advice for an operator whose release lacks the term's rules. A wallet has no node to restart.
+        # A term has a `problem` if this release cannot follow it. That text is advice for a node's operator, so cut the
+        # part that does not apply to a wallet.
         if problem := self.terms.at(header.number).problem:
             raise Refused("later-rules", problem.removesuffix(" and restart the node"))
         self.terms.verify(header, certificate, self._verifier)
@@ -110,10 +120,11 @@ class TrustedChain:
     def check_within_term(self, header: Header) -> None:
         """Check a block's hash and time against the known blocks that bound its term.
 
-        This limits what former validators can forge with their old keys. Raises InvalidCertificate.
+        This limits what former validators can forge with their old keys. `verify` does not include it.
+        Raises InvalidCertificate.
         """
         term = self.terms.at(header.number)
-        # `end` is empty for the current term, and otherwise has one header.
+        # The term lies between its own base and that of the next term. `end` lists the latter, if there is one.
         start, *end = (one.base for one in self.terms.all[term.number : term.number + 2])
         if any(header.number == known.number and header.hash != known.hash for known in (start, *end)):
             raise InvalidCertificate("block-conflict", f"the wallet knows another block {header.number}")
@@ -121,11 +132,11 @@ class TrustedChain:
             raise InvalidCertificate("block-time", f"block {header.number} is outside the time of term {term.number}")
 
     def _check_known(self, border: Border) -> None:
-        """Compare with the known border. Another quorum may have signed its certificate."""
+        """Raise InvalidCertificate unless the border agrees with the one already known for its term."""
         known = self.terms.borders[border.record.number - 1]  # term 0 has no border
         if (border.header.hash, border.record) != (known.header.hash, known.record):
             raise InvalidCertificate("border-conflict", f"the wallet knows another term {border.record.number}")
-        if border != known:
+        if border != known:  # only the certificate differs, which is fine if another quorum has signed it
             self.verify(border.header, border.certificate)
 
     def _after_resets(self, terms: Terms) -> Terms:

@@ -1,7 +1,11 @@
 """Commands `raclette contract deploy` and `call`, for chains with contracts.
 
-An `Interface` is a contract's ABI, and an `Entry` is one of its functions. `Sender` keeps a repeated command from
-sending twice, by recording the signed transaction through `keep`. `Reader` implements --verify.
+Both encode their arguments by the contract's ABI (an `Interface`, with an `Entry` for each function), in an inner
+function `work` that gets an RPC client. One of two objects connects to the node and runs `work`:
+
+- `Sender` (the variable `sending`), for a transaction. It saves the signed transaction in the wallet, so that repeating
+  an interrupted command does not pay twice. The parameter `sender` is unrelated: it is the account of --from.
+- `Reader`, for a read-only call. With --verify, it checks the answer against proofs instead of trusting the node.
 """
 
 from collections.abc import Awaitable, Callable
@@ -34,7 +38,8 @@ from raclette.wallet.pending_transactions import Sent, equal_request
 from raclette.wallet.sending import StepRecorder
 
 # The state may change after a gas estimate, so a margin is added: a quarter of the estimate, up to a cap.
-SPARE_GAS_DIVISOR, SPARE_GAS_MAX = 4, 1_000_000
+SPARE_GAS_DIVISOR = 4
+SPARE_GAS_MAX = 1_000_000
 # The limit of EIP-7825. Chains before the Osaka fork allow more, so it limits only the margin, never the estimate.
 TRANSACTION_GAS_MAX = 2**24
 
@@ -57,15 +62,16 @@ def _address_resolver(client: RpcClient, user_wallet: Wallet) -> Find:
     return find
 
 
-async def _gas_with_margin(client: RpcClient, request: dict[str, str], fee: int) -> int:
+async def _gas_with_margin(client: RpcClient, request: dict[str, str], gas_price: int) -> int:
     """Return the estimate and as much of the margin as the chain's limits and the sender's balance allow."""
     gas = int(await client.call("eth_estimateGas", request), 16)
     head = await client.call("eth_getBlockByNumber", "latest", False)
-    block_limit = int(head["gasLimit"], 16) * 63 // 64  # the limit may be falling towards a target
+    # Stay 1/64 below the head's gas limit, since that of the next blocks may be lower.
+    block_limit = int(head["gasLimit"], 16) * 63 // 64
     limits = [gas + gas // SPARE_GAS_DIVISOR, gas + SPARE_GAS_MAX, block_limit, TRANSACTION_GAS_MAX]
-    if fee:
+    if gas_price:
         balance = int(await client.call("eth_getBalance", request["from"], "pending"), 16)
-        limits.append((balance - int(request["value"], 16)) // fee)
+        limits.append((balance - int(request["value"], 16)) // gas_price)
     return max(gas, min(limits))
 
 
@@ -75,13 +81,13 @@ async def _transact(
     to: bytes | None,
     data: bytes,
     wei: int,
-    bid: Callable[[RpcClient], Awaitable[int]],
+    fetch_gas_price: Callable[[RpcClient], Awaitable[int]],
     sending: Sender,
     given_gas: int | None,
 ) -> dict[str, Any]:
-    """Sign and submit a transaction with the given gas, or an estimate. Raises as `Sender.send`.
+    """Sign and submit a transaction with the given gas, or an estimate. Returns and raises as `Sender.send`.
 
-    `to` is None for a deployment. `bid` returns the gas price in wei.
+    `to` is None for a deployment. `fetch_gas_price` returns the gas price in wei.
     """
     who = checksum_address(key.address)
     chain_id = await operations.chain_id(client)
@@ -89,21 +95,24 @@ async def _transact(
     if to is not None:
         request["to"] = checksum_address(to)
 
-    async def send(keep: StepRecorder) -> Sent:
-        fee = await bid(client)
-        gas = given_gas or await _gas_with_margin(client, request, fee)
+    async def submit(recorder: StepRecorder) -> Sent:
+        """Send a new transaction, which `recorder` saves first. Not called if an earlier run's can be used."""
+        gas_price = await fetch_gas_price(client)
+        gas = given_gas or await _gas_with_margin(client, request, gas_price)
 
         def sign(nonce: int) -> bytes:
+            signer = UniqueSigner(key)  # randomises the signature, so that equal requests get different hashes
             return sign_transaction(
-                UniqueSigner(key), chain_id=chain_id, nonce=nonce, to=to, value=wei, data=data, gas=gas, max_fee=fee
+                signer, chain_id=chain_id, nonce=nonce, to=to, value=wei, data=data, gas=gas, max_fee=gas_price
             )
 
-        # Unless a second transaction is wanted, `send_next` looks for an equal one that is pending.
-        equal = None if keep.again else equal_request(to, wei, data)
-        return await operations.send_next(client, key.address, sign, equal, keep)
+        # The mempool may have an equal transaction that this wallet has no record of. None skips the search for it.
+        is_duplicate = None if recorder.again else equal_request(to, wei, data)
+        return await operations.send_next(client, key.address, sign, is_duplicate, recorder)
 
-    # The tuple identifies a repeated command. `asks` lets the user decide if its transaction is still pending.
-    return await sending.send(client, key, (to, wei, data), send, asks=True)
+    # A command with the same contents is a retry. With `asks`, the user decides what to do if the first is pending.
+    contents = (to, wei, data)
+    return await sending.send(client, key, contents, submit, asks=True)
 
 
 @examples(
@@ -131,8 +140,11 @@ def deploy(
     gas: Gas = None,
 ) -> None:
     """Deploy a compiled contract. The arguments are those of its constructor."""
-    contract, wei, bid = load_contract(file), parse_amount(value), gas_price_source(fee)
-    user_wallet, sending = Wallet(wallet), Sender("deploy", wallet, wait, again, payment_id)
+    contract = load_contract(file)
+    wei = parse_amount(value)
+    fetch_gas_price = gas_price_source(fee)
+    user_wallet = Wallet(wallet)
+    sending = Sender("deploy", wallet, wait, again, payment_id)
     key = signing_key(user_wallet, sender, rpc)
     constructor = contract.interface.constructor
 
@@ -140,7 +152,7 @@ def deploy(
         await _require_contracts(client)
         values = await values_of(constructor, arguments or [], _address_resolver(client, user_wallet))
         data = contract.interface.creation(contract.code, *values)
-        result = await _transact(client, key, None, data, wei, bid, sending, gas)
+        result = await _transact(client, key, None, data, wei, fetch_gas_price, sending, gas)
         return result | {"address": checksum_address(created_address(key.address, result["nonce"]))}
 
     result = sending.run(rpc, work)
@@ -184,7 +196,9 @@ def call(
     """Call a contract function: read-only, or as a transaction with --send."""
     interface = None if abi is None else load_interface(abi).interface
     entry = _function_called(address, function, interface)
-    wei, bid, user_wallet = parse_amount(value), gas_price_source(fee), Wallet(wallet)
+    wei = parse_amount(value)
+    fetch_gas_price = gas_price_source(fee)
+    user_wallet = Wallet(wallet)
     sending = Sender("call", wallet, wait, again, payment_id)
     if payment_id is not None and not send:
         raise ConfigError("--id applies only to a transaction; add --send, or remove --id")
@@ -193,6 +207,7 @@ def call(
             "--verify and --fingerprint check a read-only call; "
             "with --send, omit them and prove the transaction with `raclette chain receipt`"
         )
+    # `@signs` would make reads wait for a lagging node, too. With --send, `signing_key` arranges that wait.
     key = signing_key(user_wallet, sender, rpc) if send else None
     # Only an ABI tells whether a function changes state.
     if not send and not json and interface is not None and entry.mutability not in ("view", "pure"):
@@ -200,14 +215,15 @@ def call(
         errors.print(f"without --send, {entry.name} is only tried{caller}: nothing changes", markup=False)
 
     async def work(client: RpcClient) -> Any:
+        """Return the transaction's outcome (a dict) with --send, or else the bytes that the function returns."""
         await _require_contracts(client)
         find = _address_resolver(client, user_wallet)
         to = await find(address)
         values = await values_of(entry, arguments or [], find)
-        data = entry.hash[:4] + encode([part.type for part in entry.inputs], values)
+        data = entry.hash[:4] + encode([part.type for part in entry.inputs], values)  # selector and arguments
         try:
             if key is not None:
-                return await _transact(client, key, to, data, wei, bid, sending, gas)
+                return await _transact(client, key, to, data, wei, fetch_gas_price, sending, gas)
             request = {"to": checksum_address(to), "input": "0x" + data.hex(), "value": hex(wei)}
             if gas:
                 request["gas"] = hex(gas)
@@ -234,6 +250,7 @@ def _function_called(address: str, function: str, interface: Interface | None) -
             )
         return parse_signature(function)
     names = {entry.name for entry in interface.entries if entry.kind == "function"}
+    # In `call $TOKEN transfer bob`, an unset variable shifts the function's name into the place of the address.
     if address in names and function.partition("(")[0] not in names:
         raise ConfigError(
             f"expected the contract's address before the function {address!r}; is a shell variable unset?"
@@ -260,6 +277,7 @@ def _print_return_values(entry: Entry, output: bytes, reader: Reader, json: bool
     if json:
         reader.print_json({"data": output, "values": values})
     else:
-        for shown in map(format_abi_value, values) if values else [f"0x{output.hex()}"]:
+        lines = map(format_abi_value, values) if values else [f"0x{output.hex()}"]  # raw if no return type is known
+        for shown in lines:
             console.print(readable(shown), soft_wrap=True, markup=False)
-        reader.print_block()
+        reader.print_block()  # names the block of a verified answer

@@ -1,9 +1,13 @@
 """`raclette lab testbed --over`: runs on real processes one after the other, over a grid of values and seeds.
 
-An *axis* is one --over option, and a *point* is one of its values. A *cell* is one combination of points with one seed;
-its result is a *row*, which the `Journal` stores. Real processes *skip* the parts of a scenario that they cannot
-reproduce. `emulates` says whether they run in network namespaces, which can add delays, loss and partitions.
-`neighbours` is the policy by which the tracker, the peer discovery server, assigns each node its peers.
+It reuses the simulator's sweep (`run_sweep`), but starts real nodes for each run. Say that one --over option varies the
+number of nodes over 4 and 7, with three seeds. The option is an *axis*, and 4 and 7 are its *points*. The `Plan` has
+six *cells*, one for each run. A cell's result is a *row*; the `Journal` stores the rows, so that a series can resume.
+
+Real processes *skip* the parts of a scenario that they cannot reproduce. `not_done` lists these, which depend on:
+
+- `emulates`: whether the nodes run in network namespaces, which can add delays, loss and partitions.
+- `neighbours`: the policy by which the tracker, the peer discovery server, assigns each node its peers.
 """
 
 import asyncio
@@ -29,7 +33,7 @@ if TYPE_CHECKING:
     from raclette.sim.config import SimConfig
 
 RunOnce: TypeAlias = "Callable[[SimConfig, Path, Path | None], Coroutine[Any, Any, RunResult]]"
-"""`run(config, folder, profiles)`: one run, whose files go into `folder`."""
+"""`run(config, folder, profiles)`: one run, whose files go into `folder`. `profiles` is None for no profiling."""
 
 # Seconds to start and stop a network, until a run has shown how long it takes.
 DEFAULT_OVERHEAD_S = 5.0
@@ -44,7 +48,9 @@ class Series:
     """
 
     def __init__(self, grid: "Grid", run: RunOnce, *, keep: Path | None = None, profiles: Path | None = None) -> None:
-        self._grid, self._run, self._keep, self._profiles = grid, run, keep, profiles
+        self._grid, self._run = grid, run
+        self._keep, self._profiles = keep, profiles
+        # Each cell's position in the grid's plan, counted from 1.
         self._run_numbers = {(cell.values, cell.seed): number for number, cell in enumerate(grid.plan.cells, 1)}
         self._forecast = Forecast({cell.name: self._seconds(cell) for cell in grid.plan.cells})
         self._set_status: Callable[[str], None] = lambda text: None  # `work` connects it to the progress bar
@@ -53,7 +59,8 @@ class Series:
         """Execute the runs in sequence; an error becomes a row and the series continues."""
         from raclette.lab.sweep import run_sweep
 
-        # `plan` may come from a folder of an earlier release, which has other names for the same cells.
+        # `plan` has the grid's cells in the same order, but under other names if an earlier release began the series.
+        # The journal uses the names of `plan`, and the forecast those of the grid.
         for stored, cell in zip(plan.cells, self._grid.plan.cells, strict=True):
             if stored.name in journal.rows:
                 self._forecast.forget(cell.name)
@@ -64,10 +71,10 @@ class Series:
             run_sweep(plan, journal, self.run_cell, workers=0, progress=lambda _: progress.advance(bar))
 
     def run_cell(self, given: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> "Row":
-        """Run one cell; return a row with the externally observable columns of `raclette sweep`.
+        """Run one cell; return those columns of `raclette sweep` that can be measured from outside the nodes.
 
-        `values` has the cell's (setting, value) pairs. `run_sweep` also passes `given`, which is not needed here, since
-        the grid has the scenario.
+        `values` has the cell's (setting, value) pairs. `given`, the input that `run_sweep` passes to all cells, is
+        unused, since the grid has the scenario. The column "agreed" says whether all checked properties held.
         """
         number = self._run_numbers[values, seed]
         cell = self._grid.plan.cells[number - 1]
@@ -86,7 +93,8 @@ class Series:
         from raclette.lab.scenario.metrics import measure
         from raclette.lab.sweep.scenario import row_of
 
-        scenario, profiles = self._grid.scenario(dict(values)), None
+        scenario = self._grid.scenario(dict(values))
+        profiles = None
         with ExitStack() as stack:
             if self._keep is not None:
                 folder = self._keep / f"run-{number}"
@@ -101,7 +109,7 @@ class Series:
     def skipped(self, neighbours: str, cell: "Cell", row: "Row") -> list[str]:
         """Return a note for each part of the scenario that a finished run left out."""
         config = _config(self._grid, cell.values, cell.seed)
-        # The column "wires" says how the run's nodes were connected.
+        # The column "wires" says how the run's nodes were connected. A row with an "error" lacks it.
         omissions = not_done(config, neighbours, emulates=row["wires"] == Namespaces.name)
         return [f"Not done: {each.what}: {each.why}." for each in omissions]
 
@@ -136,13 +144,14 @@ def skipped_axis(grid: "Grid", *, emulates: bool) -> "Axis | None":
     configs = [(dict(cell.values), _config(grid, cell.values, cell.seed)) for cell in grid.plan.cells]
     for axis in grid.axes:
         # For each point of the axis, the configs of all cells that have this point.
-        points = [
+        configs_by_point = [
             [config for values, config in configs if all(values[key] == value for key, value in point)]
             for point in axis.settings()
         ]
-        simulated_count = len({repr(point) for point in points})
-        real_count = len({repr([applied(config, emulates=emulates) for config in point]) for point in points})
-        if len(points) > 1 and real_count < max(2, simulated_count):
+        # Count the points that differ, in the simulator and on real processes. `repr` makes the lists hashable.
+        simulated_count = len({repr(group) for group in configs_by_point})
+        real_count = len({repr([applied(config, emulates=emulates) for config in group]) for group in configs_by_point})
+        if len(configs_by_point) > 1 and (real_count == 1 or real_count < simulated_count):
             return axis
     return None
 
@@ -159,8 +168,8 @@ class Forecast:
 
     def __init__(self, planned: Mapping[str, float]) -> None:
         """Take each run's scenario duration in seconds, by name."""
-        self._planned_s = dict(planned)
-        self._overheads_s: list[float] = []
+        self._planned_s = dict(planned)  # only the runs that have not finished
+        self._overheads_s: list[float] = []  # for each finished run, its real duration minus the planned one
 
     def forget(self, name: str) -> None:
         """Drop a run that was completed earlier."""

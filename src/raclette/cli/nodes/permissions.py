@@ -2,6 +2,10 @@
 
 A chain's genesis can restrict actions to the holders of a permission, which administrators grant and revoke by
 transactions. The *subject* of a permission is an account's address or, for `connect`, a node id.
+
+A permission is *restricted* if the chain keeps a list of its holders. Besides those listed, administrators have every
+permission of accounts, and validators may connect. `holder_lists` has the restricted permissions, as in
+`{"admin": {"count": 1, "holders": ["0x…"]}}`. The node truncates long lists, so "count" may exceed the holders shown.
 """
 
 import secrets
@@ -80,9 +84,9 @@ def permissions(
             subject = await _resolve_subject(client, user_wallet, of, is_node=len(of) >= 2 * NODE_ID_BYTES)
             held = await _fetch_permissions(client, subject) if holder_lists else []
             answer = {"subject": format_subject(subject), "permissions": held, "restricted": list(holder_lists)}
-            return answer, [
-                await _describe(client, of, subject, held, holder_lists) if holder_lists else _UNRESTRICTED_TEXT
-            ]
+            if not holder_lists:
+                return answer, [_UNRESTRICTED_TEXT]
+            return answer, [await _describe(client, of, subject, held, holder_lists)]
         if not holder_lists:
             return holder_lists, [_UNRESTRICTED_TEXT]
         return holder_lists, [] if json else await _holder_lines(client, user_wallet, holder_lists)
@@ -90,8 +94,9 @@ def permissions(
     answer, lines = at_node(rpc, listing)
     if json:
         print_json(answer)
-    for line in () if json else lines:
-        console.print(line, markup=False, soft_wrap=True)
+    else:
+        for line in lines:
+            console.print(line, markup=False, soft_wrap=True)
 
 
 _UNRESTRICTED_TEXT = "this chain's genesis has no permissions: every account may send and deploy"
@@ -106,19 +111,24 @@ async def _fetch_holder_lists(client: RpcClient) -> dict[str, Any]:
         if repr(PERMISSIONS) not in str(error):
             raise
         return {}
+    # Every chain with permissions has administrators, so an answer without them is no set of holder lists.
     return answer if isinstance(answer, dict) and ADMIN in answer else {}
 
 
 async def _fetch_permissions(client: RpcClient, subject: bytes) -> list[str]:
+    """Return the restricted permissions that the subject has."""
     return list(await client.call("raclette_query", PERMISSIONS, [format_subject(subject)]))
 
 
 async def _describe(client: RpcClient, who: str, subject: bytes, held: list[str], restricted: Collection[str]) -> str:
-    """Say what the subject has: the `held` permissions, and `send` or `connect` where it needs no grant for that."""
-    basic = CONNECT if len(subject) == NODE_ID_BYTES else SEND
-    if basic not in restricted:
-        held = [*held, f"{basic} (not restricted)"]
-    elif basic == CONNECT and not held:
+    """Say which permissions the subject has, calling it `who`.
+
+    `held` has only restricted ones. If anyone may send (or, for a node, connect), the text adds that.
+    """
+    access_permission = CONNECT if len(subject) == NODE_ID_BYTES else SEND
+    if access_permission not in restricted:
+        held = [*held, f"{access_permission} (not restricted)"]
+    elif access_permission == CONNECT and not held:
         validators = (await client.call("raclette_consensusState"))["validators"]
         if format_subject(subject) in validators:
             return readable(f"{who} is a validator, and stays connected while it is one; it has no grant of connect")
@@ -128,28 +138,28 @@ async def _describe(client: RpcClient, who: str, subject: bytes, held: list[str]
 async def _holder_lines(client: RpcClient, wallet: Wallet, holder_lists: dict[str, Any]) -> list[str]:
     """Format each permission and its holders, with their names in the wallet or else on the chain."""
     accounts = sorted({holder for name in holder_lists if name != CONNECT for holder in holder_lists[name]["holders"]})
-    labels: dict[str, str] = {}
-    for start in range(0, len(accounts), operations.ASKED_MAX):
+    labels: dict[str, str] = {}  # address -> account name
+    for start in range(0, len(accounts), operations.ASKED_MAX):  # the most calls in one JSON-RPC batch
         batch = accounts[start : start + operations.ASKED_MAX]
         answers = await client.batch([("raclette_query", ("account", [account])) for account in batch])
         labels |= {
             address: answer.get("name") or ""
             for address, answer in zip(batch, answers, strict=True)
-            if isinstance(answer, dict)
+            if isinstance(answer, dict)  # a failed lookup leaves the account without a name
         }
     labels |= {checksum_address(account.address): account.name for account in wallet.accounts()}
     lines = []
-    for name in NAMES:
+    for name in NAMES:  # all permissions that exist
         if name not in holder_lists:
             # An unlisted `organise` or `issue` is not open to all: genesis has fixed the organisers or the money.
             if name not in (ORGANISE, ISSUE):
                 lines.append(f"{name}: not restricted")
             continue
         count, holders = holder_lists[name]["count"], holder_lists[name]["holders"]
-        implicit_holders = "" if name == ADMIN else f", and the {'validators' if name == CONNECT else 'administrators'}"
-        lines.append(
-            f"{name}: {count:,} {'node' if name == CONNECT else 'account'}{'s' * (count != 1)}{implicit_holders}"
-        )
+        noun, exempt = ("node", "validators") if name == CONNECT else ("account", "administrators")
+        plural = "" if count == 1 else "s"
+        implicit_holders = "" if name == ADMIN else f", and the {exempt}"
+        lines.append(f"{name}: {count:,} {noun}{plural}{implicit_holders}")
         lines += [readable(f"  {holder}  {labels.get(holder, '')}").rstrip() for holder in holders]
         if count > len(holders):
             lines.append(f"  and {count - len(holders):,} more: see --of")
@@ -223,17 +233,23 @@ def _send_change(
     rpc: str,
     json: bool,
 ) -> None:
-    """Send the change that `sending.command` names, and print the resulting permissions."""
+    """Grant or revoke, as `sending.command` says, and print the resulting permissions.
+
+    `sender` names the administrator's account (--from). `sending` keeps a repeated command from sending twice.
+    """
     try:
         names = parse_names(permissions_text.lower())
     except Refused as error:
         raise ConfigError(str(error)) from None
     if len(subject_texts) > SUBJECTS_MAX:
         raise ConfigError(f"{len(subject_texts)} accounts or nodes; accepted: at most {SUBJECTS_MAX} in one command")
-    wallet, fetch_gas_price, is_grant = Wallet(sending.wallet), gas_price_source(fee), sending.command == "grant"
+    wallet = Wallet(sending.wallet)
+    fetch_gas_price = gas_price_source(fee)
+    is_grant = sending.command == "grant"
     key = signing_key(wallet, sender, rpc)
 
     async def work(client: RpcClient) -> tuple[dict[str, Any], list[str]]:
+        """Return the transaction's outcome (see `cli.sending`) and, if it has succeeded, a line on each subject."""
         if not (holder_lists := await _fetch_holder_lists(client)):
             raise Refused(
                 "no-permissions", f"{_UNRESTRICTED_TEXT}; only a new chain can have them (raclette docs permissions)"
@@ -251,11 +267,13 @@ def _send_change(
             return all((name in current) == is_grant for name in names for current in held)
 
         result = await sending.send(client, key, (data,), submit)
-        if result.get("succeeded") and "sent_before" in result and "id" not in result and not await is_in_effect():
+        is_earlier_success = result.get("succeeded") and "sent_before" in result
+        has_idempotency_key = "id" in result  # --id promises at most one transaction
+        if is_earlier_success and not has_idempotency_key and not await is_in_effect():
             # `send` took this command for a repetition of an earlier one and sent nothing, but a later change has
             # undone that one. The wallet has now closed its record of it, so this call sends a new transaction.
             result = await sending.send(client, key, (data,), submit)
-        if not result.get("succeeded"):
+        if not result.get("succeeded"):  # failed, or not in a block yet
             return result, []
         held = {subject: await _fetch_permissions(client, subject) for subject in subjects}
         notes = [
@@ -273,13 +291,13 @@ def _send_change(
 
 
 async def _submit(client: RpcClient, key: AccountKey, data: bytes, fee: int, keep: StepRecorder) -> Sent:
-    """Sign the change in the format of the chain's ledger, and submit it."""
+    """Sign the change in the format of the chain's ledger, save it through `keep`, and submit it at gas price `fee`."""
     chain_id = await operations.chain_id(client)
     if has_own_entries(await operations.capabilities_of(client)):
-        # This ledger has no nonces, so a random salt distinguishes equal changes.
+        # This ledger takes signed data entries without nonces, so a random salt distinguishes equal changes.
         entry = PERMISSIONS_ADDRESS + secrets.token_bytes(SALT_BYTES) + data
         return await operations.hand_over(client, sign_entry(key, chain_id=chain_id, data=entry), nonce=None, keep=keep)
-    # Covers the floor price of data (EIP-7623), which is 2.5 times the ordinary one.
+    # Counting the data three times covers its floor price (EIP-7623), which is 2.5 times the ordinary one.
     gas = intrinsic_gas(data * 3)
 
     def sign(nonce: int) -> bytes:

@@ -1,14 +1,19 @@
 """Implements `raclette node backup`: copies a node into its subfolder `backup`, and uploads that with restic.
 
-The copy has all that the node needs on another machine. `Copies` is the status record of these backups, from which the
-node derives its warnings; `live.server_copies` explains its fields.
+The copy has all that the node needs on another machine. Each upload is a *snapshot* in the restic repository, and
+*thinning* deletes old ones. After a restore or a cloned machine, the repository may hold blocks that this node lacks,
+and these must not be lost. So a server thins only its own snapshots that its chain continues, and warns of conflicts.
 
-- A *snapshot* is one upload in the restic repository. *Thinning* deletes old snapshots.
-- A *series* is the snapshots that a server has made since one restore.
-- An operator who continues from an older backup *gives up* the later ones. A *mark* is the id under which a backup is
-  recorded as given up: in the data folder (`read_marks`), and in the `gives_up` of a later snapshot.
+- `compare` groups snapshots by their last final block: `contained` in this chain, `lacking` from it, or `unknown`
+  (the snapshot names no final block, or the chain has pruned it).
+- A *series* is the snapshots that a server makes from one restore to the next.
 - A *rival* is another server that uploads the same chain to the repository.
-- A `Comparison` groups snapshots by whether this chain has their last final block: `contained`, `lacking` or `unknown`.
+- An operator who continues from an older backup *gives up* the later ones, whose *marks* the data folder then lists.
+  The mark of a local copy is its last block's hash; that of a snapshot hashes node id, series and last final block.
+  The next upload publishes the marks of snapshots in its `gives_up`, so that a replaced server learns of them.
+
+`Copies` is the status record in the data folder, from which the running node derives its warnings. In it, 0 and "" mean
+"never" or "none". `current` is the backup being made, described as a snapshot.
 """
 
 import os
@@ -38,8 +43,9 @@ from raclette.store.files import make_folder, move_file
 from raclette.store.locks import folder_locked
 from raclette.system.locks import lock_holder
 
-# The copy's subfolder, the node's data folder, and the key file within the data folder.
-FOLDER, DATA, KEY = "backup", "data", "node.key"
+FOLDER = "backup"  # the local copy, within the node's folder
+DATA = "data"  # the data folder, within the node's folder and within the copy
+KEY = "node.key"  # within the data folder
 _DAY_SECONDS = 24 * 60 * 60
 _CONNECT_SECONDS = 5
 _STALE_LOCK_SECONDS = 30 * 60
@@ -59,7 +65,10 @@ def server_settings(folder: Path) -> NodeConfigFile:
 
 
 def refuse_other_node(folder: Path) -> None:
-    """Raise StoreRefused if a process answers this node's clients, while none has its database open."""
+    """Raise StoreRefused if something listens at this node's ports, while no process has its database open.
+
+    Clients may then be using a node with another database, whose blocks a backup of this folder would miss.
+    """
     settings, database = server_settings(folder), folder / DATA / "db"
     if lock_holder(database) is not None:  # a process has the database open
         return
@@ -104,11 +113,11 @@ def back_up(folder: Path, new_repository: Repository | None = None) -> Copies:
         if new_repository is not None:
             new_repository.save(folder)
             # Keep the ids of our snapshots and of the locks: the new repository may be the old one at another address.
-            copies = Copies(copies.local, own=copies.own, locks=copies.locks, locks_since=copies.locks_since)
+            copies = Copies(local=copies.local, own=copies.own, locks=copies.locks, locks_since=copies.locks_since)
         for progress in _run_steps(folder, copies):
             copies = progress
             write_copies(folder / DATA, copies)
-    except (RacletteError, OSError, KeyboardInterrupt) as error:
+    except (RacletteError, OSError, KeyboardInterrupt) as error:  # the command line treats SIGTERM as Ctrl-C
         problem = (
             "it was stopped, perhaps because the upload hung" if isinstance(error, KeyboardInterrupt) else str(error)
         )
@@ -126,7 +135,9 @@ def _run_steps(folder: Path, copies: Copies) -> Iterator[Copies]:
     The record's `local`, `uploaded`, `read_back` and `thinned` are the Unix times at which these steps last succeeded.
     Their ages are taken with `abs`, so that a time far in the future does not postpone a step.
     """
-    repository, now, marks = Repository.of(folder), int(time.time()), read_marks(folder / DATA)
+    repository = Repository.of(folder)  # None if the operator has set up no uploads
+    now = int(time.time())
+    marks = read_marks(folder / DATA)
     copies = copies.with_repository(repository is not None)
     yield copies
     refuse_other_node(folder)
@@ -147,7 +158,7 @@ def _run_steps(folder: Path, copies: Copies) -> Iterator[Copies]:
         # Snapshots that were given up cause no warning, but may still be thinned out. `current.key` is the node's id.
         comparison = compare(not_given_up(snapshots, marks), store, current.key)
         superseded = _superseded(copies, compare(snapshots, store, current.key), current)
-        if current.final_hash:
+        if current.final_hash:  # lets a later comparison tell whether a shorter chain lacks only empty blocks
             current = current._replace(last_transaction=last_transaction(store, current.final_hash))
     copies = _with_warnings(copies, comparison, current)
     if any(current.mark in one.gives_up for one in snapshots):
@@ -167,17 +178,18 @@ def _run_steps(folder: Path, copies: Copies) -> Iterator[Copies]:
     if abs(now - copies.read_back) >= _DAY_SECONDS:
         _read_back(repository, uploaded)
         copies = copies._replace(read_back=now)
-    # The first day thins out nothing: after a restore, the lost server's lock may remain.
+    # The first upload counts as a thinning, which delays that by a day: a lost server's lock may outlast a restore.
     copies = copies._replace(uploaded=now, thinned=copies.thinned or now)
     yield copies
     # Thin out once a day. Any lock would make that fail, so wait up to one more day while there is a lock.
-    if abs(now - copies.thinned) >= (2 if copies.locks else 1) * _DAY_SECONDS:
+    thinning_days = 2 if copies.locks else 1
+    if abs(now - copies.thinned) >= thinning_days * _DAY_SECONDS:
         repository.forget(surplus([*superseded, uploaded]))  # deletes what the retention policy does not keep
         yield copies._replace(thinned=now)
 
 
 def _remove_stale_locks(repository: Repository, copies: Copies) -> Copies:
-    """Note the repository's locks, and remove them if this server has seen each of them half an hour ago.
+    """Note restic's locks, and remove them if no new one has appeared for half an hour (since `locks_since`).
 
     A lock's own host name and date prove nothing: clones share the name, and a clock can be wrong.
     """
@@ -203,7 +215,8 @@ def _with_warnings(copies: Copies, comparison: Comparison, current: Snapshot) ->
     if not blocks:
         return copies
     # Prefer to report a block that conflicts with the chain: the node may still fetch the blocks above its head.
-    number, block_hash = max([block for block in blocks if block[0] <= comparison.height] or blocks)
+    conflicting = [(height, final_hash) for height, final_hash in blocks if height <= comparison.height]
+    number, block_hash = max(conflicting or blocks)
     return copies._replace(lacks=number, lacks_hash=block_hash)
 
 
@@ -216,6 +229,7 @@ def _superseded(copies: Copies, comparison: Comparison, current: Snapshot) -> li
 
 
 def _read_back(repository: Repository, snapshot: Snapshot) -> None:
+    """Raise StoreRefused unless the snapshot's files can be read from the repository."""
     try:
         repository.read_back(snapshot, "/")
         repository.read_back(snapshot, f"/{DATA}/{KEY}")  # before 0.19, restic skips an unreadable subfolder
@@ -231,19 +245,26 @@ def _copy_chain(folder: Path, now: int, marks: set[str]) -> Snapshot:
     database, file = folder / DATA / "db", folder / FOLDER / CHAIN_FILE
     store, identity = open_existing(database)
     with closing(store):
-        if store.get(Table.META, HEAD_KEY) == identity.genesis_hash:
+        if store.get(Table.META, HEAD_KEY) == identity.genesis_hash:  # the chain has only block 0
             refuse_empty_chain(folder / DATA, identity.genesis_hash)  # raises only if the node may once have had blocks
     try:
         manifest = write_backup(database, file, lambda done, total: None)  # no progress display
     except NotContinued:  # the existing file has a chain that the database does not continue
-        # The mark of a local copy is the hash of its last block.
+        # Replace the file only if its last block, which `extent_of` reads, is marked as given up.
         if (copy := extent_of(file, KIND)) is None or copy.last_hash not in marks:
             raise
         # The operator has given up the file's later blocks with `db sign-again`. Keep the file as a record of them.
         move_file(file, file.with_name(f"{CHAIN_FILE}.abandoned-{now}"), replaces=False)
         manifest = write_backup(database, file, lambda done, total: None)
     node_id = key_in(folder / DATA / KEY)
-    current = Snapshot(now, "", identity.genesis_hash.hex(), series_of(database), manifest["head"], node_id)
+    current = Snapshot(
+        time=now,
+        id="",
+        chain=identity.genesis_hash.hex(),
+        series=series_of(database),
+        height=manifest["head"],
+        key=node_id,
+    )
     if manifest["head"] and not manifest["final"]:  # the chain has blocks, but no final one
         return current
     return current._replace(final=manifest["final"], final_hash=manifest["final_hash"].removeprefix("0x"))
@@ -252,6 +273,7 @@ def _copy_chain(folder: Path, now: int, marks: set[str]) -> Snapshot:
 def links_without_content(folder: Path) -> list[Path]:
     """Return the symbolic links in a node's folder whose targets are not in its backup."""
     copy = (folder / FOLDER).resolve()
+    # Links are copied as links. Find those of the copy that dangle or point out of it.
     lacking = [path for path in copy.rglob("*") if not (os.path.exists(path) and path.resolve().is_relative_to(copy))]
     originals = (folder / path.relative_to(copy) for path in lacking)
     return sorted(path for path in originals if path.is_symlink())

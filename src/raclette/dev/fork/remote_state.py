@@ -1,8 +1,13 @@
 """The state of the remote chain that `--fork` continues, as of the fork block. It is fetched on demand and cached.
 
-Reads never block: an unknown key raises `MissingState`, and `Origin.run_fetching` fetches the missed keys and retries
-the work. To save round trips, the node is also asked for the access list of each contract call that missed a key, and
-the keys in that list are prefetched.
+The EVM reads state synchronously, and must not wait for the network. So `Origin.run_fetching` repeats its work:
+
+1. The work reads from the cache. An unknown key raises `MissingState`; `collecting_misses` gathers many into one.
+2. `fetch` gets these keys from the remote node by JSON-RPC, in a batch that concurrent callers share.
+3. The work runs again, and may now get further and miss other keys.
+
+To save rounds, step 2 also asks for the access lists of the work's contract calls, and prefetches the keys in them.
+A contract call is a `Message` (in fields, a *question*), while a `Call` is a JSON-RPC method with its parameters.
 
 Keys and values have the format of the local state. An account's key is its address. A slot's key is a prefix byte, the
 address (`key[1:21]`) and the slot (`key[21:]`). In the cache, an empty value means that the remote chain has none.
@@ -37,8 +42,10 @@ T = TypeVar("T")
 _BLOCK_PREFIX = b"block "
 # Maximum concurrent requests for state. Keys that are missed meanwhile are batched into the next request.
 REQUESTS_MAX = 2
-# Limits per request: contract calls whose access lists are requested, and keys prefetched from those lists.
-QUESTIONS_MAX, NAMED_MAX = 100, 1_000
+# Most contract calls of one batch whose access lists are requested.
+QUESTIONS_MAX = 100
+# Most keys that one batch prefetches from those lists.
+NAMED_MAX = 1_000
 # Calls remembered so that each access list is requested once.
 _ASKED_MAX = 10_000
 # Errors of nodes without `eth_createAccessList`; other errors, such as reverts, concern one call only.
@@ -86,16 +93,16 @@ class Origin:
         `warn` gets error messages. `is_checked` means that the node is already known to have the right chain.
         """
         self.fork_block, self.node, self._warn = fork_block, node, warn
-        self._cache = cache
+        self._cache = cache  # `cache.known` maps every key fetched so far to its value
         # While a thread is inside `collecting_misses`, the attribute `missed` has the keys that it missed.
         self._per_thread = local()
-        self._tasks_by_key: dict[bytes, asyncio.Task[None]] = {}
+        self._tasks_by_key: dict[bytes, asyncio.Task[None]] = {}  # the keys that are queued or in flight
         self._request_slots = asyncio.Semaphore(REQUESTS_MAX)
         # The batch that still accepts keys, because it has not been sent yet.
         self._open_batch: _FetchBatch | None = None
-        self._prefetched_calls: dict[int, None] = {}
-        self._supports_access_lists = True
-        self._checked_node = node if is_checked else None
+        self._prefetched_calls: dict[int, None] = {}  # hashes of the messages whose access lists were requested
+        self._supports_access_lists = True  # until the node answers that it lacks the method
+        self._checked_node = node if is_checked else None  # the last node that has passed `check`
         # True once the fork block is final on the remote chain.
         self._is_final = False
         # Counts the state requests that also checked the fork block, because it was not final yet.
@@ -139,8 +146,11 @@ class Origin:
     def may_have_storage(self, address: bytes) -> bool:
         """Return whether the account may have storage on the forked chain. Raises MissingState."""
         record = self._read_cache(address)
-        # `[::2]` is (nonce, code hash). An account with neither a nonce nor code has no storage.
-        return bool(record) and decode_account(record)[::2] != (0, EMPTY_CODE_HASH)
+        if not record:
+            return False
+        account = decode_account(record)
+        # Only contracts have storage. One whose constructor left no code still has a nonce.
+        return account.nonce != 0 or account.code_hash != EMPTY_CODE_HASH
 
     def block_hash(self, number: int) -> bytes:
         """Return the hash of a block up to the fork block. Raises MissingState."""
@@ -162,13 +172,14 @@ class Origin:
         """Let unknown keys read as empty in the body, and afterwards raise `MissingState` with all of them.
 
         The caller appends the contract calls that it runs to the yielded list. After a miss, any other exception is
-        discarded, since the empty values may have caused it. If uses are nested, only the outermost raises.
+        discarded, since the empty values may have caused it. If uses are nested, only the outermost raises, and
+        only its list is used.
         """
         messages: list[Message] = []
         if getattr(self._per_thread, "missed", None) is not None:
             yield messages
             return
-        missed: dict[bytes, None] = {}
+        missed: dict[bytes, None] = {}  # an ordered set
         self._per_thread.missed = missed
         try:
             yield messages
@@ -202,7 +213,7 @@ class Origin:
         if tasks:
             await asyncio.wait(tasks)  # cancelling one waiter does not cancel the shared tasks
         for task in tasks:
-            task.result()
+            task.result()  # raises the batch's error
 
     def _enqueue(self, keys: Iterable[bytes], messages: Sequence[Message]) -> asyncio.Task[None]:
         """Add keys to the next request, which collects them while REQUESTS_MAX others are in flight."""
@@ -232,7 +243,7 @@ class Origin:
             node = await self._require_node()
             answer = await node.ask(method, *parameters)
             if isinstance(answer, ErrorResponse) and answer.is_state_pruned:
-                node.unwrap(answer)  # raises
+                node.unwrap(answer)  # raises ForkError, with advice to use an archive node
         except ForkError as error:
             self._warn(str(error))
             raise
@@ -284,14 +295,19 @@ class Origin:
         await asyncio.to_thread(self._cache.add, entries.items())
 
     async def _ask_state(self, node: ForkClient, calls: Sequence[Call]) -> list[Any]:
-        """Query state by the fork block's number. Raises ForkError if a reorganisation replaced that block."""
+        """Send calls that name the fork block by its number, and return their answers.
+
+        Until that block is final, a reorganisation may give the number to another. So the request ends with a check of
+        the block's hash, and raises ForkError if it has changed.
+        """
         if self._is_final:
             return await node.ask_all(calls)
         self._checks += 1
         # Ask for the finalized block only in the 1st, 2nd, 4th, 8th... request: some nodes never report finality, or
         # take one call at a time.
-        asks_final = not self._checks & (self._checks - 1)
-        block_refs = ["finalized"] * asks_final + [hex(self.fork_block.number)]
+        asks_final = self._checks.bit_count() == 1
+        fork_number = hex(self.fork_block.number)
+        block_refs = ["finalized", fork_number] if asks_final else [fork_number]
         results = await node.ask_all([*calls, *(("eth_getBlockByNumber", (ref, False)) for ref in block_refs)])
         answers, block = results[: len(calls)], results[-1]
         final = results[len(calls)] if asks_final else None
@@ -306,6 +322,7 @@ class Origin:
         return answers
 
     def _calls_for(self, key: bytes) -> list[Call]:
+        """Return the calls that fetch a block hash, slot or account. `_parse_entries` relies on their order."""
         if key.startswith(_BLOCK_PREFIX):
             return [("eth_getBlockByNumber", (hex(int.from_bytes(key[len(_BLOCK_PREFIX) :])), False))]
         block = hex(self.fork_block.number)
@@ -325,15 +342,15 @@ class Origin:
                 word = node.quantity(next(answers))
                 entries[key] = encode_integer(word) if word else b""
             else:
-                balance, nonce, code = (
-                    node.quantity(next(answers)),
-                    node.quantity(next(answers)),
-                    node.data(next(answers)),
-                )
+                balance = node.quantity(next(answers))
+                nonce = node.quantity(next(answers))
+                code = node.data(next(answers))
                 account = AccountRecord(nonce, balance, keccak256(code) if code else EMPTY_CODE_HASH)
-                exists = account != (0, 0, EMPTY_CODE_HASH)
+                exists = account != AccountRecord(nonce=0, balance=0, code_hash=EMPTY_CODE_HASH)
+                # The storage root is not fetched. `has_storage` puts a placeholder for it into a contract's record.
                 entries[key] = encode_account(account, has_storage=bool(code)) if exists else b""
-                entries |= {code_key(account.code_hash): code} if code else {}
+                if code:
+                    entries[code_key(account.code_hash)] = code
         return entries
 
     # Prefetching
@@ -357,7 +374,7 @@ class Origin:
         return [("eth_createAccessList", (fields, hex(self.fork_block.number)))]
 
     def _access_list_keys(self, node: ForkClient, answer: Any) -> list[bytes]:
-        """Return the state keys of an access list response; none after an error."""
+        """Return the state keys of an access list response; none after an error, which may turn prefetching off."""
         if isinstance(answer, ErrorResponse):
             self._supports_access_lists = answer.is_revert or not _NO_SUCH_METHOD.search(answer.message)
             return []

@@ -1,4 +1,10 @@
-"""The account page: balance and history; for a token, its supply and transfers; for a contract, forms to call it."""
+"""The account page: balance and history; for a token, its supply and transfers; for a contract, forms to call it.
+
+`show` collects the variables of the template `account.html` from a `Reader`, one HTTP request's view of the chain.
+If a contract's ABI is known, each function (an `Entry`) gets a form, which submits to this same page, as in
+`?function=balanceOf(address)&0=alice`. A read-only function is called at once. For any other, the page only prepares
+the transaction, which the visitor must sign.
+"""
 
 import shlex
 from collections.abc import Sequence
@@ -23,7 +29,7 @@ from raclette.rpc.read_only_calls import failure_of, prepare_call
 
 # Most unspent outputs shown.
 PIECES_MAX = 100
-# Most function forms, input fields of all forms, and characters of source code shown.
+# Most forms and input fields (for read-only and other functions each), and characters of source code shown.
 FUNCTIONS_MAX = 200
 INPUTS_MAX = 1_000
 SOURCE_LETTERS_MAX = 200_000
@@ -32,20 +38,16 @@ READ_ONLY = ("view", "pure")
 
 
 class FormResult(NamedTuple):
-    """The result of a function form with the inputs `typed`.
+    """The result of a submitted form: an error, a read-only function's return values, or a transaction to sign."""
 
-    It holds an error (`wrong`), the returned `values`, or call `data` to sign with the shell `command` that does so.
-    `amount` is the text typed for a payable function, `wei` its value.
-    """
-
-    signature: str
-    typed: list[str]
-    wrong: str = ""
-    values: Sequence[NamedValue] = ()
-    data: bytes = b""
-    command: str = ""
-    amount: str = ""
-    wei: int = 0
+    signature: str  # the function's, such as "balanceOf(address)"
+    typed: list[str]  # the arguments as the visitor entered them
+    wrong: str = ""  # the error message; "" on success
+    values: Sequence[NamedValue] = ()  # what a read-only function has returned
+    data: bytes = b""  # the transaction's call data
+    command: str = ""  # the shell command that sends the transaction: see `command_for`
+    amount: str = ""  # the coins to send to a payable function, as entered
+    wei: int = 0  # `amount`, parsed
 
 
 class UnspentOutputs(NamedTuple):
@@ -61,7 +63,7 @@ class UnspentOutputs(NamedTuple):
 
 
 async def show(reader: Reader, name: str) -> PageContent:
-    """Show an account by address; redirect if `name` is a name."""
+    """Show the account whose hex address is `name`. Other text redirects to the account so named, or lists several."""
     address = as_bytes(name, size=20)
     if address is None:
         if not (meanings := await reader.meanings(name)):
@@ -70,18 +72,25 @@ async def show(reader: Reader, name: str) -> PageContent:
     code = reader.code(address)
     delegate = delegate_of(code)  # the contract whose code an EIP-7702 account runs
     contract = await reader.contract(address) if code else None
-    token = await reader.token(address) if code else None  # symbol and decimals; `profile` adds name and supply
-    history = await read_account_history(reader, address, is_contract=bool(code))
-    profile = await reader.caches.tokens.profile(reader.context, address) if token or history["has_transfers"] else None
-    account_name = reader.name(address)
-    kind = "Token" if profile else "Contract" if code and not delegate else "Account"
+    token = await reader.token(address) if code else None  # None unless the contract answers as a token does
+    history = await read_account_history(reader, address, is_contract=bool(code))  # further template variables
+    may_be_token = token or history["has_transfers"]
+    # The profile has what the page shows of a token, including its name and supply.
+    profile = await reader.caches.tokens.profile(reader.context, address) if may_be_token else None
+    account_name = reader.name(address)  # this node's label for it, else the registered name, else ""
+    if profile:
+        kind = "Token"
+    elif code and not delegate:
+        kind = "Contract"
+    else:
+        kind = "Account"
     values = {
         "address": address,
         "name": account_name,
         "kind": kind,
         "own_name": (profile.name if profile else "") or (contract.name if contract else ""),
         "announced": reader.announced_names(address),  # names of the peers that claim this account, unverified
-        "registered": reader.registered_name(address),
+        "registered": reader.registered_name(address),  # in the chain's directory of names
         "balance": reader.query_ledger("balance", address) or 0,
         "nonce": reader.query_ledger("nonce", address),
         "code": b"" if delegate else code,
@@ -90,10 +99,10 @@ async def show(reader: Reader, name: str) -> PageContent:
         "contract": contract,
         "token": profile,
         # The template calls read-only functions "questions", and functions that need a transaction "orders".
-        "questions": (readers := _functions(contract, read_only=True)),
-        "questions_shown": _count_shown(readers),
-        "orders": (writers := _functions(contract, read_only=False)),
-        "orders_shown": _count_shown(writers),
+        "questions": (read_functions := _functions(contract, read_only=True)),
+        "questions_shown": _count_shown(read_functions),
+        "orders": (write_functions := _functions(contract, read_only=False)),
+        "orders_shown": _count_shown(write_functions),
         "sources": _sources(contract),
         "answer": await _handle_form(reader, address, contract),
         **history,
@@ -102,6 +111,7 @@ async def show(reader: Reader, name: str) -> PageContent:
 
 
 def _unspent_outputs(reader: Reader, address: bytes) -> UnspentOutputs:
+    # The query gives None on a ledger without UTXOs, and cuts its list at OUTPUTS_SHOWN_MAX.
     coins = reader.query_ledger("outputs", address) or ()
     rows = []
     for coin in coins[:PIECES_MAX]:
@@ -156,10 +166,10 @@ def command_for(address: bytes, signature: str, typed: Sequence[str], amount: st
     """Return the quoted shell command that sends this call; "" if it would contain control characters."""
     words = [checksum_address(address), signature, *typed]
     options = ["--send", *(["--value", amount] if amount else ())]
-    if any(STEERING.search(word) for word in (*words, amount)):
+    if any(STEERING.search(word) for word in (*words, amount)):  # these could disguise a pasted command
         return ""
     # Always use POSIX quoting: the visitor's operating system may differ from this server's.
-    if any(word.startswith("-") for word in typed):
+    if any(word.startswith("-") for word in typed):  # "--" keeps it from being read as an option
         return shlex.join(["raclette", "contract", "call", *options, "--", *words])  # noqa: TID251
     return shlex.join(["raclette", "contract", "call", *words, *options])  # noqa: TID251
 
@@ -170,16 +180,17 @@ async def _handle_form(reader: Reader, address: bytes, contract: KnownContract |
     if contract is None or "function" not in query:
         return None
     signature = query["function"]
-    # The form names its inputs "0", "1" and so on.
+    # The form names its inputs "0", "1" and so on. Until the function is known, `len(query)` bounds their number.
     typed = [query.get(str(index), "") for index in range(len(query))]
     amount = query.get("amount", "").strip()
     try:
         entry = contract.interface.function(signature)
         typed = typed[: len(entry.inputs)]
         values = await values_of(entry, typed, lambda who: _resolve_account(reader, who))
-        data = entry.hash[:4] + encode([parameter.type for parameter in entry.inputs], values)
+        data = entry.hash[:4] + encode([parameter.type for parameter in entry.inputs], values)  # selector, arguments
         if entry.mutability not in READ_ONLY:
-            command, wei = command_for(address, signature, typed, amount), parse_amount(amount) if amount else 0
+            command = command_for(address, signature, typed, amount)
+            wei = parse_amount(amount) if amount else 0
             return FormResult(signature, typed, data=data, command=command, amount=amount, wei=wei)
         return FormResult(signature, typed, values=await _call_read_only(reader, address, contract, entry, data))
     except (ConfigError, DecodeError, Misuse, NotFound, Refused, RpcError) as error:
@@ -194,6 +205,7 @@ async def _call_read_only(
     reader: Reader, address: bytes, contract: KnownContract, entry: Entry, data: bytes
 ) -> Sequence[NamedValue]:
     """Call a read-only function. Raises Refused with the revert reason if there is one, else RpcError."""
+    # As `eth_call` at the head, with no overrides of accounts or block fields.
     call = await prepare_call(reader.context, {"to": address, "input": data}, reader.view.head, accounts={}, block={})
     result = await call.ask()
     if result.error is not None:

@@ -1,8 +1,15 @@
 """Rebuilds a secret election by executing its signed transactions on an empty state.
 
 In a secret election, ballots are encrypted and only their sum is decrypted. Trustees generate the key in a *ceremony*.
-A verifier compares the rebuilt election with what a node or a record file claims. The election logs each action as an
-event: ballots in the log "casts", all others in "trace". An event's `place` is its index among all actions.
+A verifier need not trust what a node or a record file says of the election: it calls `Replay.apply` for each of the
+election's transactions in the chain's order, then `end`, and compares `board()` and `electorate()` with the claim.
+
+The replay runs the ledger's own code, and reads the result by the queries that a node serves:
+
+- "election", "ceremony", "tally": the status, the key generation, and the encrypted sum with its partial decryptions.
+- "ballots": an entry for each voter.
+- "casts", "trace": the event logs of the ballots cast, and of all other actions. Each transaction makes one event,
+  whose "place" is its position in both logs together, and so its index in `Replay.steps`.
 """
 
 from typing import Any, NamedTuple
@@ -24,13 +31,14 @@ class Step(NamedTuple):
     """A transaction that succeeded, with its block's height and the chain's time."""
 
     height: int
-    time: int
-    raw: bytes
+    time: int  # seconds since 1970
+    raw: bytes  # the signed transaction
 
 
 class Replay:
     """One election after the `steps` applied so far. Methods raise Refused and DecodeError.
 
+    Discard it after an error, since a refused step is not undone. `organiser` is the address that created the election.
     `ballots` has every accepted ballot, including those that a voter has replaced later.
     """
 
@@ -38,22 +46,23 @@ class Replay:
         self._name, self._chain_id = name.encode(), chain_id
         # The only initial entry allows this account to organise elections.
         self._state = DictState({organiser_key(parse_address(organiser)): b"\x01"})
-        self._last_ballot_nonces: dict[bytes, int] = {}
+        self._last_ballot_nonces: dict[bytes, int] = {}  # by the voter's address
         self.steps: list[Step] = []
         self.ballots: list[Ballot] = []
 
     def apply(self, step: Step) -> None:
         """Verify the next transaction's signature, rules and proofs, and execute it."""
-        _, sender, detail = decode_authored(step.raw, self._chain_id)  # `detail` has the Ethereum fields
-        action = decode_action(detail.data, sender) if detail.to == POLL_ADDRESS else None
+        _, sender, transaction = decode_authored(step.raw, self._chain_id)  # recovers the sender from the signature
+        action = decode_action(transaction.data, sender) if transaction.to == POLL_ADDRESS else None
         if not isinstance(action, SecretAction) or action.name != self._name:
             raise mismatch(f"a transaction of block {step.height} is not an action of this election")
         advance_time(self._state, step.time)
         perform_secret(action, sender, self._state, step.height, self._chain_id)
         self.steps.append(step)
         if isinstance(action, Cast):
-            # No account nonces are kept here, so check those of ballots: an old ballot must not replace a newer one.
-            if action.nonce != detail.nonce:
+            # A voter's last ballot counts, so reordering ballots could change the result. On the chain, account nonces
+            # prevent that. Here a voter's other transactions are missing, so its nonces must rise but may have gaps.
+            if action.nonce != transaction.nonce:
                 raise mismatch(f"a ballot in block {step.height} is bound to another nonce")
             if action.nonce <= self._last_ballot_nonces.get(sender, -1):
                 raise mismatch(f"the ballots of {checksum_address(sender)} are not in the order of their nonces")
@@ -66,7 +75,7 @@ class Replay:
         write_height(self._state, height)
 
     def ask(self, path: str, *arguments: Any) -> Any:
-        """Run the query `secret_PATH`."""
+        """Return the JSON answer of a query about this election: `ask("tally")` runs the ledger's `secret_tally`."""
         run_query, _argument_count = SECRET_QUERIES[f"secret_{path}"]
         return run_query([self._name, *arguments], self._state)
 
@@ -78,7 +87,7 @@ class Replay:
         return entries
 
     def electorate(self) -> dict[str, Any] | None:
-        """Return the voters at the opening, and the corrections since."""
+        """Return the number and weight of voters when voting opened, and of those added or removed; None until then."""
         status, trace = self.ask("election"), self._all_entries("trace")
         # `weigh` reads from the transactions how much voting weight each invitation added and each removal took away.
         voter_events = events_to_weigh(status, trace)
@@ -90,4 +99,6 @@ class Replay:
         status = self.ask("election")
         events = sorted([*self._all_entries("trace"), *self._all_entries("casts")], key=lambda event: event["place"])
         ceremony = ceremony_of(status, self.ask("ceremony"))
-        return Board(status, ceremony, self._all_entries("ballots"), *tally_of(self.ask("tally")), events)
+        voters = self._all_entries("ballots")
+        encrypted_sum, decryptions = tally_of(self.ask("tally"))
+        return Board(status, ceremony, voters, encrypted_sum, decryptions, events)
