@@ -1,13 +1,21 @@
 """Simulated host of one node: its clock, timers, disk, miner and inbox.
 
-Effects are carried out strictly in order. A `Flush` holds back later effects until the modelled fsync ends; flushes
-requested meanwhile share the next one (group commit). A crash drops all held effects, which tests persist-before-send.
-
 A node does no input or output: its host passes it events and carries out the *effects* that it returns
-(`node/host.py`). The effects of one event are an *emission*. A *frame* is an encoded message, and its *lane* is its
-priority class. The node's *gate* decodes and verifies (*opens*) a frame into a `Parcel`. To *seal* is to search for a
-proof of work. The *kernel* is the world's event queue, and a *ticket* is the handle that cancels one of its events.
-Times are in ns: `kernel.now` is the true virtual time, and `Host.now` the node's own clock.
+(`node/host.py`). This host does so with the *kernel*, the simulation's event queue, whose *tickets* cancel events.
+
+Events in: `happen` queues an event while the node is busy or paused, and `handle` passes it to the node. A *frame* (an
+encoded message) comes through `receive`, where the node's *gate* decodes and verifies (*opens*) it into a `Parcel`.
+An optional CPU model, `processor`, takes over the queueing, and calls back `open`, `deliver` and `handle`.
+
+Effects out: the effects of one event are an *emission*, and all run strictly in order. In (Flush, Transmit), the
+message and all later emissions wait until the modelled fsync ends; flushes requested meanwhile share the next fsync.
+A crash drops all held effects, which tests persist-before-send.
+
+There are three clocks, all in ns:
+
+- `kernel.now` is the true virtual time, in which everything is scheduled.
+- `Host.now` is the node's wall clock, which faults can shift or make drift.
+- `_advance_clock` gives the time in the node's events. It follows the wall clock, but never goes back.
 """
 
 from collections import deque
@@ -49,7 +57,7 @@ from raclette.store.memory import MemoryStore
 if TYPE_CHECKING:
     from raclette.sim.world import World
 
-_STREAM_SEALING = 1 << 32
+_STREAM_SEALING = 1 << 32  # plus a node's index: the random stream of its times for mining (*sealing*) a block
 MILLION = 1_000_000
 NO_PEERS: frozenset[bytes] = frozenset()
 _NOTICES = (NewHead, NewFinal, Accepted, Noted)
@@ -68,7 +76,10 @@ def _hash_timer_name(name: str) -> int:
 
 
 class Host:
-    """Host of node number `index`. `honest` is False for a Byzantine node."""
+    """Host of node number `index`. It outlives crashes, after which `revive` installs a new `node`.
+
+    The simulation's setup and its faults set the public fields directly. `honest` is False for a Byzantine node.
+    """
 
     __slots__ = (
         "_counter",
@@ -122,7 +133,8 @@ class Host:
         # The stores of the machines that the node has run on: the first, and one for each fault `Restore` or `Move`.
         # The running machine's entry may be outdated; `store` is current.
         self.machines = [store]
-        # Old machines that a fault has brought back, as (time, index in `machines`). The last of these runs, if any.
+        # The active faults that run the node on an old disk again, as (fault's start time, index in `machines`).
+        # The last entry decides which machine runs; without any, the newest does.
         self.returned: list[tuple[int, int]] = []
         self.alive = True
         self.honest = True
@@ -142,11 +154,9 @@ class Host:
         self.crashes = 0
         self.seals = 0
         self.syncs = 0
-        # Counts by reason: `refused` of requests by clients and operators, `misbehaved` of peers' invalid frames.
-        self.refused: dict[str, int] = {}
-        # The first message of each reason for which a transaction was refused.
-        self.refusal_texts: dict[str, str] = {}
-        self.misbehaved: dict[str, int] = {}
+        self.refused: dict[str, int] = {}  # by reason: how many requests of clients and operators the node refused
+        self.refusal_texts: dict[str, str] = {}  # by reason: the error text of the first refused transaction
+        self.misbehaved: dict[str, int] = {}  # by reason: how many frames of peers the gate rejected
         # The CPU model, if any. It then queues the events in place of `_inbox`.
         self.processor: Processor | None = None
         # Numbers the events that this host schedules, to break ties in the kernel.
@@ -206,7 +216,7 @@ class Host:
     def open(self, frame: Frame) -> Parcel | PeerFault | None:
         """Open a frame that the CPU model has queued; return None if its link is gone or the node defers it."""
         link = self._world.network.link(frame.sender, frame.receiver)
-        if not link.up or link.session != frame.session:
+        if not link.up or link.session != frame.session:  # each reconnection is a new session
             return None
         return None if self._try_defer(frame) else self._world.open_frame(self.node, frame.payload)
 
@@ -279,9 +289,11 @@ class Host:
         After the wall clock was set back, this time runs at half speed until the wall clock has caught up, like
         `live.clock.NodeClock`. A `ClockSet` event reports the lead to the node.
         """
-        wall_clock, half_elapsed = self.now, (self._world.kernel.now - self._monotonic_updated_at) // 2
-        now = self._monotonic_ns + half_elapsed
-        self._monotonic_ns = now = now if now > wall_clock else wall_clock
+        wall_clock = self.now
+        half_elapsed = (self._world.kernel.now - self._monotonic_updated_at) // 2
+        at_half_speed = self._monotonic_ns + half_elapsed
+        now = at_half_speed if at_half_speed > wall_clock else wall_clock
+        self._monotonic_ns = now
         # Carry an odd nanosecond over to the next call. Otherwise a series of 1 ns timers would never advance the time.
         self._monotonic_updated_at += 2 * half_elapsed
         if ClockSet.is_due(now - wall_clock, self._reported_lead):  # the lead has changed enough to report
@@ -384,6 +396,7 @@ class Host:
             if kind is Transmit:
                 world.transmit(self, effect)  # type: ignore[arg-type]
             elif kind is Flush:
+                # The node writes to its store before it emits, so an fsync begun after this emission has covered it.
                 if number > self._synced_through and self._begin_fsync():
                     self._held_emissions.appendleft((number, emitted_at, effects[i + 1 :]))
                     return
@@ -441,7 +454,8 @@ class Host:
         delay = timer.delay if hook is None else hook(timer.name, timer.delay)
         if not self.drifts:
             return delay
-        return -(-delay * MILLION // max(1, MILLION + sum(ppm for _, ppm in self.drifts)))
+        clock_rate_ppm = max(1, MILLION + sum(ppm for _, ppm in self.drifts))
+        return -(-delay * MILLION // clock_rate_ppm)
 
     def _set_timer(self, name: str, time: int) -> None:
         self._cancel_timer(name)
@@ -476,7 +490,7 @@ class Host:
 
     def _find_nonce(self, effect: Seal) -> None:
         self._seal_ticket = None
-        header = self._world.ideal_seal.seal(effect.header)
+        header = self._world.ideal_seal.seal(effect.header)  # a stand-in for a proof of work, which needs no search
         detail = {"height": header.number, "block": header.hash.hex()[:12]}
         self._world.note(self.index, "found", detail, header)
         self.happen((NonceFound, (header,)))
@@ -523,5 +537,5 @@ class Host:
 
     def _schedule(self, time: int, kind: Kind, content: int, action: Any, argument: Any) -> Ticket:
         """Schedule `action(argument)`. `content` (64 bits) represents the event in the run's digest."""
-        self._counter += 1
+        self._counter += 1  # events of one instant run in the order of `place` (kind, then node), and then of this
         return self._world.kernel.schedule(time, place(kind, self.index), self._counter, content, action, argument)

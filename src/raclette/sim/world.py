@@ -3,10 +3,17 @@
 `simulate.py` builds a `World`, and faults act on it through its methods. A factory supplies the nodes, which may be
 anything that implements `node.host`. Each runs on a `Host`, which simulates its machine. Times are virtual ns.
 
-A *frame* is an encoded message. The receiver's *gate* decodes and verifies (*opens*) it into a `Parcel`. Gates are
-pure, so the result is cached for all receivers in one *term*, the period of one validator set. A *closed* message is
-for a consensus engine that the receiver does not run, and is not cached. A *notice* is a node's report to its host,
-such as of a new head. *Ideal* signatures and seals are cheap stand-ins for real signatures and proofs of work.
+A *frame*, an encoded message, goes from `transmit` through the network to `_deliver` and the receiver's host. That
+calls `open_frame`, where the node's *gate* decodes and verifies it into a `Parcel`. Receivers in one *term* (the period
+of one validator set) mostly get the same result, so it is cached.
+
+Faults come in pairs: `block` and `unblock` (a path is silent), `stand_still` and `go_on` (a process freezes), `crash`
+and `restart`, `fill_disk` and `free_disk`. Nodes never dial, so whatever ends a fault must schedule the reconnection.
+
+A run can be followed in three ways: `observers` get the nodes' *notices*, such as of a new head; `listeners` get each
+parcel that a node handles; and the `watcher` gets the entries of the event log.
+
+*Ideal* signatures and seals are cheap stand-ins for real signatures and proofs of work.
 """
 
 from collections import defaultdict
@@ -53,7 +60,7 @@ DETECT_NS = 3 * SECOND
 REDIAL_NS = SECOND
 # Size of the cache of opened frames; more than are in flight at once in runs of whole nodes.
 OPENED_MAX = 8_192
-_STREAM_CRASH = 3
+_STREAM_CRASH = 3  # base number of the random streams that decide which writes survive a crash
 
 NodeFactory: TypeAlias = Callable[[int, MemoryStore], HostedNode]
 
@@ -202,7 +209,7 @@ class World:
             self.hand_over(arrived)
 
     def hand_over(self, frame: Frame) -> None:
-        """Deliver a frame to its receiver now."""
+        """Log a frame and deliver it now, without passing it through `tamper`."""
         host = self.hosts[frame.receiver]
         if self.watcher is not None:
             self.subject = frame
@@ -221,7 +228,7 @@ class World:
 
     def open_frame(self, node: HostedNode, payload: bytes) -> Parcel | PeerFault:
         """Open `payload` at the node's gate; cache the result if it is the same for all receivers."""
-        gate = node.gate
+        gate = node.gate  # any `HostedNode` has one, but it need not have a `ceiling` or a `term`
         if getattr(gate, "ceiling", None) is not None:
             # A node that is far behind skips messages above its `ceiling` height, so others cannot use its result.
             return self._open(node, payload)
@@ -234,7 +241,8 @@ class World:
                 and isinstance(result.content, ConsensusMessage)
                 and is_closed(result.content.message)
             ):
-                return result  # whether it can be read depends on the reader: the next one may run that engine
+                # A closed message stays undecoded, since this node does not run its engine. The next receiver may.
+                return result
             if len(cache) >= OPENED_MAX:
                 for old in list(cache)[: OPENED_MAX // 2]:
                     del cache[old]
@@ -253,7 +261,7 @@ class World:
         self.plan(time, Kind.LINK, node=a, content=b, action=self.connect, argument=(a, b))
 
     def connect(self, pair: tuple[int, int]) -> None:
-        """Link two nodes, unless one is down, stopped or banned or the path is blocked. There is no retry."""
+        """Link two nodes, unless one is down, frozen or banned or the path is blocked. There is no retry."""
         a, b = pair
         network, now = self.network, self.kernel.now
         if network.is_up(a, b) or not (self.hosts[a].alive and self.hosts[b].alive):
@@ -289,7 +297,7 @@ class World:
         pair = (min(host.index, peer), max(host.index, peer))
         until = self.kernel.now + max(effect.ban, REDIAL_NS)
         self._banned_until[pair] = max(self._banned_until.get(pair, 0), until)
-        self.plan(self.kernel.now, Kind.LINK, pair[0], pair[1], self.disconnect, pair)
+        self.plan(self.kernel.now, Kind.LINK, node=pair[0], content=pair[1], action=self.disconnect, argument=pair)
         if peer in self.setup.graph[host.index]:
             self._plan_connect(self._banned_until[pair], *pair)
 
@@ -303,7 +311,8 @@ class World:
         """Block each (sender, receiver) direction; the link is cut after `DETECT_NS`."""
         for a, b in pairs:
             self.network.block(a, b)
-            self.plan(self.kernel.now + DETECT_NS, Kind.LINK, a, b, self._cut_if_blocked, (a, b))
+            detected_at = self.kernel.now + DETECT_NS
+            self.plan(detected_at, Kind.LINK, node=a, content=b, action=self._cut_if_blocked, argument=(a, b))
 
     def _cut_if_blocked(self, pair: tuple[int, int]) -> None:
         if self.network.is_blocked(*pair):
@@ -319,23 +328,27 @@ class World:
     # Standstills: a process is frozen, and keeps its memory
 
     def stand_still(self, index: int, lasting: int, *, suspended: bool, cut: bool) -> None:
-        """Stop a process for `lasting` ns (see `Host.stand_still`); with `cut` its peers disconnect."""
+        """Freeze a process for `lasting` ns.
+
+        With `suspended`, its timers are postponed by as long. With `cut`, its peers disconnect after `DETECT_NS`.
+        """
         host = self.hosts[index]
         if not host.alive:
             return
         self.note(index, "pause", {"suspended": suspended})
         host.stand_still(self.kernel.now + lasting, suspended=suspended)
         if cut:
-            self.plan(self.kernel.now + DETECT_NS, Kind.LINK, index, 0, self._cut_if_stopped, index)
+            detected_at = self.kernel.now + DETECT_NS
+            self.plan(detected_at, Kind.LINK, node=index, content=0, action=self._cut_if_frozen, argument=index)
 
-    def _cut_if_stopped(self, index: int) -> None:
-        """Cut all links of a node that is still stopped."""
+    def _cut_if_frozen(self, index: int) -> None:
+        """Cut all links of a node that is still frozen."""
         if self.hosts[index].still_until > self.kernel.now:
             for peer in range(len(self.hosts)):
                 self.disconnect((index, peer))
 
     def go_on(self, index: int) -> None:
-        """End a standstill and reconnect lost links."""
+        """Reconnect the links lost in a standstill. The process resumes by itself, at `Host.still_until`."""
         self.note(index, "resume", {})
         for peer in self.setup.graph[index]:
             self._plan_connect(self.kernel.now + CONNECT_NS, min(index, peer), max(index, peer))
@@ -351,14 +364,15 @@ class World:
         host.stops += 1  # faults can overlap, so each `crash` needs its own `restart`
         if not host.alive:
             return
-        unsynced = host.store.unsynced  # a number of batches
+        unsynced = host.store.unsynced  # how many batches of writes no fsync has covered
         if mode == "clean":
             surviving_store = host.store.crash(keep=unsynced)
         elif mode == "lose":
             surviving_store = host.store.crash(keep=0)
         elif mode == "tear":
-            # Each node and each of its crashes has a random stream of its own.
-            surviving_store = host.store.crash(Random(self.seed, (_STREAM_CRASH + 16 * host.crashes) << 24 | index))
+            # Each node and each of its crashes has a random stream of its own; the low 24 bits hold the node.
+            stream = (_STREAM_CRASH + 16 * host.crashes) << 24 | index
+            surviving_store = host.store.crash(Random(self.seed, stream))
         else:
             raise Misuse(f"crash mode {mode!r} is unknown; accepted are clean, lose, tear")
         self.note(index, "crash", {"mode": mode, "unsynced": unsynced})

@@ -1,16 +1,14 @@
-"""Engine exam: block sync (`Fetch` and `BlockReceived`) with faulty responses.
+"""Conformance test of a consensus engine's block sync: it must catch up although peers answer falsely or not at all.
 
-A new node receives the chain block by block, each first in invalid forms (before its parent, with another body, without
-its certificate) and then intact. The invalid forms must have no effect, and the valid one must be accepted.
+An engine requests a block with the effect `Fetch`, and gets it in the event `BlockReceived`. With the block comes its
+*certificate*, the signatures that prove it final, or b"" for none. Only engines with `needs_certificate` require one.
 
-Another engine is disconnected at first. Its first requests get no answer, and the next gets blocks without bodies and
-certificates, newest first. It must keep retrying and catch up.
+- `_check_certificates`: a certificate is invalid for another block, or with a byte changed.
+- `_check_new_node`: an empty node gets blocks too early, with wrong bodies and without certificates, and then intact.
+- `_check_late_node`: a node that was offline must repeat its requests until it gets a valid answer.
 
-Certificates must be invalid with any byte changed, and for any other block.
-
-A *world* is a simulated network of engines; `exam` is one that has run without faults and supplies the valid blocks. An
-engine with `needs_certificate` treats a block as final only with a quorum's signatures. `fail_requirement` raises
-InvariantBroken with the property that should have held. Indexing a world gives one of its replicas.
+`exam` is a simulated network (*world*) that has already run without faults. Its first replica, `exam[0]`, supplies the
+valid blocks. `fail_requirement` never returns: it raises InvariantBroken with the property that should have held.
 """
 
 from collections.abc import Iterator
@@ -25,8 +23,9 @@ from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.harness.replica import Replica, feed
 
-# The new node gets SYNCED_BLOCKS blocks. Of a mutated certificate, the first BYTES_MAX bytes are changed, one by one.
-SYNCED_BLOCKS, MUTATED_CERTIFICATES, BYTES_MAX = 8, 2, 400
+SYNCED_BLOCKS = 8  # the most blocks that the new node gets
+MUTATED_CERTIFICATES = 2  # how many of these blocks are also tried with false certificates
+BYTES_MAX = 400  # how many leading bytes of a certificate are changed, one at a time
 # The late node receives no messages for OFFLINE_NS. Its first IGNORED_REQUESTS block requests are ignored, and the next
 # FALSE_ANSWERS requests get a false answer.
 OFFLINE_NS, IGNORED_REQUESTS, FALSE_ANSWERS = 150 * MILLISECOND, 2, 1
@@ -60,7 +59,8 @@ def _certified_blocks(replica: RecordedReplica, last: int) -> Iterator[tuple[Blo
 def _accepts_certificate(exam: ExamWorld, engine: Engine, block: Block, certificate: bytes) -> bool:
     """Return whether the engine accepts the certificate, and all signatures that it extracts from it are valid."""
     try:
-        return all(map(exam.signatures.holds, engine.check_certificate(block.header, certificate)))
+        signatures = engine.check_certificate(block.header, certificate)  # leaves their verification to the caller
+        return all(map(exam.signatures.holds, signatures))
     except InvalidCertificate:
         return False
 
@@ -69,7 +69,7 @@ def _check_certificates(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> N
     engine = exam[0].engine
     if not engine.needs_certificate:
         return
-    # Check the valid ones first: an engine may cache successful verifications.
+    # Check the valid ones first, to expose an engine whose cache of successes then lets a false one pass.
     for block, certificate in blocks:
         if not _accepts_certificate(exam, engine, block, certificate):
             fail_requirement(f"the certificate of block {block.number} proves it final")
@@ -96,6 +96,7 @@ def _check_new_node(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
     """Feed the blocks to a new engine with replica 3's key and an empty disk, as if replica 0 sent them."""
     chain = exam.new_chain()
     engine = exam.new_engine(exam[3].node_id, chain, records={})
+    # No block may seem to come from the future. Timestamps are in seconds, and `now` is in ns.
     now = max(exam.now, *(block.header.timestamp * SECOND for block, _ in blocks))
     peer = exam[0].node_id
 
@@ -106,13 +107,15 @@ def _check_new_node(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
 
     feed(engine, chain, Started(now))
     for index, (block, certificate) in enumerate(blocks):
-        other_block, _ = blocks[index - 1]
-        # Skip the false bodies if the engine already has this block: it may have kept it from the early delivery below.
-        for what, tampered in _with_wrong_bodies(block, other_block) if chain.header(block.hash) is None else ():
-            if deliver(tampered, certificate) or chain.header(block.hash) is not None:
-                fail_requirement(f"a block with a wrong body is refused, but one was accepted {what}")
-        # In every second iteration, deliver the next block before its parent.
-        if index % 2 and index + 1 < len(blocks) and deliver(*blocks[index + 1]):
+        other_block, _ = blocks[index - 1]  # supplies a wrong body; for the first block, this is the last one
+        # The engine may have kept this block from the previous iteration's early delivery.
+        if chain.header(block.hash) is None:
+            for what, tampered in _with_wrong_bodies(block, other_block):
+                if deliver(tampered, certificate) or chain.header(block.hash) is not None:
+                    fail_requirement(f"a block with a wrong body is refused, but one was accepted {what}")
+        # Only every second block comes before its parent, so the others are still unknown for the check above.
+        is_next_early = index % 2 == 1 and index + 1 < len(blocks)
+        if is_next_early and deliver(*blocks[index + 1]):
             fail_requirement("a block on an unknown parent changes nothing")
         if engine.needs_certificate and any(isinstance(effect, Finalize) for effect in deliver(block, b"")):
             fail_requirement("without a certificate nothing is final")
@@ -146,6 +149,7 @@ class _LateWorld(ExamWorld):
     request_count = 0  # block requests of the last engine so far
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
+        """Serve a block request, which the base class answers truthfully. `at` runs an action after a delay."""
         if replica is self[-1]:
             self.request_count += 1
             if self.request_count <= IGNORED_REQUESTS:
@@ -161,7 +165,7 @@ class _LateWorld(ExamWorld):
         header = source.header(block_hash)
         parent = source.header(header.parent_hash) if header is not None else None
         for answer in (header, parent):
-            if answer is not None and answer.number:
+            if answer is not None and answer.number > 0:  # never genesis
                 replica.handle(BlockReceived(self.now, self[1].node_id, Block(answer), b""))
 
 
@@ -170,6 +174,7 @@ def _check_late_node(exam: ExamWorld) -> None:
     world = _LateWorld(
         exam.factory, exam.parameters, seed=1, sealer=exam.sealer, roll=lambda ids: exam.roll, engines=len(exam.ids)
     )
+    # The network loses the messages for which `drops` is true. Its clock begins at EXAM_START.
     world.drops = lambda sender, receiver, message: receiver is world[-1] and world.now < EXAM_START + OFFLINE_NS
     world.run()
     late_height, network_height = world[-1].chain.head.number, world[0].chain.head.number

@@ -1,11 +1,15 @@
-"""Test that races with equal keys have the same future: first on the shortest races, then on random longer ones.
+"""Test that the search for the best mining attack merges only states that are equivalent.
 
-A *race* is a fork between a mining attacker and honest miners. The search for the best attack merges races with equal
-`Races.key` into one state. That is sound only if they have the same *future*: the same moves and next blocks, with the
-same probabilities, rewards and next keys.
+A *race* is a fork between an attacker and honest miners, and a `Position` is its state. In each *step* the attacker
+makes a move (`Option`: wait, publish blocks, or adopt the honest branch), and then someone mines a block.
 
-A `Position` is the state of a race. `ours` is the attacker's branch, of which `shown` blocks are published, and
-`theirs` the honest one. `base` is their last common block, and its `finder` is its miner.
+The search merges positions with equal `Races.key`, which includes the mining rule's own *summary* of the blocks. That
+is sound only if they have the same *future*: the same next steps, with the same probabilities, rewards and next keys.
+For example, a summary that omits who mined an uncle merges positions whose next blocks pay different miners.
+`counterexample` looks for such a pair: among the shortest races first, and then on random walks.
+
+In a position, `ours` is the attacker's branch, of which `shown` blocks are published, and `theirs` the honest one.
+`base.finder` is the miner of their last common block.
 """
 
 from collections.abc import Hashable, Iterator
@@ -15,14 +19,17 @@ from raclette.lab.attack.model_blocks import Paid
 from raclette.lab.attack.races import Option, Position, Races
 from raclette.primitives.randomness import Random
 
-# The number of races visited breadth first, the total steps of the random walks, and the limit on a branch's length.
-SHORT_RACES, RANDOM_STEPS, DEPTH = 400, 600, 8
+SHORT_RACES = 400  # positions visited breadth first, besides the start
+RANDOM_STEPS = 600  # of all random walks together
+DEPTH = 8  # the length of a branch at which the attacker must end the race
 # Steps after which a random walk starts again.
 _STEPS_PER_WALK = 24
-# The names of the three results of `Races.outcomes`.
+# The names of the three results of `Races.outcomes`, in its order. An impossible result is None.
 _OUTCOME_NAMES = ("attacker mines", "honest mine", "honest mine on the attacker's branch")
-# The events that led to a position.
+# Moves and mined blocks in words, such as ("attacker publishes 2", "honest mine").
 History: TypeAlias = tuple[str, ...]
+# The events of each possible next step -> (probability, rewards, key of the next position).
+_Future: TypeAlias = dict[History, tuple[Hashable, ...]]
 
 
 class Counterexample(NamedTuple):
@@ -42,18 +49,16 @@ def counterexample(races: Races) -> Counterexample | None:
     Raises NeedsDetail if the chain's rule depends on a property of blocks that the model omits.
     """
     # By key: the history and the future of the first race that had it.
-    first_by_key: dict[Hashable, tuple[History, dict[History, tuple[Hashable, ...]]]] = {}
+    first_by_key: dict[Hashable, tuple[History, _Future]] = {}
 
     def visit(position: Position, history: History) -> tuple[Counterexample | None, list[tuple[Position, History]]]:
         """Compare a race with the first of its key; return any mismatch, and the races that can follow."""
         steps = list(_transitions(races, position))
-        future = {events: (weight, paid, races.key(after)) for events, weight, paid, after in steps}
-        first_history, first_future = first_by_key.setdefault(races.key(position), (history, dict(future)))
-        mismatch = (
-            None
-            if first_future == future
-            else Counterexample(first_history, history, _describe_difference(first_future, dict(future)))
-        )
+        future: _Future = {events: (chance, rewards, races.key(after)) for events, chance, rewards, after in steps}
+        first_history, first_future = first_by_key.setdefault(races.key(position), (history, future))
+        mismatch = None
+        if first_future != future:
+            mismatch = Counterexample(first_history, history, _describe_difference(first_future, future))
         return mismatch, [(after, (*history, *events)) for events, _, _, after in steps]
 
     start: tuple[Position, History] = races.start(), (_OUTCOME_NAMES[1],)  # one honest block
@@ -63,7 +68,8 @@ def counterexample(races: Races) -> Counterexample | None:
         if mismatch or visited == SHORT_RACES:
             break
         for position, history in successors:
-            # Use a finer key than the one under test, so that races which that one merges are still visited.
+            # Skip duplicates by a key without the summary; the key under test would hide the very pairs that we seek.
+            # Even so, `Races.key` may omit the base's miner and `shown`, so they are added.
             key = races.key(position, summarise=False), position.base.finder, position.shown
             if key not in queued:
                 queued.add(key)
@@ -72,14 +78,19 @@ def counterexample(races: Races) -> Counterexample | None:
     for step in range(RANDOM_STEPS):
         if mismatch:
             break
-        mismatch, successors = visit(*(race if step % _STEPS_PER_WALK else start))
-        # Moves that continue a race come last; prefer them, or few races grow long.
+        if step % _STEPS_PER_WALK == 0:
+            race = start
+        mismatch, successors = visit(*race)
+        # Moves that continue a race come last. The largest of three draws favours them, or few races would grow long.
         race = successors[max(random.below(len(successors)) for _ in range(3))]
     return mismatch
 
 
 def _transitions(races: Races, position: Position) -> Iterator[tuple[History, float, tuple[float, float], Position]]:
-    """Yield (events, probability, (attacker's rewards, all rewards), next position) for each move and next block."""
+    """Yield (events, probability, (attacker's rewards, all rewards), next position) for each possible step.
+
+    The probability assumes that the block's side, attacker or honest miners, is given. So hash power plays no part.
+    """
     # At the depth limit (`is_cut`) the race must end.
     for option in races.options(position, is_cut=max(len(position.ours), len(position.theirs)) >= DEPTH):
         for outcome_name, outcome in zip(_OUTCOME_NAMES, races.outcomes(option.after), strict=True):
@@ -93,21 +104,24 @@ def _transitions(races: Races, position: Position) -> Iterator[tuple[History, fl
 
 
 def _sum_rewards(first: Paid, second: Paid) -> tuple[float, float]:
+    """Return (the attacker's rewards, all rewards), rounded so that floating-point errors make no difference."""
     return round(first.attacker + second.attacker, 6), round(first.total + second.total, 6)
 
 
 def _describe_move(option: Option) -> History:
     """Describe the attacker's move: publishing, adopting the honest branch, both, or nothing if it waits."""
-    return (f"attacker publishes {option.show}",) * bool(option.show) + ("attacker adopts",) * option.adopt
+    publishing = (f"attacker publishes {option.show}",) if option.show else ()
+    adopting = ("attacker adopts",) if option.adopt else ()
+    return (*publishing, *adopting)
 
 
-def _describe_difference(
-    first: dict[History, tuple[Hashable, ...]], second: dict[History, tuple[Hashable, ...]]
-) -> str:
+def _describe_difference(first: _Future, second: _Future) -> str:
+    """Describe the first step in which two unequal futures differ."""
     events = next(events for events in (*first, *second) if first.get(events) != second.get(events))
     then = f"Then '{', '.join(events)}'"
     if events not in first or events not in second:
         return f"{then} is a distinct next step only in race ({1 if events in first else 2})"
     names = ("probability", "rewards (attacker's, all)", "next state")
-    name, one, two = next(row for row in zip(names, first[events], second[events], strict=True) if row[1] != row[2])
+    parts = zip(names, first[events], second[events], strict=True)
+    name, one, two = next((name, one, two) for name, one, two in parts if one != two)
     return f"{then} differs in its {name}: {one} and {two}"

@@ -1,9 +1,17 @@
 """Renderer of figures as HTML and SVG without scripts.
 
-Shapes are drawn in a square of 1,000 units that stretches to the page. Strokes, dots and text keep their size.
+A `Figure` has two axes and *layers*, each one set of data. `div` draws it in the first of these forms that applies, and
+leaves out the layers of the other forms:
 
-Bars and heat maps are plain HTML. The classes and CSS variables (such as `--to`) are interpreted by `report.css` of the
-block explorer, whose static files `text_of` reads. The CSS class "key" marks the legend.
+- `_heat_map`: its first `Heatmap`, as an HTML table.
+- `_bars`: its `Bars`, as horizontal HTML bars. `figure.y` still describes the values, and `figure.x` the labels.
+- `_plot`: `Line`, `Points`, `Spans` (shaded ranges of x) and the first `Graph` (vertices and edges), as SVG.
+
+A layer's `low` and `high` hold the ends of each value's error interval, or are empty. A `_Scale` maps a value to a
+*position* from 0 to 1. In SVG this becomes a *coordinate* in a square of 1,000 units, with y pointing down. The square
+stretches to the page, while strokes, dots and text keep their size.
+
+The classes and CSS variables are those of the block explorer's `report.css`, which `frame` embeds in the page.
 """
 
 from base64 import b64encode
@@ -62,10 +70,15 @@ def div(figure: Figure) -> str:
     layers = merge_identical_lines(figure)
     bars = [layer for layer in layers if isinstance(layer, Bars)]
     heat = next((layer for layer in layers if isinstance(layer, Heatmap)), None)
-    drawn = _heat_map(figure, heat) if heat is not None else _bars(figure, bars) if bars else _plot(figure, layers)
+    if heat is not None:
+        drawn = _heat_map(figure, heat)
+    elif bars:
+        drawn = _bars(figure, bars)
+    else:
+        drawn = _plot(figure, layers)
     notes = "".join(f"<li>{escape(note)}</li>" for note in figure.footnotes)
     caption = f"<figcaption>{escape(figure.caption)}{f'<ul>{notes}</ul>' if notes else ''}</figcaption>"
-    if needs_legend(figure):
+    if needs_legend(figure):  # the stylesheet calls the legend "key"
         drawn = f'<div class="keyed"><div>{drawn}</div><ul class="key">{"".join(_legend_items(layers))}</ul></div>'
     return f'<figure id="{escape(figure.name)}"><h3>{escape(figure.title)}</h3>{caption}{drawn}</figure>'
 
@@ -82,7 +95,10 @@ class _LegendEntry(NamedTuple):
 
 
 def _legend_entries(layers: Iterable[object]) -> Iterator[_LegendEntry]:
-    """Yield the legend's entries. A layer without a `series` takes the next colour, as in `_plot`."""
+    """Yield the legend's entries, whose colours must match those that `_plot`, `_bars` and `_graph` choose.
+
+    A layer's `series` is the number of its colour, or -1 to take the next one.
+    """
     numbers = count()
     for layer in layers:
         if isinstance(layer, (Line, Points)):
@@ -129,8 +145,8 @@ class _Scale(NamedTuple):
 def _scale(axis: Axis, values: Iterable[Number], headroom: float = 0.04) -> _Scale:
     """Return a scale over the axis' limits, or else one that fits the values.
 
-    A linear scale starts at zero unless the values are negative or far above it, and then leaves the fraction
-    `headroom` free at the top.
+    A linear scale starts at zero, and leaves the fraction `headroom` free at the top. But if a value is negative, or
+    all lie within 30 % of the largest, it covers only their range. The other factors set the margins around a range.
     """
     if axis.limits is not None:
         return _Scale(float(axis.limits[0]), float(axis.limits[1]), axis.scale == "log")
@@ -140,7 +156,7 @@ def _scale(axis: Axis, values: Iterable[Number], headroom: float = 0.04) -> _Sca
         return _Scale(low / 1.2, high * 1.2, is_log=True)
     if 0 <= low < 0.7 * high:
         return _Scale(0, high * (1 + headroom))
-    margin = 0.06 * (high - low) or abs(high) / 10 or 1.0
+    margin = 0.06 * (high - low) or abs(high) / 10 or 1.0  # never zero, even if all values are equal or zero
     return _Scale(low - margin, high + margin)
 
 
@@ -156,6 +172,7 @@ def _x_scale(axis: Axis, values: Sequence[Number]) -> _Scale:
 def _ticks(scale: _Scale, *, whole: bool) -> list[float]:
     """Return round values on the scale; with `whole`, evenly spaced ticks are at least 1 apart."""
     if scale.is_log:
+        # Beyond two decades, mark only powers of ten. If fewer than two ticks fit, use the even spacing below.
         steps = (1,) if scale.high > 100 * scale.low else (1, 2, 5)
         powers = range(floor(log10(scale.low)), ceil(log10(scale.high)) + 1)
         ticks = [step * 10.0**power for power in powers for step in steps]
@@ -197,8 +214,9 @@ def _plot(figure: Figure, layers: Sequence[object]) -> str:
     grid = "".join(f"M0 {at_y(value):.1f}H1000" for value in y_ticks)
     shapes = [f'<path class="grid" d="{grid}"/>' if grid else ""]
     shapes += [piece for layer in layers if isinstance(layer, Spans) for piece in _spans(layer, at_x)]
-    # Curves are shifted along x, so that their error bars do not cover each other.
-    colours, shifts = count(), error_bar_shifts(layers)
+    colours = count()
+    # By `id(layer)`: by how many gaps a curve moves along x, so that error bars do not cover each other.
+    shifts = error_bar_shifts(layers)
     for layer in layers:
         if isinstance(layer, (Line, Points)):
             number = layer.series if layer.series >= 0 else next(colours)
@@ -222,7 +240,7 @@ def _plot(figure: Figure, layers: Sequence[object]) -> str:
     if graph is not None:
         rows = len(set(graph.y))
         style += f";--height:{rows * _ROW_PX}px;min-width:{int((x.high - x.low) * _VERTEX_PX)}px"
-        css_class = " low"
+        css_class = " low"  # makes the plot as tall as `--height`
     picture = (
         f'<svg viewBox="0 0 1000 1000" preserveAspectRatio="none" role="img" aria-label="{escape(figure.title)}">'
         f"{''.join(shapes)}</svg>"
@@ -232,7 +250,7 @@ def _plot(figure: Figure, layers: Sequence[object]) -> str:
 
 
 def _axis_values(layer: object, name: str) -> Iterator[Number]:
-    """Yield the values that an axis must cover."""
+    """Yield the values that the axis `name`, "x" or "y", must cover."""
     if isinstance(layer, (Line, Points)):
         yield from layer.x if name == "x" else (*layer.y, *layer.low, *layer.high)
     elif isinstance(layer, Graph):
@@ -347,12 +365,18 @@ def _bars(figure: Figure, layers: Sequence[Bars]) -> str:
 
 
 def _bar(axis: Axis, scale: _Scale, layer: Bars, series: int, index: int, *, dot: bool) -> str:
-    """Render the layer's value at `index` in colour `series`: <i> is the bar, <u> its error bar and <b> its text."""
+    """Render the layer's value at `index` in colour `series`.
+
+    <i> is the bar, up to the position `--to`, and <u> its error bar. The text <b> follows both, at `--end`.
+    """
     value = layer.values[index]
-    error_bar, end = "", max(0.0, scale.at(value))
+    error_bar = ""
+    end = max(0.0, scale.at(value))
     if layer.low and layer.low[index] != layer.high[index]:
-        low, high = (max(0.0, scale.at(each[index])) for each in (layer.low, layer.high))
-        error_bar, end = f'<u style="--low:{low:.4f};--high:{high:.4f}"></u>', max(end, high)
+        low = max(0.0, scale.at(layer.low[index]))
+        high = max(0.0, scale.at(layer.high[index]))
+        error_bar = f'<u style="--low:{low:.4f};--high:{high:.4f}"></u>'
+        end = max(end, high)
     style = f"{_colour(series)};--to:{max(0.0, scale.at(value)):.4f}"
     mark = f'<i class="dot" style="{style}"></i>' if dot else f'<i style="{style}"></i>'
     text = f'<b style="--end:{end:.4f}">{escape(axis.say(value))}</b>'
@@ -360,10 +384,10 @@ def _bar(axis: Axis, scale: _Scale, layer: Bars, series: int, index: int, *, dot
 
 
 def _heat_map(figure: Figure, layer: Heatmap) -> str:
-    """Render a table whose cells are darker for larger values."""
+    """Render `z[row][column]` with row 0 at the bottom. Larger values get stronger colour, and None an empty cell."""
     values = [value for row in layer.z for value in row if value is not None]
     low, high = min(values, default=0), max(values, default=0)
-    numbered = len(values) <= NUMBERED_CELLS_MAX
+    shows_values = len(values) <= NUMBERED_CELLS_MAX
     head = "".join(f"<th>{escape(tick_text(x))}</th>" for x in layer.x)
     rows = []
     for name, row in reversed(list(zip(layer.y, layer.z, strict=True))):
@@ -373,7 +397,8 @@ def _heat_map(figure: Figure, layer: Heatmap) -> str:
                 cells += "<td></td>"
                 continue
             intensity = (value - low) / (high - low) if high > low else 0.0
-            text = cell_text(value) if numbered else ""
+            text = cell_text(value) if shows_values else ""
+            # `--part` is the colour's strength. The class "full" gives strongly coloured cells dark text.
             cells += (
                 f'<td class="{"full" if intensity > 0.55 else ""}" style="--part:{100 * intensity:.0f}%">{text}</td>'
             )

@@ -1,8 +1,13 @@
 """Scenarios at engine fidelity: up to thousands of consensus engines without clients or ledgers.
 
-An *engine* is a protocol's state machine without the node around it. A protocol that `seals` its blocks by proof of
-work runs on the block relay of `sim.relay`; voting protocols run on `sim.engines`. A `Resolved` is a scenario with the
-random choices of one seed made, such as its faults and its *liars* (Byzantine nodes).
+A scenario's *fidelity* is how much of each node is simulated. Here it is only the *engine*, the protocol's state
+machine. This module rejects the settings that would need more, and translates the others for one of two simulators:
+
+- Proof of work (the protocol `seals` its blocks): `_run_relay` spreads mined blocks over a graph, with `sim.relay`.
+- Voting: `_run_votes` exchanges the protocol's messages, with `sim.engines`.
+
+The input has three forms. `scenario` is what the user wrote. `resolved` adds the random choices of one seed, such as
+faults, hash power and *liars* (Byzantine nodes). `config` is `resolved` translated into the simulators' settings.
 
 A run returns a *report* of totals and violations, and a *record* with the timeline of its blocks. Both have the same
 form as for whole nodes, but lack transaction latencies. Times are virtual nanoseconds. A scenario's `kernel` selects
@@ -10,6 +15,7 @@ the plain Python simulator or the compiled one.
 """
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from raclette.chain.header import Header
@@ -41,8 +47,10 @@ from raclette.sim.topology import Graph
 
 # Defaults: Bitcoin's block interval and Bitcoin Cash's difficulty half-life.
 INTERVAL_S, HALF_LIFE_S = 600, 172_800
-# The difficulty rule of new chains (`fresh` has their defaults). A scenario selects it by setting one of these keys.
-ADAPTIVE_RULE, _ADAPTIVE_KEYS = Parameters.fresh["difficulty_rule"], {"half_life_s", "minimum_difficulty"}
+# The rule by which a newly created chain adjusts its difficulty; `Parameters.fresh` has such a chain's defaults.
+ADAPTIVE_RULE = Parameters.fresh["difficulty_rule"]
+# Setting one of these parameters makes that rule the scenario's default.
+_ADAPTIVE_KEYS = {"half_life_s", "minimum_difficulty"}
 # The proof-of-work parameters that a scenario may set. The others concern transactions, money or finality.
 PARAMETERS = (*RACE_PARAMETERS, "time_refresh_ms")
 # Number of blocks in a run if the scenario does not set `stop.blocks`.
@@ -101,6 +109,7 @@ def _check_miners(resolved: Resolved) -> None:
         message = f"{protocol.name!r}; engine fidelity supports {', '.join(others)} and {last}"
         raise ScenarioError("protocol.name", message)
     for key in protocol.parameters:
+        # Only the parameters of `nakamoto` are restricted, and not those that a mining rule adds.
         if key in Parameters.model_fields and key not in PARAMETERS:
             raise ScenarioError(
                 f"protocol.{key}",
@@ -130,7 +139,8 @@ def _check_keys(section: Section, path: str, accepted: Sequence[str]) -> None:
 def run_engines(resolved: Resolved) -> tuple[SimReport, RunRecord]:
     """Run the scenario at engine fidelity. Raises ScenarioError."""
     config = to_config(resolved)
-    report, record = (_run_relay if find_protocol(config.protocol).seals else _run_votes)(resolved, config)
+    run = _run_relay if find_protocol(config.protocol).seals else _run_votes
+    report, record = run(resolved, config)
     record.warm_up = resolved.scenario.warm_up.end(record)  # the time at which the warm-up ends
     return report, record
 
@@ -146,6 +156,10 @@ def prepare_engines(resolved: Resolved) -> None:
 
 
 def _new_record(config: SimConfig, power: Sequence[int], *, by_node: bool) -> RunRecord:
+    """Return a record without blocks. `power` is each node's hash power or voting weight.
+
+    `by_node` says whether the recorded times belong to particular nodes; see `_votes_record` for the alternative.
+    """
     model = make_model(config.network, config.nodes, config.seed)
     return RunRecord(
         protocol=config.protocol,
@@ -167,6 +181,7 @@ def _violation(checker: str, time: int, detail: str) -> dict[str, Any]:
 
 def _make_report(config: SimConfig, record: RunRecord, violations: list[dict[str, Any]], **fields: Any) -> SimReport:
     """Build the report, with the violations of the selected checkers. `fields` are further fields of `SimReport`."""
+    # An empty `config.checkers` selects all.
     selected = [violation for violation in violations if not config.checkers or violation["checker"] in config.checkers]
     events = fields.pop("events")
     return SimReport(
@@ -201,9 +216,9 @@ def _make_relay_network(resolved: Resolved, config: SimConfig) -> RelayNetwork:
     model = make_model(config.network, config.nodes, config.seed)
     block_bytes = scenario.workload.block_bytes
     network = scenario.network
-    # Blocks that occupy only their sender's port and are announced before they are sent select SimBlock's model. There
-    # a node sends a block only when its previous one has arrived (`stop_and_wait`), and requests a block again while it
-    # is under way (`eager_retry`).
+    # These two settings imitate the simulator SimBlock: a transfer occupies only the sender's port, and blocks are
+    # announced, then requested. Two more of its traits follow: a node sends a block only when its previous one has
+    # arrived (`stop_and_wait`), and requests a block again while it is under way (`eager_retry`).
     is_simblock = network.ports == "sender" and network.relay == "announced"
     options = _fault_options(resolved, graph)
     options |= {"ports": network.ports, "relay": network.relay, "eager_retry": is_simblock}
@@ -227,9 +242,11 @@ def _fault_options(resolved: Resolved, graph: Graph) -> dict[str, Any]:
         fault, end = plan.fault, plan.at + plan.lasting
         if isinstance(fault, CutLink | Partition) and not getattr(fault, "one_way", False):
             pairs = fault.pairs() if isinstance(fault, Partition) else [(fault.a, fault.b), (fault.b, fault.a)]
+            # `pairs` has both directions, but one `Cut` covers both. Only neighbours have a link to cut.
             cuts += [Cut(a, b, plan.at, end) for a, b in pairs if a < b and b in graph[a]]
         elif isinstance(fault, Impair) and not (fault.at or fault.involved or fault.reorder_ppm) and not options:
             # Only one impairment is supported: from time 0, on all links (no nodes named), and without reordering.
+            # Its rates, in parts per million, apply to the whole run: `end` is not used.
             options = {"loss_ppm": fault.loss_ppm, "duplicate_ppm": fault.duplicate_ppm}
         else:
             raise ScenarioError(
@@ -250,9 +267,8 @@ def _hash_rates(resolved: Resolved) -> list[Rate]:
             "stop.blocks",
             f"{blocks:,}; engine fidelity supports at most {limit:,} with a block every {interval_s:,} s",
         )
-    rates = split_power(
-        int(parameters.get("initial_difficulty", TOTAL_HASHES_PER_S * interval_s)), interval_s, resolved.power
-    )
+    hashes_per_block = int(parameters.get("initial_difficulty", TOTAL_HASHES_PER_S * interval_s))
+    rates = split_power(hashes_per_block, interval_s, resolved.power)
     if not min(rates):
         raise ScenarioError("hash-power", "a node has no hash power; at engine fidelity, every node needs some")
     return rates
@@ -261,7 +277,7 @@ def _hash_rates(resolved: Resolved) -> list[Rate]:
 def _run_relay(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRecord]:
     """Run a proof-of-work scenario."""
     parameters = {"difficulty_rule": default_difficulty_rule(config.parameters), **config.parameters}
-    if "block_interval_s" not in parameters:
+    if "block_interval_s" not in parameters:  # HALF_LIFE_S is the default only together with the default interval
         parameters = {"block_interval_s": INTERVAL_S, "half_life_s": HALF_LIFE_S} | parameters
     parameters.pop("initial_difficulty", None)  # `_hash_rates` expresses it through the miners' rates
     rates = _hash_rates(resolved)
@@ -301,9 +317,9 @@ def _relay_record(relay: Relayed, config: SimConfig, resolved: Resolved) -> RunR
     """
     record = _new_record(config, resolved.power, by_node=True)
     record.end = max(relay.now, relay.wires.now)
-    slots = relay.register.slots
+    slots = relay.register.slots  # by block hash
     cursor: Header | None = relay.common_head()
-    canonical = set()
+    canonical = set()  # the hashes of that head and its ancestors
     while cursor is not None:
         canonical.add(cursor.hash)
         parent = slots.get(cursor.parent_hash)
@@ -332,7 +348,7 @@ def _relay_record(relay: Relayed, config: SimConfig, resolved: Resolved) -> RunR
 def _follows_most_work(config: SimConfig) -> bool:
     """Return whether nodes compare branches by their work alone."""
     rule = find_protocol(config.protocol).mining_rule(config.parameters)
-    if rule is None:
+    if rule is None:  # plain `nakamoto`
         return bool(config.parameters.get("fork_choice", "heaviest") == "heaviest")
     # The base class `Rule` compares by work, so a rule does too unless it overrides one of these methods.
     return type(rule).compare is Rule.compare and type(rule).weight is Rule.weight
@@ -350,6 +366,7 @@ def _relay_violations(relay: Relayed, blocks: int, follows_most_work: bool, end:
     weights = _cumulative_work(relay)
     head_weights = [weights[relay.register.slots[header.hash]] for header in relay.heads()]
     behind = len(head_weights) - head_weights.count(max(head_weights))
+    # A lighter head is legitimate under another fork choice, or at a node that lacks blocks.
     if behind and follows_most_work and not undelivered:
         violations.append(_violation(_AGREEMENT, end, f"{behind} nodes follow a branch with less work than another's"))
     return violations
@@ -394,6 +411,7 @@ def _make_voters(resolved: Resolved, config: SimConfig) -> EnginesRun:
             wrap=None,  # no engine is replaced by a Byzantine one
         )
     except ConfigError as error:
+        # The error reads "setting: problem".
         path, _, message = str(error).partition(": ")
         raise ScenarioError(path, message) from None
 
@@ -445,10 +463,9 @@ def _votes_record(result: EnginesReport, config: SimConfig, power: Sequence[int]
     """
     record = _new_record(config, power, by_node=False)
     record.end = result.virtual_ns
-    # Block 0 is genesis. The positional fields are hash, parent index, height, miner, time, bytes and transactions.
-    record.blocks.append(
-        BlockRecord("0x" + bytes(32).hex(), UNKNOWN, 0, UNKNOWN, 0, 0, 0, work=1, canonical=True, final=True)
-    )
+    zero_hash = "0x" + bytes(32).hex()
+    genesis = BlockRecord(zero_hash, parent=UNKNOWN, height=0, miner=UNKNOWN, born=0, bytes=0, transactions=0, work=1)
+    record.blocks.append(replace(genesis, canonical=True, final=True))
     record.reached.append([0] * config.nodes)
     for index, decision in enumerate(result.decisions, 1):
         block_hash = "0x" + decision.hash.hex()

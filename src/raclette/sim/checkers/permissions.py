@@ -1,11 +1,14 @@
 """Checker `permissions`: blocks, states, pools and answers of honest nodes agree with `permission_model`.
 
-The *lists* are the model's pairs of (permission, holder) after a block. A *change* is a transaction that grants or
-revokes permissions. A *promise* is a client's transaction that a node has stored in order to publish it again. The
-*archive* is the checkers' own copy of all blocks, which is never pruned. REP-n are rules of spec/repetition.md.
+On a permissioned chain, only listed accounts may send or deploy. This checker follows the chain in an independent
+model, which yields the *lists* after each block: the set of (permission, holder). `model.refusal(lists, transaction)`
+is one of `REASONS` if they forbid the transaction, and otherwise "".
 
-An *answer* is a node's reason for refusing a submitted transaction, or "" if it accepts. The model's `refusal` has the
-same form, with one of `REASONS`. `change_text` is None unless a transaction is a change.
+- A *change* is a transaction that grants or revokes permissions; `change_text` is None for all others. It governs what
+  the following blocks may contain.
+- An *answer* is a node's reason for refusing a client's transaction, or "" if it accepts.
+- A *promise* is a client's transaction that a node has stored to publish it again (spec/repetition.md, rules REP-n).
+- The *archive* is the checkers' own copy of all blocks, which is never pruned.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -34,7 +37,12 @@ _POOL_REASONS = ("already-known", "oversized")
 
 
 class PermissionRules(SubmissionChecker):
-    """Executes each block in the model, and compares the honest nodes with the resulting lists."""
+    """Executes each block in the model, and compares the honest nodes with the resulting lists.
+
+    The simulator calls `booted` at each start of a node, `observe` for its notices, and `finish` at the end. The base
+    class calls `expect` for each submission. It supplies `view_of`, a view of a host's chain, and `report`, which
+    records a violation. `subject` describes the run, and its `config.usage` what the clients do.
+    """
 
     name = "permissions"
 
@@ -44,10 +52,12 @@ class PermissionRules(SubmissionChecker):
         self._model = PermissionModel(subject.genesis)
         self._random = Random(subject.config.seed, _STREAM)
         election = self._usage.election
-        # Voters and trustees need no permission `send` within their role. These election transactions are outside it.
+        # In an on-chain election, voters and trustees need no permission `send` for the actions of their role.
+        # These encoded election transactions are covered by no role, and test the limits of that exception.
         self._uninvited = script_of(election, subject.genesis.chain_id).uninvited if election else ()
         self._lists: dict[bytes, Lists] = {}  # by block hash
         self._tested_lists: set[Lists] = set()  # the lists on which `Trials` have run
+        # Problems that `_check_block` has found. They wait for the next new head of any honest node, or for `finish`.
         self._unreported_problems: list[str] = []
         # By hash, the transactions that clients have submitted.
         self._submitted: dict[str, Transaction] = {}
@@ -83,8 +93,12 @@ class PermissionRules(SubmissionChecker):
         if not (host.honest and isinstance(node, Node)):
             return
         self._head_at_start[host.index] = node.chain.head.hash
-        handler, grace_until, boot_time = node.transactions, 0, world.kernel.now
-        # Wrap two methods of the node's transaction handler. `returned` transactions have left the chain.
+        handler = node.transactions
+        boot_time = world.kernel.now
+        # An honest peer may not have seen a change yet. The handler's own `_grace_until` must not end before this one.
+        grace_until = 0
+        # The node calls `head_moved` with the transactions that left (`returned`) and entered (`included`) its chain.
+        # `_blame` counts `refused` transactions against the peer that sent them.
         real_head_moved, real_blame = handler.head_moved, handler._blame
 
         def checked_head_moved(returned: Sequence[Transaction], included: Sequence[Transaction]) -> None:
@@ -130,6 +144,7 @@ class PermissionRules(SubmissionChecker):
         elif isinstance(notice, Noted) and notice.what == "transaction-dropped" and notice.detail["reason"] in REASONS:
             self._lists_after(node, self.view_of(host).head)  # brings `_lists` up to date
             dropped = self._submitted.get(notice.detail["hash"])
+            # The lists of any block so far, on any branch, may justify the drop.
             if dropped is not None and not any(self._model.refusal(lists, dropped) for lists in self._lists.values()):
                 self.report(world, host.index, f"{notice.detail['hash'][:12]} is dropped but was never forbidden")
 
@@ -147,7 +162,8 @@ class PermissionRules(SubmissionChecker):
             yield from wrong_lists(node.chain.state(head.hash), lists)  # compares the state's keys with the lists
             # REP-5: a revocation ends a promise, except in a reorganisation (the grant may return) or while the node
             # starts. The check is skipped if the head has moved again since this notice.
-            if not notice.removed and notice.added[-1].hash == head.hash != self._head_at_start[host.index]:
+            extends_to_head = not notice.removed and notice.added[-1].hash == head.hash
+            if extends_to_head and head.hash != self._head_at_start[host.index]:
                 yield from self._forbidden_promises(node, lists)
         # Honest pools keep most forbidden transactions out of blocks, so `Trials` offers some to the ledger directly.
         if lists not in self._tested_lists:
@@ -158,6 +174,7 @@ class PermissionRules(SubmissionChecker):
             yield from trials.queries()
             yield from trials.forms(self._random)  # mostly malformed changes
             yield from trials.admission(list(map(node.decode, self._uninvited)))
+            # Two random blocks with forbidden transactions. `restricted` names the permissions that genesis limits.
             yield from chain.from_iterable(trials.block(self._random, self._usage.restricted) for _ in range(2))
 
     def _forbidden_promises(self, node: Node, lists: Lists) -> Iterator[str]:
@@ -167,6 +184,7 @@ class PermissionRules(SubmissionChecker):
                 yield f"{key[len(PREFIX) :].hex()[:12]} is {reason}, but would be published again after a grant"
 
     def _report_first(self, world: World, host: Host, problems: Iterable[str]) -> None:
+        """Report only the first problem. A generator stops there, and so skips its remaining checks."""
         for problem in islice(problems, 1):
             self.report(world, host.index, problem)
 

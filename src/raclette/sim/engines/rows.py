@@ -1,13 +1,16 @@
-"""Python interface to the compiled rows of votes in flight (see `compiled`).
+"""Storage of simulated votes in flight: the Python interface to the arrays and loops of `compiled`.
 
-`fast_delivery` holds votes back until their count at a node reaches a *threshold*, such as a quorum; a *wake* then
-hands them to the node's consensus engine. A *ballot* describes a vote: its *place* is its phase, view and height, and
-its *statement* the value that it supports. A *row* lists the votes of one place and statement for each receiver, sorted
-by arrival time (ns) and then by *order*, a tie-breaking key. A vote's *tag* is its author's index with flags.
-`compiled.VoteTable` documents the arrays.
+One event per vote and receiver would make large committees slow to simulate. But an engine acts only when its count of
+votes reaches a *threshold*, such as a quorum. So `fast_delivery` sorts each receiver's votes by their arrival times,
+known in advance. For a threshold of 67, one event at the 67th time, a *wake*, hands the engine all 67 votes.
 
-A ballot's `acts_at` are its thresholds. Its votes are irrelevant once block `useless_from` is final, or once block
-`spent_from` is final and the last threshold was reached. `stage[row, node]` is the index of the next threshold.
+A *ballot* (`VoteInfo`) describes a vote: `place` is its phase, view and height, and `acts_at` its thresholds. A *row*
+holds all receivers' votes of one place. They support one value; on a conflict, `fast_delivery` stops using the row.
+A vote in a row is three integers: its arrival time (ns), an *order* that breaks ties, and a *tag*, which is its
+author's index with the flags of `compiled.VoteTable`.
+
+A row `is_closed` at a node once the ballot's height `useless_from` is final there, or once `spent_from` is final and
+the last threshold was reached. That is only a test: the row stays allocated until the caller calls `close`.
 """
 
 from collections.abc import Hashable
@@ -24,7 +27,7 @@ from raclette.sim.engines.messages import Envelope
 
 IntArray = npt.NDArray[Any]
 
-# Memory of all rows together; a row takes 24 bytes for each pair of a receiver and an author.
+# The memory budget that sets the number of rows, within ROWS_MIN and ROWS_MAX. A vote takes 24 bytes at each receiver.
 ROWS_BYTES_MAX = 256 * 1024 * 1024
 ROWS_MIN, ROWS_MAX = 8, 512
 # The minimum of `RowPool.collect_at`. Collecting often costs a few microseconds per row, but the rows that it frees are
@@ -37,7 +40,7 @@ NO_WAKE: Wake = (NEVER, 0, 0)
 
 
 class Row:
-    """The Python objects that belong to row `index` of the arrays."""
+    """The Python objects that belong to row `index` of the arrays. `fast_delivery` updates them as votes are sent."""
 
     __slots__ = ("ballot", "envelopes", "index", "last_arrival", "messages", "thresholds", "wake")
 
@@ -45,8 +48,8 @@ class Row:
         self.index = index
         self.ballot = ballot
         self.thresholds = thresholds
-        self.envelopes: dict[int, Envelope] = {}  # by author
-        self.messages: list[Any] = [None] * nodes  # by author
+        self.envelopes: dict[int, Envelope] = {}  # by author: its vote as the network carries it
+        self.messages: list[Any] = [None] * nodes  # by author: the message in that envelope, or None
         self.wake = NO_WAKE  # any other wake of this row in the event queue is outdated
         self.last_arrival = 0  # the last arrival time of any of its votes
 
@@ -58,14 +61,14 @@ class RowPool:
         count = min(ROWS_MAX, max(ROWS_MIN, ROWS_BYTES_MAX // (24 * nodes * authors)))
         self.table = compiled.VoteTable(
             votes=np.empty((count, nodes, authors, 3), dtype=np.int64),
-            filled=np.zeros((count, nodes), dtype=np.int64),
-            handed=np.zeros((count, nodes), dtype=np.int64),
-            stage=np.zeros((count, nodes), dtype=np.int64),
-            contents=np.zeros((count, nodes), dtype=np.int64),
-            spoke=np.zeros((count, nodes), dtype=np.int64),
-            limits=np.zeros((count, 2), dtype=np.int64),
-            listeners=np.zeros(nodes, dtype=np.int64),
-            again=np.zeros((3 * nodes, 4), dtype=np.int64),
+            filled=np.zeros((count, nodes), dtype=np.int64),  # each receiver's number of votes, arrived or not
+            handed=np.zeros((count, nodes), dtype=np.int64),  # how many of them its engine has received
+            stage=np.zeros((count, nodes), dtype=np.int64),  # how many thresholds it has reached
+            contents=np.zeros((count, nodes), dtype=np.int64),  # the hash of each author's vote
+            spoke=np.zeros((count, nodes), dtype=np.int64),  # whether each author has voted
+            limits=np.zeros((count, 2), dtype=np.int64),  # `useless_from` and `spent_from`
+            listeners=np.zeros(nodes, dtype=np.int64),  # whether any vote was sent by or to each node
+            again=np.zeros((3 * nodes, 4), dtype=np.int64),  # output buffer of `compiled.insert_broadcast`
             authors=np.zeros(authors, dtype=np.int64),
         )
         # `take` writes the authors of its votes here. A memoryview is much cheaper to slice than the array.
@@ -74,15 +77,16 @@ class RowPool:
         self.free = list(range(count - 1, -1, -1))
         # The rows in use by place, oldest first.
         self.by_place: dict[Hashable, Row] = {}
-        # Number of rows in use at which unneeded ones are collected.
+        # Number of rows in use at which `fast_delivery` next frees (*collects*) the unneeded ones.
         self.collect_at = COLLECT_AT_MIN
         self._thresholds: dict[tuple[int, ...], IntArray] = {}  # cache of each `acts_at` as an array
 
     def open(self, ballot: VoteInfo) -> Row:
-        """Allocate a row; one must be free."""
+        """Allocate an empty row for a place that has none. `free` must not be empty."""
         index = self.free.pop()
         for table in (self.table.filled, self.table.handed, self.table.stage, self.table.spoke):
             table[index] = 0
+        # Capping the heights at NEVER, which stands for infinity, keeps them within 64 bits.
         self.table.limits[index] = min(ballot.useless_from, NEVER), min(ballot.spent_from, NEVER)
         thresholds = self._thresholds.get(ballot.acts_at)
         if thresholds is None:
@@ -118,7 +122,7 @@ class RowPool:
         return compiled.take_votes(self.table, row.index, node, count)
 
     def taken_messages(self, row: Row, taken: int) -> tuple[Any, ...]:
-        """Return the `taken` messages that were last handed over, in order of arrival."""
+        """Return the `taken` (at least 1) messages last handed over, by arrival. The next `take` overwrites them."""
         messages = itemgetter(*self._authors[:taken].tolist())(row.messages)
         return messages if taken > 1 else (messages,)  # `itemgetter` returns a single item bare
 
@@ -145,6 +149,6 @@ class RowPool:
         )
 
 
-# An order after that of every vote.
+# An order after that of every vote. With it, `count_arrived` includes all votes that arrive exactly at `time`.
 LAST_ORDER = _KEY_MAX
 __all__ = ["LAST_ORDER", "Row", "RowPool", "Wake"]

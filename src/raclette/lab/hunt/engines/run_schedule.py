@@ -1,9 +1,17 @@
 """Execution of an engine schedule: inject faults, heal the network, then check liveness.
 
-The *schedule* lists the replicas and faults of one run. Its *world* is a simulated network of consensus engines without
-their nodes, and to *heal* it is to end its faults. The *adapter* describes the protocol; `seals` means that its blocks
-are mined. *Liars* are Byzantine replicas, and *twins* are liars that run twice with one key. A `sink` receives the
-run's log entries, and `tactic` names the kind of run in the outcome.
+A protocol must always be safe, but owes progress only once faults end. So `play` runs one random test case, a
+*schedule*, in a *world* (a simulated network of bare consensus engines) in three stages:
+
+1. For `schedule.duration` ms, a `StepRunner` applies the schedule's *steps*: crashes, partitions, lies and so on.
+2. The world is *healed*: links work again, and crashed replicas restart.
+3. The replicas must finish their work in bounded time.
+
+Checkers watch every stage. The first `Violation` that is raised ends the run, and becomes the outcome's `Breach`.
+
+The *adapter* supplies all that depends on the protocol; `adapter.seals` means proof of work. *Liars* are Byzantine
+replicas, and *twins* are liars that run twice with one key. `world.instances` has all engines, indexed by `place`.
+A `sink` receives the run's log entries, and `tactic` only labels the outcome.
 """
 
 from collections.abc import Sequence
@@ -21,9 +29,9 @@ from raclette.sim.harness.world import GREETING_NS, Checker, EngineWorld, Replic
 
 # Polling interval while a healed world settles.
 PROGRESS_POLL_MS = 50
-# The transaction that is submitted after healing.
+# The transaction that is submitted after healing, so that there is always something left to decide.
 LAST = b"last"
-# Notes for `world.excuse`, which records in what way a run has relaxed a check.
+# Notes for `world.excuse`, which turns no check off: it only records how a run made a check easier to pass.
 HEALED = "liveness: asked only after delays were reset and all members restarted"
 SILENCED = "liveness: asked only after the liars had been switched off"
 
@@ -46,8 +54,8 @@ def make_world(schedule: EngineSchedule, adapter: Adapter, sink: Sink | None = N
         liars=schedule.liars,
         observers=schedule.observers,
         checkers=adapter.checkers(),
-        keeps_all_blocks=adapter.seals,
-        power=adapter.power(parameters, schedule.nodes),
+        keeps_all_blocks=adapter.seals,  # disks then also keep blocks that are not final
+        power=adapter.power(parameters, schedule.nodes),  # each replica's hashes per second
         sink=sink,
     )
     world.wire = schedule.wire  # whether honest messages are encoded and verified, or passed as objects
@@ -60,7 +68,7 @@ def play(schedule: EngineSchedule, tactic: str, sink: Sink | None = None, checke
     """Run the schedule with the protocol's checkers and `checkers`. Exceptions other than Violation propagate."""
     adapter = find_adapter(schedule.protocol)
     world = make_world(schedule, adapter, sink)
-    situations = ReachedSituations()
+    situations = ReachedSituations()  # records which risky situations occur, for the coverage report
     world.checkers += [situations, *checkers]
     # Every run checks that no honest replica accuses another honest one.
     if not any(isinstance(checker, Innocence) for checker in world.checkers):
@@ -72,20 +80,22 @@ def play(schedule: EngineSchedule, tactic: str, sink: Sink | None = None, checke
         if adapter.seals:
             emulate_sync(world, adapter)
         world.run_for(schedule.duration)
-        # After healing, the members in `absent_end` stay down, and with `silent_end` the liars stop too.
+        # Three fields say how far healing goes. The replicas listed in `absent_end` stay down. With `silent_end` the
+        # liars stop; otherwise, with `keeps_lying`, all their lies are in force again.
         if not schedule.absent_end:
             world.excuse(HEALED)
         if schedule.silent_end and schedule.liars:
             world.excuse(SILENCED)
         runner.heal(silence_liars=schedule.silent_end, absent=schedule.absent_end)
         if schedule.keeps_lying and not schedule.silent_end:
-            # Repeat the lies with this period. `unit_ms` is the protocol's time scale, such as its view timeout.
+            # Unsolicited messages recur with this period. `unit_ms` is the protocol's time scale, such as a timeout.
             runner.keep_lying(max(schedule.duration, adapter.unit_ms(schedule.parameters)))
         await_progress(world, adapter)
         adapter.finish(world)  # the protocol's own final checks
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
-    happened, digest = count_events(schedule, world, runner, adapter), f"{world.digest:016x}"
+    happened = count_events(schedule, world, runner, adapter)
+    digest = f"{world.digest:016x}"  # a fingerprint of the events, by which runs are compared
     return Outcome(schedule.seed, tactic, breaches, happened, digest, frozenset(situations.seen))
 
 
@@ -123,14 +133,15 @@ def count_events(schedule: EngineSchedule, world: EngineWorld, runner: StepRunne
     counts = dict(runner.tally)
     counts |= adapter.tally(world)
     counts["mid-event-crashes"] = world.crashed_mid_event
-    counts["lost"] = world.lost
+    counts["lost"] = world.lost  # messages
     counts["refused-at-the-gate"] = world.refused  # messages that failed decoding or verification
     counts["round-partitions"] = sum(isinstance(step, RoundCut) for step in schedule.steps)
     counts["wiped-disks"] = sum(isinstance(step, Crash) and step.wipe for step in schedule.steps)
     counts["liars"] = len(world.liars)
     counts["liar:twins"] = len(schedule.twins)
+    # "Lasting" faults go on after healing. A run that failed before healing had none.
     counts["lasting-lies"] = int(schedule.keeps_lying and runner.healed)
-    counts["lasting-absences"] = len(schedule.absent_end) * runner.healed
+    counts["lasting-absences"] = len(schedule.absent_end) if runner.healed else 0
     counts["events"] = world.events
     counts |= {EXCUSED + reason: 1 for reason in world.excuses}
     return {key: count for key, count in sorted(counts.items()) if count}

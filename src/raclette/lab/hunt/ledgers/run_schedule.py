@@ -1,8 +1,12 @@
 """Differential test of ledgers: run a schedule, and compare every result with the ledger's reference model.
 
-A *ledger* is the application that executes transactions. A schedule has *cases* (its field `stories`), each a genesis
-(`setting`) and blocks (`pages`) of *orders*, which are unencoded transactions. It also has self-contained checks:
-*probes* send costly input to find missing limits, and *trials* are random tests of single components.
+A *ledger* is the application that executes transactions, and its *model* a simple, independent implementation of the
+same rules. Each keeps its own state, and both get the same input. A *schedule* has three independent lists of tests:
+
+- `stories` are the *cases*: a genesis (`setting`) and blocks (`pages`) of *orders*, which are unencoded transactions
+  of a class that depends on the ledger. `_CaseRunner` compares decoding, mempool admission, execution and state.
+- `probes` send costly input to find missing limits.
+- `trials` are random tests of single components.
 
 A block's *terms* are its base fee and gas limit. A `Breach` is a violation, reported under a *checker's* name; in its
 message, "the rules" are the model. In breaches and logs, block n has the time n seconds.
@@ -31,7 +35,7 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.units import SECOND
 from raclette.sim.log import Entry
 
-# Unexpected query arguments.
+# Argument lists of the wrong length, type or range, for `_check_odd_queries`.
 _ODD_ARGUMENTS: tuple[tuple[Any, ...], ...] = (
     (),
     (None,),
@@ -54,7 +58,7 @@ _ODD_ARGUMENTS: tuple[tuple[Any, ...], ...] = (
 
 
 class Disagreement(Exception):
-    """A difference between the ledger and its model."""
+    """A difference between the ledger and its model in block `number`. It ends the case."""
 
     def __init__(self, checker: str, detail: str, number: int) -> None:
         super().__init__(detail)
@@ -62,7 +66,7 @@ class Disagreement(Exception):
 
 
 def play(schedule: LedgerSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule. A Disagreement becomes a violation; other exceptions propagate."""
+    """Run the schedule; `tactic` labels the outcome. A Disagreement becomes a breach; other exceptions propagate."""
     happened: Counter[str] = Counter()
     breaches: list[Breach] = []
     digest = b""
@@ -89,11 +93,14 @@ class _CaseRunner:
     """Runner of one case, on the ledger's variant with the constructor arguments `version`.
 
     `happened` counts events for coverage, `sink` receives the log, and `digest` hashes all transactions so far.
+    Two fields exist only once `run` has created the ledger: `_state`, the ledger's key-value state, which each block
+    changes in place, and `_pool`, the comparison of mempools, or None. The model holds its state itself.
     """
 
     def __init__(self, case: LedgerCase, version: Mapping[str, Any], happened: Counter[str], sink: Sink | None) -> None:
         self._case, self._version, self._happened, self._sink = case, version, happened, sink
         self._model: Model = case.model()
+        # The context of the current block, without transactions; at first that of genesis.
         self._block = Block(number=0, timestamp=0, beneficiary=bytes(20), reward=0)
         self.digest = b""
 
@@ -109,8 +116,8 @@ class _CaseRunner:
         # If the case has mempool limits, a real mempool is compared with a model of it too.
         limits = setting.pool
         self._pool = PoolComparison(ledger, self._model, limits, header, self._require) if limits else None
-        for number, spec in enumerate(self._case.pages, 1):
-            self._block = spec.block(number)
+        for number, page in enumerate(self._case.pages, 1):
+            self._block = page.block(number)
             terms = terms_after(ledger, header)
             self._require(
                 terms == (self._model.base_fee, self._model.gas_limit),
@@ -118,13 +125,13 @@ class _CaseRunner:
                 f"a block asks for {tuple(terms)}, by the rules for {(self._model.base_fee, self._model.gas_limit)}",
             )
             self._model.begin(self._block)
-            context = BlockContext(number, spec.timestamp, self._block.beneficiary, *terms, spec.reward, header.hash)
-            included = self._run_block(ledger, context, spec.orders)
+            context = BlockContext(number, page.timestamp, self._block.beneficiary, *terms, page.reward, header.hash)
+            included = self._run_block(ledger, context, page.orders)
             header = Header(
-                header.hash,
-                number,
-                spec.timestamp,
-                self._block.beneficiary,
+                parent_hash=header.hash,
+                number=number,
+                timestamp=page.timestamp,
+                beneficiary=self._block.beneficiary,
                 gas_limit=terms.gas_limit,
                 gas_used=self._model.used,
                 base_fee=terms.base_fee,
@@ -138,13 +145,14 @@ class _CaseRunner:
 
     def _check_next_terms(self, ledger: Ledger, header: Header) -> None:
         """Compare the next block's terms for several amounts of gas used."""
-        gas_target = header.gas_limit // 2
+        gas_target = header.gas_limit // 2  # EIP-1559: the base fee rises above this use, and falls below it
         for used in (0, gas_target - 1, gas_target, gas_target + 1, header.gas_limit):
             terms, expected = terms_after(ledger, replace(header, gas_used=used)), self._model.terms(used)
             after = f"after {used} of {header.gas_limit} gas at {header.base_fee}"
             self._require(terms == expected, "ledger-terms", f"{tuple(terms)} {after}, by the rules {expected}")
 
     def _require(self, holds: bool, checker: str, detail: str) -> None:
+        """Raise Disagreement unless `holds`. A `return` after `_require(False, ...)` is never reached."""
         if not holds:
             raise Disagreement(
                 checker, f"{self._case.ledger}, block {self._block.number}: {detail}", self._block.number
@@ -156,7 +164,7 @@ class _CaseRunner:
             self._sink(Entry(self._block.number * SECOND, 0, what, {"ledger": self._case.ledger, **detail}))
 
     def _create_ledger(self) -> Ledger | None:
-        """Create the ledger; return None if both ledger and model refuse the genesis."""
+        """Create the ledger and its `_state`; return None if both ledger and model refuse the genesis."""
         setting = self._case.setting
         try:
             make: Callable[..., Ledger] = LEDGERS[self._case.ledger]
@@ -177,7 +185,7 @@ class _CaseRunner:
 
     def _run_block(self, ledger: Ledger, context: BlockContext, orders: tuple[Any, ...]) -> list[Transaction]:
         """Decode, admit, propose and verify one block's orders; return the included transactions."""
-        decoded: list[tuple[Sent, Transaction]] = []
+        decoded: list[tuple[Sent, Transaction]] = []  # each well-formed order, as the model and the ledger read it
         for order in orders:
             pair = self._check_decoding(ledger, order)
             if pair is not None:
@@ -231,7 +239,7 @@ class _CaseRunner:
         """Decode an order with model and ledger, and return both results; None if both refuse it."""
         raw = order.encode()
         self.digest = keccak256(self.digest + raw)
-        reading = self._model.read(order, raw)  # the expected fields, in the order of `actual` below
+        reading = self._model.read(order, raw)  # a named tuple like `actual` below; None for a malformed order
         try:
             decoded = ledger.decode(raw)
         except Refused as refused:
@@ -252,7 +260,7 @@ class _CaseRunner:
 
     def _check_admission(self, ledger: Ledger, sent: Sent, transaction: Transaction) -> None:
         """Compare mempool admission. The ledger may refuse a futile transaction: one that is valid, but would fail."""
-        expected = self._model.admit(sent)
+        expected = self._model.admit(sent)  # a named tuple like `actual` below; None for a refusal
         try:
             standing = ledger.admit(transaction, self._state)
         except Refused as refused:
@@ -281,9 +289,15 @@ class _CaseRunner:
             # `take` executes an order, and returns `Done`, REFUSED (invalid) or FULL (the block lacks the gas). A
             # proposer gives up after `patience` transactions that did not fit.
             predicted = self._model.take(sent) if not_fitting < self._model.patience else FULL
-            not_fitting += predicted == FULL
+            if predicted == FULL:
+                not_fitting += 1
             receipt, reason = receipts.get(id(transaction)), refused.get(id(transaction))
-            outcome = "included" if receipt is not None else REFUSED if reason is not None else FULL
+            if receipt is not None:
+                outcome = "included"
+            elif reason is not None:
+                outcome = REFUSED
+            else:  # the ledger does not list what did not fit
+                outcome = FULL
             expected_outcome = "included" if isinstance(predicted, Done) else predicted
             reason_text = f" ({reason})" if reason else ""
             self._require(
@@ -297,11 +311,10 @@ class _CaseRunner:
         failed = self._model.settle()  # indexes of the included orders that fail only at the block's end
         for index, (sent, done, receipt) in enumerate(results):
             cumulative_gas += done.gas
-            actual, expected = (
-                (receipt.succeeded, receipt.cumulative_gas),
-                (done.succeeded and index not in failed, cumulative_gas),
-            )
-            envelope_type = sent.raw[0] if sent.raw[0] < 0x80 else 0  # EIP-2718
+            actual = (receipt.succeeded, receipt.cumulative_gas)
+            expected = (done.succeeded and index not in failed, cumulative_gas)
+            # EIP-2718: a first byte below 0x80 is the transaction's type. Legacy transactions have type 0.
+            envelope_type = sent.raw[0] if sent.raw[0] < 0x80 else 0
             self._require(
                 receipt.type == envelope_type, "ledger-execution", f"a receipt of type {receipt.type}: {sent.order}"
             )
@@ -336,12 +349,13 @@ class _CaseRunner:
         )
         for path, arguments, expected in self._model.answers():
             actual = ledger.query(path, arguments, self._state)
-            if path == "balance":
+            if path == "balance":  # the stake of the account, `arguments[0]`, must equal its balance
                 stake = ledger.stake(arguments[0], self._state)
                 self._require(stake == expected, "ledger-state", f"a stake of {stake}, by the rules {expected}")
             if actual != expected:
                 shown = ", ".join(map(_format_value, arguments))
                 self._require(False, "ledger-state", f"{path}({shown}) is {actual}, by the rules {expected}")
+        # Records are raw state entries whose format is documented. None means that the key must be absent.
         for key, record in self._model.records().items():
             stored = self._state.get(key)
             self._require(

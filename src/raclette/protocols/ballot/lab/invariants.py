@@ -1,14 +1,19 @@
 """Simulation checks of `ballot` engines: agreement, certificates, honest voting, rounds and stored candidates.
 
-Weights come from the module `reference`, and a replica's knowledge from the messages that it got; no check reads the
-state of the engine under test. The module `fork_choice` has one more check.
+In `ballot` (spec/ballot.md, rules BAL-n), miners make *candidate* blocks, and weighted voters *elect* one per height,
+in as many rounds as it takes. The deciding round's votes are the block's *certificate*. Two fractions govern this:
 
-A *candidate* is a mined block that stands for election. `faults` is the tolerated share of Byzantine voters (*liars*).
-With two phases, even rounds *choose* a candidate, and odd rounds *confirm* it or are voted blank. A
-replica's `place` is its index in the simulation, and its `number` that of its key. BAL-n are rules of spec/ballot.md.
+- `quorum`: the share that a round's *turnout*, all its votes together, must exceed. From 2/3 on, an elected block is
+  also *final*; with less, no block ever is.
+- `faults`: the tolerated share of Byzantine voters (*liars*).
 
-`quorum` is the share that a round's *turnout*, all its votes together, must exceed. The simulator calls a checker's
-`after` for each event that a replica has handled; the effect `Certify` stores an elected block's certificate.
+A voter's weight is its share of the stake, or in voting version 1 follows from its rank by stake, counted in tenths.
+With the former and a quorum of at least 1/2, voting has *two phases*: even rounds *choose* a candidate, and odd rounds
+*confirm* it. A voter with nothing to confirm votes *blank*, for the candidates' parent.
+
+No check trusts the engine's state: weights come from `reference`, and what a replica knows from `ReceivedVotes`, a log
+of the votes that it got or cast. The simulator calls `after` for each handled event. A replica's `place` is its index
+in the simulation, and its `number` that of its key. The module `fork_choice` has one more check.
 """
 
 from collections import Counter
@@ -58,7 +63,8 @@ class Agreement(invariants.Agreement):
 class Certificates(invariants.Certificates):
     """Invariant: a stored certificate elects its block, with enough distinct voters and the right weight.
 
-    The voters of a final block outweigh both the quorum and two thirds (BAL-24, BAL-30).
+    The voters of a final block outweigh both the quorum and two thirds (BAL-24, BAL-30). The base class calls `weigh`
+    for final blocks. `after` covers elected ones, whose certificates the effect `Certify` stores.
     """
 
     def __init__(self) -> None:
@@ -86,7 +92,8 @@ class Certificates(invariants.Certificates):
         `signers` are the verified voters of a final block, and None for a block that is only elected.
         """
         is_final = signers is not None
-        world, label = replica.world, f"{'final ' * is_final}block {header.number}"
+        world = replica.world
+        label = f"final block {header.number}" if is_final else f"block {header.number}"
         try:
             certificate = decode_certificate(replica.chain.chain_id, header.number, data)
         except InvalidCertificate as fault:
@@ -98,10 +105,11 @@ class Certificates(invariants.Certificates):
         if sorted(vote.voter for vote in certificate.votes) != sorted(signers):
             detail = f"{label} has {len(certificate.votes)} votes and {len(signers)} distinct verified signers"
             raise Violation("certificates", detail, replica.number)
-        weights, quorum, by_stake = voter_weights(replica, header.parent_hash), quorum_of(world), weighs_by_stake(world)
+        weights = voter_weights(replica, header.parent_hash)
+        quorum, by_stake = quorum_of(world), weighs_by_stake(world)
         if weights is None:
             return False
-        support: Counter[bytes] = Counter()
+        support: Counter[bytes] = Counter()  # weight by block hash: a certificate also has the votes for rivals
         for vote in certificate.votes:
             if vote.voter not in weights:
                 raise Violation("certificates", f"{label} has a signer without weight", replica.number)
@@ -109,12 +117,12 @@ class Certificates(invariants.Certificates):
         block_weight, total = support[header.hash], sum(weights.values())
         # From a quorum of one half on, the block's own weight must exceed the quorum. Below that, a plurality elects.
         if is_final or 2 * quorum >= 1:
-            needed = int((max(quorum, Fraction(2, 3)) if is_final else quorum) * total) + 1
-            require_weight(
-                replica, label, block_weight, total, needed, "shares of the stake" if by_stake else "tenths of weight"
-            )
+            share_to_exceed = max(quorum, Fraction(2, 3)) if is_final else quorum
+            needed = int(share_to_exceed * total) + 1
+            unit = "shares of the stake" if by_stake else "tenths of weight"
+            require_weight(replica, label, block_weight, total, needed, unit)
         # In any case the turnout must exceed the quorum, no rival may outweigh the block, and the certificate must
-        # state the block's true weight. Turnout is counted by stake or by heads.
+        # state the block's true weight. Turnout is counted by stake, or else as the number of voters.
         turnout, electorate = (support.total(), total) if by_stake else (len(certificate.votes), len(weights))
         if turnout <= quorum * electorate or block_weight < max(support.values()) or certificate.weight != block_weight:
             summary = f"{len(certificate.votes)} votes, {block_weight} of {total} for it, says {certificate.weight}"
@@ -154,7 +162,11 @@ class _RoundShares:
         return self._share_of(self._votes.get(block_hash, set()))
 
     def least_opposition(self, *skipped: bytes) -> Fraction:
-        """Return the share that voted against the least opposed hash, ignoring `skipped`; 1 if no hash remains."""
+        """Return the smallest opposition to any voted hash that is not `skipped`; 1 if there is no such hash.
+
+        A hash's *opposition* is the share that voted for any other, even a skipped one. With 50 % for A and 20 % for B,
+        the result is 20 %, or 50 % if A is skipped.
+        """
         against = (
             set[bytes]().union(*(voters for other, voters in self._votes.items() if other != block_hash))
             for block_hash in self._votes
@@ -167,7 +179,8 @@ class Rounds(Checker):
     """Invariant: the votes that a replica has received justify its vote (BAL-33 to BAL-35, BAL-48 to BAL-50, BAL-56).
 
     A replica may have dropped some of the votes that it received. So the checker tests only conditions that stay true
-    when more votes are added. Votes that are repeated after a restart are not checked again.
+    when more votes are added. In place of "X has at most s of a quorum's votes", which a further vote for X could
+    break, it tests what follows from that: "more than `quorum` - s voted against X".
     """
 
     def __init__(self, received: ReceivedVotes) -> None:
@@ -190,15 +203,15 @@ class Rounds(Checker):
 
     def _why_unjustified(self, replica: Replica, vote: Vote) -> str:
         """Return why the received votes do not justify this vote; "" if they do."""
+        # Find the candidates' parent. A blank vote names it directly. The head stands in for an unknown block.
         voted_header = replica.chain.header(vote.block_hash) or replica.chain.head
-        # A blank vote names the candidates' parent.
         parent = voted_header.parent_hash if voted_header.number == vote.height else voted_header.hash
         weights, choice = voter_weights(replica, parent), vote.block_hash
-        if weights is None:
+        if weights is None:  # the parent's state is pruned, so the vote cannot be judged
             return ""
         quorum, faults = quorum_of(replica.world), faults_of(replica.world)
         previous = _RoundShares(self._received.in_round(replica, vote.height, vote.round - 1), weights)
-        # The cases are a confirming round, a choosing round, and a round of the one-phase protocol. `is_free` says
+        # The cases are a confirming round, a choosing round, and a round of the one-phase protocol. Each finds out
         # whether some quorum among the previous round's votes permits this vote.
         if has_two_phases(replica.world) and vote.round % 2:
             current = _RoundShares(self._received.in_round(replica, vote.height, vote.round), weights)
@@ -210,27 +223,29 @@ class Rounds(Checker):
             if choice != parent:  # BAL-48: a confirmation needs more than (1 + faults) / 2 of the choices
                 return "" if 2 * previous.support(choice) > 1 + faults else "too few chose it, and too few confirmed it"
             # BAL-49: a blank vote needs a quorum in which no candidate has that many choices.
-            is_free = 2 * previous.least_opposition() > 2 * quorum - 1 - faults
+            is_permitted = previous.least_opposition() > quorum - (1 + faults) / 2
         elif has_two_phases(replica.world):
             # BAL-50: confirmations of more than `lock_threshold` force the choice. Every `LEADER_PERIOD`-th round has a
             # leader, whose choice yields only to twice as many confirmations.
             lock_threshold = faults if vote.round % LEADER_PERIOD else 2 * faults  # BAL-59
-            is_free = (
+            # Either the choice itself was confirmed, or no rival was confirmed enough to force it. Blank is no rival.
+            is_permitted = (
                 previous.support(choice) > faults or previous.least_opposition(choice, parent) > quorum - lock_threshold
             )
         else:
             # BAL-33: each other candidate has so many votes against it that no node can have elected it.
-            is_free = previous.least_opposition(choice) >= 1 - quorum + faults
+            is_permitted = previous.least_opposition(choice) >= 1 - quorum + faults
         if previous.turnout <= quorum:
             return "too few have voted in the round before"
-        return "" if is_free else "the round before binds it to another candidate"
+        return "" if is_permitted else "the round before binds it to another candidate"
 
 
 class StoredCandidates(Checker):
     """Invariant: blocks without a certificate are not stored on old parents, nor beyond what votes pay for.
 
-    The second bound is checked for siblings of canonical blocks. Their parent has an elected child already, so only
-    votes can admit them (BAL-40, BAL-57, BAL-58).
+    Otherwise miners could fill a node's memory with candidates. The second bound is checked for siblings of canonical
+    blocks: their parent has an elected child already, so only votes can admit them (BAL-40, BAL-57, BAL-58). For
+    example, voters with a quarter of the weight pay for 16 of them at a height.
     """
 
     def __init__(self, received: ReceivedVotes) -> None:
@@ -255,7 +270,9 @@ class StoredCandidates(Checker):
                 self._admitted_by_votes.pop(replica.place, None)
 
     def _check(self, replica: Replica, header: Header) -> None:
-        depth, canonical = replica.chain.head.number - header.number, replica.chain.canonical(header.number)
+        """Check both bounds for a newly stored candidate, and count it if it is a canonical block's sibling."""
+        depth = replica.chain.head.number - header.number
+        canonical = replica.chain.canonical(header.number)
         if depth >= RECENT_HEIGHTS:
             detail = f"{replica.name} stores a candidate without a certificate {depth} blocks below its head"
             raise Violation("memory", detail, replica.number)

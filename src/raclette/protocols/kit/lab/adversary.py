@@ -1,12 +1,15 @@
 """Byzantine behaviours for any protocol built on the kit, driven by the declared fields of its messages.
 
-The replica's engine runs unmodified. A *lie* replaces a message that it sends, a *retort* answers a received message,
-and a *forgery* is made on request. The base class supplies `changed` (copy a message with other fields and sign it),
-`remember` (store in a bounded dictionary), `hashes` (the block hashes seen so far) and the generic lies.
+The *kit* is the set of base classes for writing protocols. Its messages are dataclasses made of a few known parts, so
+one adversary can falsify them without knowing the protocol:
 
-The *kit* is the set of base classes for writing protocols. A `Word` is a signed message of a round, and its `claim` is
-(author, digest, signature). A `BlockWord` proposes a block. A `Note` is an unsigned message or nested record. A
-`Quorum` is a certificate: one word with many signatures.
+- A `Word` is a signed message of a round; its `claim` is (author, digest, signature). A `BlockWord` proposes a block.
+- A `Note` is an unsigned message, or a *record* nested in a message. `Standing` announces a round and a final height.
+- A `Quorum` is a *certificate*: one `word`, with many claims as its `votes`.
+
+The replica's engine runs unmodified, while `overhear` collects material. A *lie* replaces a message that the engine
+sends; to add one, name it in `LIES` and `lies`. A *forgery* is an extra message; name it in `forge`, and in `REFUSED`
+or `ACCEPTED`. Messages are typed `Any` where their fields depend on the protocol.
 """
 
 from collections import deque
@@ -29,7 +32,13 @@ from raclette.sim.harness.adversary import FAR, Adversary, Position
 
 
 class KitAdversary(Adversary[None]):
-    """Adversary that records the certificates that it sees and reuses them in its lies."""
+    """Adversary that records the certificates that it sees and reuses them in its lies.
+
+    The base class sets `replica`, `random` and `capacity` (of each memory), and then calls `prepare`. It supplies
+    `changed` (copy with other fields, and sign), `remember` (store, evicting the oldest), `note_hash` and `hashes`,
+    `is_own` (signed by this replica), and the lies "withhold" and "relabel" (mutate and sign again). Its type argument
+    is that of an engine's `core`, which is not used here.
+    """
 
     # Name of a lie -> the kinds of messages that it may replace. An empty tuple allows any message of a round.
     LIES = dict.fromkeys((*Adversary.LIES, "both", "outdated", "alone", "omit", "add"), ())
@@ -44,7 +53,7 @@ class KitAdversary(Adversary[None]):
         """Read the protocol's message classes; every word that proposes no block counts as a vote."""
         kinds = self.replica.engine.messages
         self._words = [kind for kind in kinds if issubclass(kind, Word) and not issubclass(kind, BlockWord)]
-        self.votes = tuple(kind.kind for kind in self._words)
+        self.votes = tuple(kind.kind for kind in self._words)  # the names of these classes of messages
         # The certificates seen so far: class of the certified word -> round -> certificate.
         self._quorums: dict[type, dict[int, Quorum[Any]]] = {}
         # Unsigned messages that carry certificates.
@@ -75,9 +84,11 @@ class KitAdversary(Adversary[None]):
         return list(self._quorums.get(type(like.word), {}).values())
 
     def position_of(self, message: Any) -> Position:
+        """Locate a message by its round alone; the height is always 0."""
         return Position(message.kind, view=getattr(message, "round", 0), height=0)
 
     def signed(self, message: Message) -> Any:
+        """Return a word with this replica as its author and signer, and any other message unchanged."""
         engine = self.replica.engine
         return engine.codec.sign(message, engine.signer) if isinstance(message, Word) else message
 
@@ -91,7 +102,9 @@ class KitAdversary(Adversary[None]):
         make = {"outdated": self._outdated, "alone": self._alone, "omit": self._omit, "add": self._add}.get(name)
         if make is None:
             return super().lies(name, message)
-        return (self.signed(make(message)) if self.is_own(message) else make(message),)
+        if self.is_own(message):
+            return (self.signed(make(message)),)
+        return (make(message),)  # a note needs no signature, and a relayed word keeps its author's
 
     def _outdated(self, message: Any) -> Any:
         """Replace certificates by older ones, and move a proposed block onto the older certified block."""
@@ -110,7 +123,7 @@ class KitAdversary(Adversary[None]):
         parent = self.replica.chain.header(older_block.get(block.parent_hash, b""))
         if parent is None:  # no certificate was for the block's parent, or the older block is unknown
             return lie
-        header = moved(block.header, parent, block.transactions)
+        header = moved(block.header, parent, block.transactions)  # also adjusts the height and the state root
         return replace(lie, header=header, block=Block(header, block.transactions))
 
     def _alone(self, message: Any) -> Any:
@@ -143,13 +156,17 @@ class KitAdversary(Adversary[None]):
         return message
 
     def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
-        """Return the fields that `mutate` may change, each with the values that can replace it; numbers need none."""
-        return {
-            name: self._known(value) if isinstance(value, Quorum) else self.hashes() if isinstance(value, bytes) else ()
-            for name, value in _fields(message).items()
-        }
+        """Return each field's alternative values for the base class's `mutate`. A number needs none: it moves by 1."""
+
+        def alternatives(value: Any) -> Sequence[Any]:
+            if isinstance(value, Quorum):
+                return self._known(value)
+            return self.hashes() if isinstance(value, bytes) else ()
+
+        return {name: alternatives(value) for name, value in _fields(message).items()}
 
     def hash_fields(self, message: Message) -> Sequence[str]:
+        """Return the fields that the base class's `rival` points at other blocks. All bytes count as hashes."""
         return [name for name, value in _fields(message).items() if isinstance(value, bytes)]
 
     def with_other_proof(self, message: Message) -> Message | None:
@@ -164,7 +181,7 @@ class KitAdversary(Adversary[None]):
 
     def forgeries(self, *, refused: bool) -> Sequence[str]:
         """Return the names of the forgeries that a receiver refuses, or of those that it accepts."""
-        names = super().forgeries(refused=refused)
+        names = super().forgeries(refused=refused)  # REFUSED or ACCEPTED; empty unless the replica `has_vote`
         return (*names, *self.REFUSED_INNER) if names and refused and self._carriers else names
 
     def forge(self, name: str) -> Any:
@@ -172,7 +189,7 @@ class KitAdversary(Adversary[None]):
         engine, random = self.replica.engine, self.random
         match name:
             case "word-of-another-round":
-                return self.junk()
+                return self.junk()  # despite the name, it may be of the current round, or a `Standing`
             case "word-in-anothers-name":
                 word, others = self.junk(), [other for other in engine.committee.ids if other != engine.node_id]
                 if isinstance(word, Word) and others:

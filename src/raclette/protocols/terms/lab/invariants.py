@@ -1,15 +1,20 @@
-"""Invariants of validator changes (spec/terms.md). Terms are derived from the final blocks and the proposed records.
+"""Simulation checks that a chain changes its validators safely (spec/terms.md, rules TERM-n).
 
-The protocol's own invariants run once for each term, on views of world and replica that show only that term.
+A *term* is the period of one validator set. A replica's *outer* engine runs a fresh *instance* of the consensus
+protocol for each term. A change goes as follows:
 
-A *term* is the period of one validator set. Its last block, the *border*, names the next set's *record* in `mix_hash`,
-and is the next term's *base*. Validators sign the record in *approvals*. Only empty *fillers*, which name the border,
-may follow it in the old term. A replica's *outer* engine runs one *instance* of the protocol per term: `running` is the
-latest, and `running.handled` has its (event, effects) pairs within the outer engine's current event. An instance sees
-its term's base as `chain.genesis`. A header's `nonce` marks it as BORDER or FILLER.
+1. An operator proposes a *record* of the next set. Validators sign it in *approvals*, which expire.
+2. With enough approvals, the term's last block follows: the *border* (`nonce` BORDER, `mix_hash` the record's hash).
+3. If the protocol needs more blocks to finalise it, these are empty *fillers* (`nonce` FILLER, `mix_hash` the border's
+   hash). They never become final.
+4. The final border is the next term's *base*, which the new instance sees as `chain.genesis`.
 
-The simulated network (*world*) calls `before` and `after` around each event, `interrupted` if a crash cuts it short,
-and `said` for each message of an honest replica. A *place* is a replica's index, and a *seat* a unit of voting weight.
+`Changes` checks these steps. The protocol's own checkers assume fixed validators, so each term gets a set of them.
+They see the simulated network (*world*) through the proxy `TermScope`, and a replica through `_ReplicaInTerm`.
+
+Every replica here is a `TermReplica`. Its `running` is its latest instance, and `running.handled` lists that instance's
+(event, effects) within the outer engine's current event. `place` is its index in the world, and `number` that of
+its key. `seats` map validators to their voting weights.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -46,6 +51,7 @@ class TermScope:
         self, world: EngineWorld, base: Header, parameters: Mapping[str, Any], checkers: Sequence[Checker]
     ) -> None:
         self._world, self.base, self.parameters, self.checkers = world, base, parameters, checkers
+        # The parameters spell node ids as "0x...".
         self.ids = [bytes.fromhex(node_id[2:]) for node_id in parameters["validators"]]
         self.seats = dict(zip(self.ids, parameters["weights"], strict=True))
         # The term's validators get the first numbers, and all other nodes follow. `liars` are the Byzantine ones.
@@ -66,7 +72,9 @@ class _ReplicaInTerm:
     """A replica as the invariants of one term see it: with the engine, chain and disk of that term's instance."""
 
     def __init__(self, replica: TermReplica, scope: TermScope) -> None:
-        self._replica, self.world, self.number = replica, scope, scope.numbers[replica.node_id]
+        self._replica = replica
+        self.world = scope
+        self.number = scope.numbers[replica.node_id]
         self.engine, self.chain = replica.running.engine, replica.running.setup.chain
         self.place, self.honest = replica.place, replica.honest
 
@@ -83,9 +91,11 @@ class _ReplicaInTerm:
 class Changes(Checker):
     """Invariant: the chain passes from term to term by approved borders, and each term keeps the protocol's rules.
 
-    `proposed` maps the hash of each record that operators have made to that record and the base of the term that it
-    ends. `scope_of(base, parameters)` makes a term's scope. `model`, the protocol's class of parameters, determines the
-    size of a quorum.
+    The world calls `before` and `after` around each event, or `interrupted` in place of `after` on a crash. It calls
+    `said` for an honest replica's messages, `finalized` for its final blocks, and `verified` for accepted certificates.
+
+    `first` is the scope of term 0, and `scope_of(base, parameters)` makes the later ones. `model`, the protocol's class
+    of parameters, determines the size of a quorum.
     """
 
     def __init__(
@@ -95,47 +105,51 @@ class Changes(Checker):
         *,
         model: type[ProtocolParameters],
     ) -> None:
-        self.terms, self._scope_of, self._model = [first], scope_of, model
+        self.terms = [first]  # by term number; grows when a border first becomes final
+        self._scope_of, self._model = scope_of, model
+        # Filled by the test that proposes changes: record's hash -> (record, base of the term that it ends).
         self.proposed: dict[bytes, tuple[TermRecord, Header]] = {}
-        # Borders above which an honest validator has proposed or voted for a filler.
+        # Borders above which an honest validator has proposed or voted for a filler; for the run's statistics.
         self.filled: set[bytes] = set()
         self._agreement = Agreement()
         self._chain_checkers = [self._agreement, FinalityKept(), Validity(), Innocence()]  # these span all terms
-        # (place, record hash) -> signer -> the latest expiry that this replica has been shown.
+        # (place, record hash) -> signer -> the latest expiry (in seconds) that this replica has been shown.
         self._received_expiries: dict[tuple[int, bytes], dict[bytes, int]] = {}
         # Records whose approvals have been complete and unexpired at an honest replica.
         self._approved_records: set[bytes] = set()
         self._checked_heights: dict[int, int] = {}  # by place: the last final height that was checked
-        # By place: the replica in the term of its latest instance.
+        # By place: the replica's proxy for the term of its latest instance.
         self._views: dict[int, _ReplicaInTerm] = {}
 
     def suffice(self, record: TermRecord, signers: Collection[bytes]) -> bool:
         """Return whether the signers are quorums of the old and new set, and include all newcomers (TERM-11)."""
-        old, new = self.terms[record.number - 1].seats, dict(zip(record.validators, record.weights, strict=True))
+        old = self.terms[record.number - 1].seats  # a record has the number of the term that it begins
+        new = dict(zip(record.validators, record.weights, strict=True))
         has_quorums = all(
             weigh(seats, signers) >= quorum_under(self._model, sum(seats.values())) for seats in (old, new)
         )
         return has_quorums and all(node_id in old or node_id in signers for node_id in new)
 
     def _term_at(self, height: int) -> TermScope:
+        """Return the term that decides this height. A border belongs to the term that it ends."""
         return next(scope for scope in reversed(self.terms) if scope.base.number < height)
 
     def _call_term_checkers(self, replica: Replica, hook: str, *arguments: object) -> None:
         """Call this hook of each invariant of the term that the replica's instance runs."""
-        running, view = cast(TermReplica, replica).running, self._views.get(replica.place)
+        running, proxy = cast(TermReplica, replica).running, self._views.get(replica.place)
         # On an instance's first call, find its term, and tell that term's invariants that the instance has started.
-        if view is None or view.engine is not running.engine:
+        if proxy is None or proxy.engine is not running.engine:
             base = running.setup.chain.genesis
             its_scope = next((scope for scope in self.terms if scope.base.hash == base.hash), None)
             if its_scope is None:
                 detail = f"{replica.name} runs a term above block {base.number}, which is no final border"
                 raise Violation(BORDERS, detail, replica.number)
-            view = self._views[replica.place] = _ReplicaInTerm(cast(TermReplica, replica), its_scope)
+            proxy = self._views[replica.place] = _ReplicaInTerm(cast(TermReplica, replica), its_scope)
             self._call_term_checkers(replica, "booted", running.setup.records)
-        scope = view.world
+        scope = proxy.world
         for checker in scope.checkers:
             try:
-                getattr(checker, hook)(view, *arguments)
+                getattr(checker, hook)(proxy, *arguments)
             except Violation as violation:
                 Violation(
                     violation.checker, f"term {self.terms.index(scope)}: {violation.detail}", replica.number
@@ -179,7 +193,9 @@ class Changes(Checker):
             return
         self._term_at(base.number + 1).signed[header.hash] = header
         # The hash of this term's border if the block lies above it, otherwise None.
-        border = {BORDER: parent.hash, FILLER: parent.mix_hash}.get(parent.nonce) if parent != base else None
+        border = None
+        if parent != base:  # the base may be a border too, but of the previous term
+            border = {BORDER: parent.hash, FILLER: parent.mix_hash}.get(parent.nonce)
         named_border = header.mix_hash if header.nonce == FILLER else None
         if border != named_border:
             problem = "lies above a border and is not its filler" if border else "is a filler without a border"
@@ -202,14 +218,14 @@ class Changes(Checker):
         running = cast(TermReplica, replica).running
         message = event.message if isinstance(event, Received) else None
         base = running.setup.chain.genesis
-        # A message without an envelope, which names its term, belongs to term 0.
+        # An envelope names its message's term. A message without one belongs to term 0.
         is_foreign = message.term.base != base if isinstance(message, Enveloped) else base.number > 0
         for inner_event, effects in running.handled:
             is_leaked = isinstance(inner_event, Received) and is_foreign
             if is_leaked or (isinstance(inner_event, TimerFired) and inner_event.name not in running.timers):
                 detail = f"the instance of {replica.name} handles a message or timer of another term"
                 raise Violation(BORDERS, detail, replica.number)
-            if effects:
+            if effects:  # only this method fills `timers`, with the names that the instance has ever set
                 running.timers.update([effect.name for effect in effects if isinstance(effect, SetTimer)])
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
@@ -271,6 +287,7 @@ class Changes(Checker):
             raise Violation(BORDERS, f"{action} of term {self.terms.index(scope)} in another term", replica.number)
         for checker in self._chain_checkers:
             checker.finalized(replica, block, certificate)
+        # `certificate` is empty for a block that became final through a descendant.
         inner = unlabelled(certificate)  # the protocol's own certificate, without the term's label
         if block.header.nonce == BORDER:
             inner = self._check_border(replica, block.header, certificate, scope)
@@ -301,7 +318,7 @@ class Changes(Checker):
         )
         if scope is self.terms[-1]:  # this replica is the first to finalise the border
             self.terms.append(self._scope_of(header, record.parameters))
-        return inner if witness == header else b""
+        return inner if witness == header else b""  # the term's checkers cannot match a filler's votes to the border
 
 
 def _check_evidence(replica: Replica, effect: Accuse) -> None:
