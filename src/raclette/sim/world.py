@@ -152,7 +152,10 @@ class World:
             self.hosts.append(host)
         self._index_by_id = {host.node_id: host.index for host in self.hosts}
         if len(self._index_by_id) != len(self.hosts):
-            raise Misuse("two nodes of one world have the same id; put twins behind one host")
+            raise Misuse(
+                "two nodes of one simulation have the same id; give each its own key, or run twins (two copies of "
+                "one node) inside one host"
+            )
         for host in self.hosts:
             self.plan(0, Kind.START, host.index, content=0, action=self._start, argument=host.index)
         for a, neighbours in enumerate(setup.graph):

@@ -80,7 +80,9 @@ class TrustedChain:
             self._resets = [Border.decode(reset) for reset in pin.resets]
             remembered = [Border.decode(border) for border in pin.borders]
         except DecodeError as error:
-            raise ConfigError(f"the wallet's pin of chain 0x{pin.fingerprint.hex()} is damaged: {error}") from None
+            raise ConfigError(
+                f"the wallet's pin (its saved, trusted record) of chain 0x{pin.fingerprint.hex()} is damaged: {error}"
+            ) from None
         self.terms = self._after_resets(Terms.of_genesis(rules, first))
         # The pin's borders were verified before they were stored, so `extended` appends them unchecked.
         # Skip the resets, which `_after_resets` appends, and the borders of a history that a reset has replaced.
@@ -103,8 +105,9 @@ class TrustedChain:
                 # Had the user accepted this reset, `_after_resets` would have made it a known term.
                 raise Refused(
                     "reset-unknown",
-                    f"term {number} began with a reset, which no signature proves: get an operator's "
-                    f"term-{number}.json, and give it to `raclette wallet pin` or `raclette chain receipt` as --reset",
+                    f"term {number} began with a reset (the operators replaced the validators by hand), which the "
+                    f"wallet cannot verify alone: ask an operator for the file term-{number}.json, and give it to "
+                    "`raclette wallet pin` or `raclette chain receipt` as --reset",
                 )
             else:
                 self.terms = self._after_resets(self.terms.verified([border], self._verifier))
