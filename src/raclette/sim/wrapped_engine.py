@@ -1,12 +1,15 @@
 """Access to the consensus engine inside a simulated node, for invariants and tracing.
 
-A *term* is the period of one validator set, and its last block is the *border*. If a protocol has terms, the node runs
-an *outer* `TermsEngine`, which creates the protocol's own (*bare*) engine anew for each term. After term 0, it puts
-that engine's messages into *envelopes* with the term's label.
+A protocol's invariants are written for `sim/harness`, which runs engines without nodes and with fixed validators. To
+reuse them on whole nodes, `follow_engines` finds each engine that a node creates, and `BareEngine.wrap` intercepts its
+events. `NodeReplica` and `NodeWorld` imitate the attributes of the harness's `Replica` and `EngineWorld`.
 
-A protocol's invariants are written for `sim/harness`, which runs engines without nodes. `NodeReplica` and `NodeWorld`
-imitate the attributes of its `Replica` and `EngineWorld` that invariants read, with one world for each term. A *liar*
-is a Byzantine node.
+If validators can change, each *term* (the period of one validator set) is presented as a chain and world of its own:
+
+- The node runs an *outer* `TermsEngine`, which creates the protocol's own (*bare*) engine anew for each term.
+- A term's last block is its *border*, and serves the next term as genesis (`term.base`).
+- After term 0, messages travel in *envelopes* with a *label* that identifies the term. Certificates have it as a
+  prefix, and signatures cover `term.domain` in place of the chain id.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -27,14 +30,15 @@ from raclette.protocols.terms.frame import TermView
 from raclette.protocols.terms.history import unlabelled
 from raclette.protocols.terms.messages import Closed, Enveloped, Handover, envelop
 
+# Messages about the change of validators, which no bare engine sees.
 _OUTER_ENGINE_MESSAGES = (Approvals, Handover, Closed)
 
 
 class BareEngine(NamedTuple):
     """A protocol's own engine in a node, its chain, and its `term` if the protocol has terms."""
 
-    engine: Any
-    chain: Any
+    engine: Any  # an `Engine`; invariants also read its protocol's own attributes
+    chain: Any  # the node's chain, or after term 0 a `TermView` of it
     term: Term | None
 
     @property
@@ -45,7 +49,7 @@ class BareEngine(NamedTuple):
     def wrap(self, around: Callable[[Event, tuple[Effect, ...]], tuple[Effect, ...]]) -> None:
         """Pass each event and its effects to `around`; the node carries out what that returns.
 
-        Only `handle` is replaced: several parts of a node hold the engine, and checkers test its class.
+        This patches `handle` in place, since several parts of a node hold the engine, and checkers test its class.
         """
         handle = self.engine.handle
         self.engine.handle = lambda event: around(event, handle(event))
@@ -57,7 +61,9 @@ class BareEngine(NamedTuple):
         if isinstance(message, Enveloped):
             return message.inner if message.term.label == self.term.label else None
         # A message without an envelope belongs to term 0, or to the outer engine.
-        return None if self.term.number or isinstance(message, _OUTER_ENGINE_MESSAGES) else message
+        if self.term.number != 0 or isinstance(message, _OUTER_ENGINE_MESSAGES):
+            return None
+        return message
 
     def enveloped(self, message: Message) -> Message:
         """Return this engine's message as the node sends it; the inverse of `opened`."""
@@ -72,10 +78,10 @@ def bare_engine(node: Node) -> BareEngine | None:
     if outer.instance is None:  # the instance holds the current term's bare engine
         return None
     term = outer.instance.term
-    # After term 0, an engine sees the previous border (`base`) as genesis, and certificates without their labels.
-    chain = (
-        TermView(node.chain, term.base, term.domain, outer.instance.frame, unlabelled) if term.number else node.chain
-    )
+    if term.number == 0:
+        return BareEngine(outer.instance.engine, node.chain, term)
+    # Invariants must see the chain as this engine does. `unlabelled` strips the label from a stored certificate.
+    chain = TermView(node.chain, term.base, term.domain, outer.instance.frame, unlabel=unlabelled)
     return BareEngine(outer.instance.engine, chain, term)
 
 
@@ -85,16 +91,19 @@ def follow_engines(node: Node, on_engine: Callable[[BareEngine], None]) -> None:
     A node creates a new engine at each border, and after an error in the engine.
     """
     # A restart keeps the object `node.engine` and replaces its state, so `outer` stays valid.
-    original_restart, outer = node.restart_engine, cast(Any, node.engine)
+    outer = cast(Any, node.engine)
+    original_restart = node.restart_engine
 
     def announce() -> None:
         if (bare := bare_engine(node)) is not None:
             on_engine(bare)
 
     def attach() -> None:
+        """Announce the current engine, and patch the outer one to announce those of later terms."""
         announce()
         if isinstance(node.engine, TermsEngine):
-            # `_make` creates each term's engine. Call `announce` after it, and keep its result.
+            # `_make` creates a term's engine from its stored records. The lambda calls it, then `announce`, and returns
+            # what `_make` returned.
             original_make = outer._make
             outer._make = lambda records: (original_make(records), announce())[0]  # type: ignore[func-returns-value]
 
@@ -116,8 +125,12 @@ def genesis_of(genesis: Genesis, term: Term | None) -> Genesis:
 class NodeWorld:
     """The participants of one term, as invariants see them.
 
-    `ids` has the validators' ids in order. `numbers` maps each node's id to its replica number, and `liars` has such
-    numbers. `running` is keyed by the node's index in the simulation, which may differ.
+    A node has a fixed *index* in the simulation, and a replica *number* in each term. If only nodes 2 and 3 of four are
+    validators, they have the numbers 0 and 1, and nodes 0 and 1 the numbers 2 and 3.
+
+    - `ids`: the validators' node ids by number; all nodes' if the protocol has no committee.
+    - `numbers`: each node id's number. `liars`: the numbers of the Byzantine nodes.
+    - `running`: by index, the node's latest `NodeReplica`, which registers itself.
     """
 
     def __init__(self, genesis: Genesis, nodes: Sequence[bytes], liars: Iterable[int], signatures: object) -> None:
@@ -137,7 +150,7 @@ class NodeWorld:
         self.excuses.add(reason)
 
     def find_header(self, asking: "NodeReplica", block_hash: bytes) -> Header | None:
-        """Return the header from the chain of `asking` or of another wrapped node; None if none has it."""
+        """Return the header from the chain of `asking` or of a replica in `running`; None if none has it."""
         headers = (replica.chain.header(block_hash) for replica in (asking, *self.running.values()))
         return next((header for header in headers if header is not None), None)
 

@@ -1,8 +1,9 @@
-"""Engine exam: crash recovery.
+"""Conformance test (*exam*) of crash recovery: does a consensus engine persist enough, and early enough?
 
-Effects are executed in order, so a record written before a message is on disk, and a later one may be lost. The exam
-cuts each history between two effects, once per kind of boundary, and restarts the world from its disks. There are three
-scenarios:
+An engine answers each event with effects, which are executed in order. If it sends a vote before it persists a record
+of it, a crash in between lets it vote twice. To find such gaps, the exam takes a finished *world* (simulated network),
+picks a crash point (`cut`) in the history of one engine, the *victim*, and rebuilds all disks from the recorded
+effects. A fresh world then starts from those disks, in one of three scenarios:
 
 - All engines crash and restart, one of them twice. None may equivocate, final blocks stay final, and the chain grows.
 - The engine that first finalised a block, by votes on its own proposal, stays down. One other engine forgets that block
@@ -10,10 +11,11 @@ scenarios:
 - The other engines revert to before the proposal that the victim's last message refers to. Its author proposes another
   valid block or stays down until all time out. The victim must not contradict its message.
 
-A *world* is a simulated network of engines, and an engine's *history* its recorded events and effects. *Records* are
-what it persists. A *boundary* lies between two effects of one event, and its kind is the pair of their labels, such as
-("record vote", "commit"). The *victim* is the engine whose history is cut. A world's `silent` engine stands for one
-that stays down: its messages are lost. A message is *binding* if another for the same round would be equivocation.
+A *boundary* follows an effect that outlasts a crash. Its kind is the labels of that effect and of the next such one,
+such as ("record vote", "commit"). The first and third scenario try one crash point per kind.
+
+A world's `silent` engine stands for one that stays down: its messages are lost from the time `silent_from` on.
+A message is *binding* if another for the same round would be equivocation. `world[place]` is the replica of that index.
 """
 
 import re
@@ -65,7 +67,7 @@ class CrashPoint(NamedTuple):
 
 
 class FirstProposal(NamedTuple):
-    """The time and author of a block's first proposal."""
+    """The time (ns) and author (node id) of a block's first proposal. As tuples, proposals compare by time first."""
 
     now: int
     author: bytes
@@ -75,9 +77,9 @@ class Snapshot:
     """An engine's sent messages and persisted state at one point of its history."""
 
     def __init__(self, replica: RecordedReplica) -> None:
-        self.replica = replica
+        self.replica = replica  # of the finished world, so its chain also has the blocks after this point
         self.disk = Disk(head=replica.chain.genesis.hash)
-        self.final = replica.chain.genesis
+        self.final = replica.chain.genesis  # the header of the last final block
         self.sent: list[tuple[int, Message]] = []  # (time in ns, sent message)
 
     def add(self, event: Event | bytes, effects: Iterable[Effect]) -> None:
@@ -93,7 +95,8 @@ class Snapshot:
                 self.disk.head = effect.block_hash
             elif isinstance(effect, Finalize | Certify):
                 self.disk.certificates[effect.block_hash] = effect.certificate
-                self.final = self._header(effect.block_hash) if isinstance(effect, Finalize) else self.final
+                if isinstance(effect, Finalize):
+                    self.final = self._header(effect.block_hash)
 
     def _header(self, block_hash: bytes) -> Header:
         header = self.replica.chain.header(block_hash)
@@ -122,8 +125,9 @@ def snapshot_before(replica: RecordedReplica, now: int) -> Snapshot:
 
 
 def snapshot_synced(replica: RecordedReplica, now: int) -> Snapshot:
-    """Return an engine's state after its last message before `now`; a power cut may undo later writes."""
-    snapshot, unsynced = Snapshot(replica), list[tuple[Event, Effect]]()
+    """Return the least that survives a power cut at `now`: writes need to be synced only when a message is sent."""
+    snapshot = Snapshot(replica)
+    unsynced: list[tuple[Event, Effect]] = []  # the effects since the last message
     for event, effects in replica.history:
         if not effects or isinstance(event, bytes):
             continue
@@ -177,7 +181,7 @@ def _boundary_priority(kind: tuple[str, str]) -> tuple[bool, bool]:
 
 
 def label_of(effect: Effect) -> str:
-    """Name an effect by its record's key, its message's kind, or its type."""
+    """Name an effect by the leading word of its record's key, its message's kind, or its type."""
     if isinstance(effect, Persist):
         key = re.match(rb"[a-z-]*", effect.key)
         return RECORD + (key.group().decode() if key else "")
@@ -187,7 +191,8 @@ def label_of(effect: Effect) -> str:
 class _Trial:
     """A fresh `world`, restarted from one crash point of the finished world `recorded`.
 
-    `reader` reads a binding message as an author, a position (`place`: round and phase) and the statement made there.
+    `snapshot` is the victim's state at the crash. `restart` must be called before the checks: it sets `snapshots`, the
+    states of all engines. `reader.read` returns None for a message that is not binding.
     """
 
     def __init__(self, recorded: ExamWorld, world: ExamWorld, cut: CrashPoint, reader: StatementReader) -> None:
@@ -209,8 +214,9 @@ class _Trial:
     ) -> None:
         """Restart the victim from its disk at the cut, and the other engines from theirs at the time `others_at_ns`.
 
-        The author of a `forgotten` proposal, or else the last other engine, reverts to before that proposal, and the
-        rest lose what they wrote after their last message. With `crashes_twice`, the victim crashes again as it starts.
+        With a `forgotten` proposal, one engine reverts to before it: its author, or if that is the victim, the other
+        engine with the highest index. The remaining engines lose what they wrote after their last message.
+        With `crashes_twice`, the victim crashes again as it starts.
         """
         world, now = self.world, self.cut.now
         world.now = world.silent_from = now
@@ -241,7 +247,7 @@ class _Trial:
                         world.deliver(replica, other, message)
 
     def _crash_again(self) -> None:
-        """Crash the victim again right after its first message."""
+        """Start the victim's engine, and crash it after its first message, or after all effects if it sends none."""
         started = Started(self.cut.now)
         effects = self.victim.engine.handle(started)
         first_send = next(
@@ -273,6 +279,7 @@ class _Trial:
     def check_equivocation(self, replicas: Iterable[RecordedReplica]) -> None:
         """Check that these engines do not equivocate across the crash."""
         ids = {replica.node_id for replica in replicas}
+        # The first statement by (author, position). `signed.place` is a round and phase, not an engine's index.
         statements: dict[tuple[bytes, Hashable], bytes] = {}
         before = [(snapshot.replica.node_id, message) for snapshot in self.snapshots for _, message in snapshot.sent]
         for sender, message in [*before, *self.world.sent]:
@@ -282,7 +289,7 @@ class _Trial:
             if statements.setdefault((sender, signed.place), signed.statement) != signed.statement:
                 self.fail(f"{message.kind}: a node does not equivocate after a crash")
         for _, accusation in self.world.accusations:
-            if accusation.evidence and accusation.peer in ids:
+            if accusation.evidence and accusation.peer in ids:  # another engine claims proof against one of these
                 self.fail(f"a crashed node is not convicted of {accusation.reason}")
 
     def check_final(self, replicas: Iterable[RecordedReplica]) -> None:
@@ -346,7 +353,7 @@ def proposals_of(world: ExamWorld) -> dict[bytes, FirstProposal]:
     """Return each block's first proposal, by hash."""
     proposals: dict[bytes, FirstProposal] = {}
     for replica in world.instances:
-        for now, message in snapshot_before(replica, world.now + 1).sent:
+        for now, message in snapshot_before(replica, world.now + 1).sent:  # the whole history
             if carries_block(message):
                 proposed = FirstProposal(now, replica.node_id)
                 proposals[message.header.hash] = min(proposed, proposals.get(message.header.hash, proposed))
@@ -360,7 +367,7 @@ def first_finalisations(
 
     It counts only if the finaliser proposed that block or the newest one, whose votes may finalise its ancestors.
     """
-    first_final_at: dict[bytes, int] = {}
+    first_final_at: dict[bytes, int] = {}  # block hash -> when any engine first finalised it
     by_proposer: list[tuple[bytes, CrashPoint]] = []
     for place, replica in enumerate(world.instances):
         for number, step in enumerate(replica.history):
@@ -398,11 +405,12 @@ def check_crashes(make_world: Callable[[], ExamWorld], normal: ExamWorld, degrad
 
     `normal` and `degraded` (with one silent engine) are finished worlds; `make_world` creates a fresh one.
     """
-    # Proof of work promises nothing where a miner is cut off from the others.
+    # `Seal` requests a proof of work. Mining promises nothing where a miner is cut off, as it is in `degraded`.
     uses_mining = any(isinstance(effect, Seal) for effect in normal[0].effects())
     worlds = [normal] if uses_mining else [normal, degraded]
     chains = [replica.chain for world in worlds for replica in world.instances]
     reader = StatementReader(normal[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
+    # The runs without crashes show the reader which kinds of messages are binding.
     reader.learn([message for world in worlds for _, message in world.sent])
     for world in worlds:
         proposals = proposals_of(world)

@@ -1,13 +1,16 @@
 """Latency-throughput curves of the protocols, and their longest waits with a faulty leader (`lab compare --which`).
 
-A *place* is a network: a number of replicas, a delay and an uplink. Only *engines*, the consensus state machines, run
-there, without a ledger or processing time. As between whole nodes, a transaction is gossiped ahead of its block, which
-costs a hop and uplink capacity. A burst of full blocks finds the throughput limit. Then fractions of that limit are
-measured in the steady state, extending runs while latency grows. The rate that the user *asked* for and the runs with a
-faulty leader (*trouble*) use whole nodes, up to `WHOLE_NODES_MAX`.
+To choose a protocol, a user needs its latency under load on a given network, a `Place`. `measure_all` makes a `Trial`
+of each protocol and place. `Trial.measure` returns a `Curve` of `Load` points, and `Trial.trouble` the longest waits.
 
-Transactions (*items*) arrive in batches (*portions*) that are `pace` ns apart. A *speed* is in transactions per second.
-A block is final by a certificate of votes, or *by depth*: once enough blocks are built on it.
+For speed, curves simulate only *engines*, the consensus state machines, without a ledger or processing time. The gossip
+of transactions is modelled as one more hop and less uplink capacity. Whole nodes, up to `WHOLE_NODES_MAX`, run only
+with a faulty leader and at the rate that the user asked for.
+
+- Transactions (*items*) arrive in batches (*portions*) that are `pace` ns apart. In a *burst* all arrive at once.
+- `speed` and `rate` both mean transactions per second. The *limit* is a burst's throughput, capped by the uplinks.
+- A *wait* is the time from submission to finality, and the *latency* is the mean wait.
+- A block is final by a certificate of votes, or *by depth*: once enough blocks are built on it.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -45,7 +48,7 @@ BLOCK_ITEMS = GAS_LIMIT_DEFAULT // GAS_PER_TRANSACTION  # transactions in a full
 # An assumption: the transactions per second that one core validates and executes. It is a round number near what
 # `raclette lab bench live` finds on a server.
 CPU_RATE_LIMIT = 5_000
-# Batches in which the load arrives.
+# Portions in a run of the base duration (see `Schedule`).
 PORTIONS = 24
 # With finality by depth: the length of a run in blocks, and the loads as fractions of the limit. They stay below 1,
 # since at the limit the queue of transactions has no steady state.
@@ -89,7 +92,7 @@ SMALL_NETWORK_SCHEDULE = Schedule(
     full=16, single=24, parts=(0.4, 0.7, 0.85, 1.0), span=9, carried=0.8, lengths=(1, 4, 12, 32)
 )
 LARGE_NETWORK_SCHEDULE = Schedule(full=4, single=4, parts=(0.4, 0.8), span=0, carried=0.65, lengths=(1, 3, 8))
-# Factor by which the longer runs for a steady state raise the declared `effort` of a protocol (measured).
+# For `effort`: the measured factor by which the runs for a steady state exceed a protocol's declared CPU seconds.
 STEADY_EFFORT = 2.4
 # The further factor for the runs with a faulty leader, and the CPU seconds for one node to execute one transaction.
 TROUBLE_EFFORT, EXECUTION_S = 1, 0.001
@@ -125,8 +128,8 @@ class Place:
     @property
     def peak_rate(self) -> float:
         """The highest rate of transactions that the uplinks can gossip while keeping `UPLINK_RESERVE` free."""
-        # The divisor is the number of bits that one transaction costs each uplink.
-        return (1 - UPLINK_RESERVE) * self.mbit_s * 1e6 / (self.spare_bits_per_s(0) - self.spare_bits_per_s(1))
+        bits_per_transaction = self.spare_bits_per_s(0) - self.spare_bits_per_s(1)  # on each uplink
+        return (1 - UPLINK_RESERVE) * self.mbit_s * 1e6 / bits_per_transaction
 
 
 COUNTRY = Place("ten in one country", nodes=10, delay_ms=10, mbit_s=100)
@@ -202,9 +205,9 @@ class Curve:
 class Trouble:
     """Longest waits of whole nodes in `place`, of which node 0 crashed (`died_ms`) or equivocated (`lied_ms`).
 
-    A wait is None if a transaction was not final when its run ended, after at least `virtual_s`,
-    or if the run failed with the error `why`. `timeout_parameter` sets the leader timeout `timeout_ms`.
-    `beyond` says how the liar exceeded what the protocol tolerates.
+    A wait is None if its run failed with the error `why`, or ended with a transaction not final. `virtual_s` is the
+    length of the shortest run that ended so. `timeout_parameter` names the parameter behind the leader's `timeout_ms`.
+    `beyond` says how the equivocating node exceeded what the protocol tolerates; it is empty if it did not.
     """
 
     protocol: str
@@ -235,7 +238,7 @@ class Outcome:
 
     @property
     def offered_rate(self) -> float:
-        """The offered transactions per second."""
+        """The offered transactions per second. Not defined for a burst, whose `pace` is 0."""
         return self.items * SECOND / self.pace
 
     @property
@@ -255,12 +258,13 @@ class Outcome:
 
     @property
     def speed(self) -> float:
-        """Final transactions per second, by regression over the last three quarters of the blocks."""
+        """Final transactions per second, by regression over the last three quarters of blocks; 0 if simultaneous."""
         begin = len(self.ends) // 4
         times = [end for end, _ in self.ends][begin:]
         if times[0] == times[-1]:
             return 0.0
-        return linear_regression(times, list(accumulate(number for _, number in self.ends))[begin:]).slope * SECOND
+        final_so_far = list(accumulate(number for _, number in self.ends))[begin:]
+        return linear_regression(times, final_so_far).slope * SECOND
 
 
 @dataclass(frozen=True)
@@ -301,13 +305,13 @@ class Trial:
 
     def run(self, portions: int, items: int, pace: int) -> Outcome | None:
         """Send `portions` of `items` transactions, `pace` ns apart. Return None if none became final."""
-        speed = items * SECOND / pace if pace else 0.0
+        speed = items * SECOND / pace if pace else 0.0  # a burst's gossip is not charged to the uplinks
         report = run_engines(
             protocol=self.protocol,
             nodes=self.place.nodes,
             network=Lan(self.place.delay_ms * MILLISECOND, round(self.place.spare_bits_per_s(speed))),
             parameters=self.parameters,
-            blocks=portions,
+            blocks=portions,  # despite its name, the number of arriving batches
             items=items,
             item_bytes=SHORT_ID_BYTES,
             block_items=BLOCK_ITEMS,
@@ -320,6 +324,7 @@ class Trial:
         # finalised or adopted a block, and `WORK_START` when the first portion arrived.
         depth = self.comparison.depth if self.by_depth else 0
         final_times = [decision.settled[0] - WORK_START for decision in report.decisions][depth:]
+        # `zip` drops the last `depth` blocks, which never became final.
         ends = tuple((end, decision.items) for end, decision in zip(final_times, report.decisions, strict=False))
         return Outcome(ends, items, pace) if any(number for _, number in ends) else None
 
@@ -331,9 +336,12 @@ class Trial:
         """
         by_depth, schedule, block_ns = self.by_depth, self.place.schedule, self._block_time
         burst = self.run(MINED_BLOCKS if by_depth else schedule.full, BLOCK_ITEMS, pace=0)
-        idle = burst and (
-            self.run(MINED_BLOCKS, 1, block_ns) if by_depth else self.run(schedule.single, 1, _idle_pace(burst))
-        )
+        if burst is None:
+            idle = None
+        elif by_depth:
+            idle = self.run(MINED_BLOCKS, 1, pace=block_ns)
+        else:
+            idle = self.run(schedule.single, 1, pace=_idle_pace(burst))
         if burst is None or idle is None:
             why = f"nothing was final after {self._deadline // SECOND:,} virtual seconds"
             return Curve(self.protocol, self.place, why=why)
@@ -346,11 +354,12 @@ class Trial:
         rate_limit = min(burst.speed or self.place.peak_rate, self.place.peak_rate)
         burst_duration, _ = burst.ends[-1]
         duration_ns = (schedule.span * fmean(idle.waits)) or burst_duration
-        # In a shorter run, a single pause would look like an overload.
+        # In a shorter run, a single pause would push the throughput below `carried`, and look like an overload.
         duration_ns = max(duration_ns, burst.longest_pause / (1 - schedule.carried))
         pace = round(MINED_BLOCKS * block_ns if by_depth else duration_ns) // PORTIONS
         idle_load = self._curve_point(idle)
-        loads, sustained = [idle_load], 0.0
+        loads = [idle_load]
+        sustained = 0.0  # the highest fraction of the limit that was sustained so far
         # The first load is the processor's limit, if that is lower than the schedule's.
         fractions = (
             MINED_LOAD_FRACTIONS
@@ -416,20 +425,22 @@ class Trial:
             # Random block times hide a trend in a run of affordable length; the interval shows that noise.
             outcome = self.run(PORTIONS, items, pace)
             return self._curve_point(outcome) if outcome is not None and outcome.waits else None
-        # Repeat with longer runs until the latency stops growing. From the third run on, the throughput must be closer
-        # to the offered rate. A latency that suggests a queue is accepted only from the last two runs.
+        # Repeat with longer runs until the latency stops growing.
         lengths = schedule.lengths
         for length in lengths:
             outcome = self.run(length * PORTIONS, items, pace)
             if outcome is None or outcome.count < length * PORTIONS * items:
                 return None
-            required_fraction = SUSTAINED_FRACTION if length > lengths[1] else schedule.carried
+            is_third_or_later = length > lengths[1]
+            required_fraction = SUSTAINED_FRACTION if is_third_or_later else schedule.carried
             if outcome.speed < required_fraction * outcome.offered_rate:
                 return None
             load, latency_growth = self._curve_point(outcome), growth(outcome.waits)
-            if length < lengths[-2] and load.latency_ms > QUEUEING_FACTOR * idle.latency_ms:
+            is_among_last_two = length >= lengths[-2]
+            if not is_among_last_two and load.latency_ms > QUEUEING_FACTOR * idle.latency_ms:
                 continue
-            if latency_growth <= (OVERLOAD_GROWTH if length == lengths[-1] else STEADY_GROWTH):
+            tolerated_growth = OVERLOAD_GROWTH if length == lengths[-1] else STEADY_GROWTH
+            if latency_growth <= tolerated_growth:
                 return replace(load, growing=latency_growth > STEADY_GROWTH)
         return None
 
@@ -449,10 +460,10 @@ class Trial:
         )
         return Trouble(
             self.protocol,
-            crash_row.latency_quantiles_ms[-1],  # the 100th percentile: the longest wait
-            equivocation_row.latency_quantiles_ms[-1],
-            equivocation_row.timeout_ms,
-            equivocation_row.timeout_parameter,
+            died_ms=crash_row.latency_quantiles_ms[-1],  # the 100th percentile: the longest wait
+            lied_ms=equivocation_row.latency_quantiles_ms[-1],
+            timeout_ms=equivocation_row.timeout_ms,
+            timeout_parameter=equivocation_row.timeout_parameter,
             place=place,
             # The shortest of the runs that ended while transactions still waited.
             virtual_s=min(
@@ -539,7 +550,7 @@ def effort(comparison: Comparison, places: Sequence[Place], rate: int = 0) -> fl
         # A protocol declares its CPU seconds for ten replicas, and the exponent by which they grow with their number.
         seconds, exponent = declaration_of(trial.protocol).effort
         schedule_factor = 1 if trial.place.nodes <= FEW_MAX else 0.3  # the runs of `LARGE_NETWORK_SCHEDULE` are shorter
-        size = max(0.5, schedule_factor * (trial.place.nodes / 10) ** exponent)
+        size = max(0.5, schedule_factor * (trial.place.nodes / 10) ** exponent)  # cost relative to ten replicas
         total_s += seconds * size * STEADY_EFFORT * (TROUBLE_EFFORT if has_faulty_leader else 1)
         if not has_faulty_leader:
             total_s += EXECUTION_S * min(EXECUTIONS_MAX, trial.place.nodes * rate * USER_RUN_SECONDS)

@@ -1,8 +1,12 @@
 """Tactic `long-chain`: two whole nodes meet on a chain of many hundred blocks, and no event may cost much work.
 
-Work is counted in calls of Python functions, so that the verdict is the same on every machine. Both chains are grown
-once in a process and kept in memory. Where a part of the network can mine alone, the two nodes have grown a branch
-each; elsewhere the second node has an old copy of the same chain. Then they are linked:
+Short simulations hide work that grows with the chain's length. So this test grows long chains once per process, and
+starts two nodes from copies of their disks: the *first* (index 0) at full height, and the *second* (index 1) behind it.
+Work is counted in calls of Python functions, so that the verdict is the same on every machine.
+
+The protocol's test *adapter* selects how the chains grow. With `mined_chain`, each node mines its own branch in
+isolation. Otherwise both grow one chain, with the parameters of `shared_chain` or else `FAST_IDLE_PARAMETERS`.
+Once the second node returns and is linked to the first, these checks apply:
 
 - `work-of-event`: one event of a node costs at most `EVENT_CALLS` calls, and `UNDO_CALLS` for each block of its branch
   that it may have to give up;
@@ -13,8 +17,8 @@ each; elsewhere the second node has an old copy of the same chain. Then they are
 If the adapter has a `shared_chain`, the second node then sends cheap messages about old blocks, each of which may cost
 `OLD_MESSAGE_CALLS` calls (`work-of-event`).
 
-A *tactic* is one of the hunt's kinds of run, and the *adapter* describes a protocol to the hunt. A *world* is the
-simulated network, and a *place* is a node's index in it.
+A *tactic* is a kind of randomised test: `draw_long_chain` picks its inputs and `play_long_chain` runs it. A *world* is
+the simulated network, and `world.hosts[place]` holds a node and its disk. `view_of(host)` is that node's chain.
 """
 
 import sys
@@ -47,7 +51,7 @@ from raclette.store.memory import MemoryStore
 
 # Select a seed's random sequences: for the schedule, and for the messages about old blocks.
 _STREAM, _STREAM_OLD = 153, 155
-# A page of headers costs 30,000 calls, and a block that is executed 500.
+# The limits described above. For scale: one sync response of headers costs 30,000 calls, and executing a block 500.
 EVENT_CALLS, UNDO_CALLS, BLOCK_CALLS = 60_000, 1_000, 3_000
 # Virtual time within which the nodes must agree, and the interval at which that is polled.
 CATCH_UP_S, POLL_MS = 60, 200
@@ -71,7 +75,8 @@ OLD_HEIGHT_LIMIT, OLD_BLOCKS, OLD_MESSAGE_CALLS = 200, 4, 3_000
 class SharedChain(NamedTuple):
     """An adapter's `shared_chain`: settings for a protocol with cheap blocks whose two nodes grow one chain together.
 
-    `about_old` makes messages about an old block from the sender's chain, the genesis parameters, its key and the seal.
+    `about_old(chain, genesis parameters, signer, seal, header)` makes the sender's messages about that old header.
+    The *seal* simulates proofs of work.
     """
 
     parameters: Mapping[str, Any]
@@ -89,6 +94,7 @@ class LongSchedule(Schedule):
     places = 2  # the number of nodes
 
     def simpler(self) -> Iterator["LongSchedule"]:
+        """Yield the schedule with the next lower of `COPY_HEIGHTS`, to shrink a failing run."""
         for lower, higher in pairwise(COPY_HEIGHTS):
             if self.behind == higher:
                 yield replace(self, behind=lower)
@@ -123,6 +129,7 @@ def _shared_chain_settings(protocol: str) -> SharedChain | None:
 
 def _config(protocol: str) -> SimConfig:
     chain_settings = _mined_chain_settings(protocol) or _shared_chain_settings(protocol)
+    # Complete the parameters with the values that a newly written genesis file would have.
     parameters = of_new_genesis(protocol, chain_settings.parameters if chain_settings else FAST_IDLE_PARAMETERS)
     config = SimConfig(protocol=protocol, nodes=2, accounts=2, parameters=parameters, workload=Workload(count=0))
     # Engine restarts are off, since they would swallow errors, including the violation that `CallCounter` raises.
@@ -144,7 +151,7 @@ class GrownDisks:
 def grow_chains(protocol: str, height: int) -> GrownDisks:
     """Run both nodes until the first reaches `height`. Nodes that can mine alone are disconnected meanwhile."""
     world = Simulation(_config(protocol)).world
-    world.observers.clear()  # this run has no verdict
+    world.observers.clear()  # removes the checkers, since this run only prepares the disks
     if _mined_chain_settings(protocol):
         world.block(BOTH_DIRECTIONS)
     copies: dict[int, MemoryStore] = {}
@@ -160,7 +167,7 @@ def _copy_disk(world: World, place: int) -> MemoryStore:
     """Copy a node's disk and restart the node."""
     world.crash(place, "clean")
     snapshot = world.hosts[place].store
-    # `MemoryStore.crash` closes the store and returns an open copy of it.
+    # `MemoryStore.crash` closes the store and returns an open copy. The closed original can be copied so again.
     world.hosts[place].store = snapshot.crash()
     world.restart(place)
     return snapshot
@@ -170,13 +177,14 @@ class CallCounter:
     """Counter of the Python function calls that each event of a node costs."""
 
     def __init__(self, calls_max: int) -> None:
-        # Calls of all events so far, calls of the costliest event, and the limit of the total.
-        self.calls, self.longest, self._calls_max = 0, 0, calls_max
-        # Calls that one event may cost, by place.
+        self.calls = 0  # of all events so far, on both nodes
+        self.longest = 0  # calls of the costliest event
+        self._calls_max = calls_max  # the limit of `calls`
+        # Calls that one event may cost, by place. It is read anew for each event, so the caller may change it.
         self.limits: dict[int, int] = {}
 
     def watch(self, world: World, place: int, limit: int) -> None:
-        """Count calls until the node restarts; one event may cost `limit` calls."""
+        """Patch the node's `handle`, until it restarts, to raise Violation once an event exceeds `limit` calls."""
         self.limits[place] = limit
         node: Any = world.hosts[place].node
         handle = node.handle
@@ -186,13 +194,14 @@ class CallCounter:
 
             def count_call(frame: FrameType, trace_event: str, argument: Any) -> None:
                 nonlocal calls
-                calls += trace_event == "call"
+                if trace_event == "call":
+                    calls += 1
                 if calls > limit:
                     # Name the event by its received message (`parcel`) if it has one, and otherwise by its class.
                     kind = getattr(getattr(event, "parcel", None), "kind", type(event).__name__)
                     raise Violation("work-of-event", f"one event ({kind}) costs more than {limit:,} calls", place)
 
-            # A trace function is cheaper, since it sees no returns, but it would suspend a debugger's.
+            # Prefer `settrace`, which is cheaper as it sees no returns here. If a debugger holds it, use `setprofile`.
             install_hook: Any
             install_hook, previous_hook = (
                 (sys.settrace, None) if sys.gettrace() is None else (sys.setprofile, sys.getprofile())
@@ -202,7 +211,8 @@ class CallCounter:
                 return handle(event)
             finally:
                 install_hook(previous_hook)
-                self.calls, self.longest = self.calls + calls, max(self.longest, calls)
+                self.calls += calls
+                self.longest = max(self.longest, calls)
                 if self.calls > self._calls_max:
                     detail = f"the nodes make more than {self._calls_max:,} calls and have not agreed yet"
                     raise Violation("work-of-return", detail, place)
@@ -232,9 +242,9 @@ def _send_about_old_blocks(simulation: Simulation, shared: SharedChain, random: 
         for message in shared.about_old(
             second.chain, parameters, signer, make_seal(seed), second.chain.canonical(number)
         ):
-            # The receiver's `gate` decodes and verifies the frame, as if it had come over the network.
+            # The frame is marked as gossip (`public`) or as direct. The receiver's `gate` decodes and verifies it.
             parcel = first.gate.open(second.blocks.frame(message, public=random.chance(1, 2)), world.verifier)
-            receiver.handle((Delivered, (sender.node_id, parcel)))
+            receiver.handle((Delivered, (sender.node_id, parcel)))  # a host takes (event class, fields)
 
 
 def _agree(world: World, height: int) -> bool:
@@ -244,8 +254,9 @@ def _agree(world: World, height: int) -> bool:
 
 
 def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Start the nodes from their disks, link them, and judge their work until they agree."""
-    disks, mined = grow_chains(schedule.protocol, schedule.height), _mined_chain_settings(schedule.protocol)
+    """Start the nodes from their disks, link them, and judge their work. `tactic` only labels the outcome."""
+    disks = grow_chains(schedule.protocol, schedule.height)
+    mined = _mined_chain_settings(schedule.protocol)
     simulation = Simulation(_config(schedule.protocol), sink)
     world = simulation.world
     # Cut the link, stop the fresh nodes, and advance the clock to the time of the grown disks.
@@ -265,6 +276,7 @@ def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = Non
     try:
         # With mining, the second node has the lighter branch, and shares only genesis with the first.
         blocks_to_undo = view_of(world.hosts[1]).head.number if mined else 0
+        # Block 1 of that branch. If the first node has it in the end, it has fetched the branch needlessly.
         lighter_root = view_of(world.hosts[1]).canonical(1) if mined else None
         work.watch(world, place=0, limit=EVENT_CALLS)
         work.watch(world, place=1, limit=EVENT_CALLS + UNDO_CALLS * blocks_to_undo)
@@ -286,7 +298,8 @@ def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = Non
         breaches = (Breach(violation.checker, violation.detail, world.kernel.now, violation.node),)
     # The number of calls is not reported, since it depends on what this process has cached.
     happened = {"blocks": schedule.height}
-    return Outcome(schedule.seed, tactic, breaches, happened, view_of(world.hosts[0]).head.hash.hex()[:16])
+    run_digest = view_of(world.hosts[0]).head.hash.hex()[:16]
+    return Outcome(schedule.seed, tactic, breaches, happened, run_digest)
 
 
 __all__ = ["LongSchedule", "SharedChain", "draw_long_chain", "has_long_chain", "play_long_chain"]

@@ -1,12 +1,16 @@
-"""Block-withholding attacks under the longest-chain rule in machine code, with the results of `InstantWorld`.
+"""Fast simulation of block-withholding attacks, such as selfish mining, under the longest-chain rule.
 
 In a *race*, group 0 (the attacking *pool*, with the share `alpha` of the hash power) mines against the honest groups 1
 and 2. Group 1, the share `gamma` of the honest power, follows the pool in a tie. After each block the pool's strategy
 chooses a *move*: wait, *show* (publish) blocks, or adopt the public branch.
 
-`InstantWorld` runs the same race among real consensus engines. The compiled loop, `sim.fast.race`, documents the
-arrays. It keeps the moves in a table, and returns here when one is missing, so the strategy is asked once for each
-situation.
+`instant.InstantWorld` runs a race among real consensus engines. This module gets the same results from a loop in
+machine code, `kernel.run`. Strategies stay in Python: the loop looks each move up in a table, and returns if the row is
+empty. `race` then asks the strategy, fills the row and resumes the loop, whose state is all in numpy arrays (`Words`).
+
+A row is selected by the public branch's length since the fork, the pool's *lead* over it, and three flags (`CASES`):
+who found the last block, whether the pool has matched the public branch, and whether a double spend is under way.
+The strategy's move must depend on nothing else. Blocks are numbered as they are found; genesis is 0.
 """
 
 from copy import copy
@@ -25,18 +29,18 @@ from raclette.sim.fast.arithmetic import Words, tables
 
 # Longest lead and public branch in the table of moves; beyond it the strategy is asked after every block.
 WIDTH_MAX = 255
-# A race keeps 15 bytes a block.
+# Bounds the memory of a race, whose arrays have an entry for each block.
 BLOCKS_MAX = 200_000_000
-# A group's rate as `InstantWorld` computes it: its power, with 64 binary places, over the difficulty.
+# The mining rate per unit of hash power, as in `InstantWorld`: 1 / DIFFICULTY, in fixed point with 64 binary places.
 _RATE = 2**64 // DIFFICULTY
 
 
 def race(strategy: Strategy, alpha: float, gamma: float, blocks: int, seed: int) -> tuple[AttackReport, Words]:
-    """Return what `run_attack` reports, and for each block of the main chain whether it is the pool's.
+    """Mine `blocks` blocks; return the report, and for each block of the main chain whether it is the pool's.
 
     A `PrivateChain` strategy attempts double spends; this updates its counters. Raises ConfigError.
     """
-    powers = powers_of(alpha, gamma)
+    powers = powers_of(alpha, gamma)  # integer hash power, by group
     double_spend = strategy if isinstance(strategy, PrivateChain) else None
     if blocks > BLOCKS_MAX:
         raise ConfigError(f"blocks: {blocks:,}; accepted are up to {BLOCKS_MAX:,}")
@@ -47,39 +51,44 @@ def race(strategy: Strategy, alpha: float, gamma: float, blocks: int, seed: int)
     horizon = horizon_of(strategy) or (WIDTH_MAX + 1)  # without a horizon, no table reaches far enough
     width = min(horizon, WIDTH_MAX)
     arrays = kernel.Race(
-        at=np.zeros(kernel.PLACES, np.int64),
+        at=np.zeros(kernel.PLACES, np.int64),  # the loop's scalar variables, at indexes such as `kernel.TIP`
         parents=np.zeros(block_limit + 1, np.int32),
         heights=np.zeros(block_limit + 1, np.int32),
-        finders=np.zeros(block_limit + 1, np.int8),
-        chain=np.zeros(block_limit + 1, np.int32),
-        depths=np.zeros(block_limit + 1, np.int32),
+        finders=np.zeros(block_limit + 1, np.int8),  # by block: the group that mined it
+        chain=np.zeros(block_limit + 1, np.int32),  # by height: the pool's chain
+        depths=np.zeros(block_limit + 1, np.int32),  # honest head changes, by the number of blocks abandoned
         rates=np.array(list(accumulate(power * _RATE for power in powers)), np.int64),
-        # A spare row, then `CASES` rows for each public length (0 to width) and lead (-width to width).
+        # Row 0 holds a single-use move for lengths beyond the table. Then come `CASES` rows for each public length
+        # (0 to width) and lead (-width to width). A row has `MOVE` columns: see `_move_row`.
         moves=np.zeros((1 + (width + 1) * (2 * width + 1) * kernel.CASES, kernel.MOVE), np.int32),
-        logarithms=tables(),
+        logarithms=tables(),  # for drawing exponential block intervals
     )
-    # `at` holds the loop's scalar variables, at the indexes that `kernel` names. `counts` is a view into it.
-    variables, counts = arrays.at, arrays.at[kernel.COUNTS : kernel.HEADS]
+    variables = arrays.at
+    counts = variables[kernel.COUNTS : kernel.HEADS]  # a live view of the three double-spend counters
     counts[:] = _double_spend_counts(strategy)
-    random_key, clips_lengths = np.uint64(stream_key(seed, STREAM_ATTACK)), int(horizon == width)
+    random_key = np.uint64(stream_key(seed, STREAM_ATTACK))
+    clips_lengths = int(horizon == width)  # 1 if the table reaches the horizon
     # The loop returns the row of a move that the table lacks, or a negative number when the race is over.
     while (row := kernel.run(arrays, random_key, INTERVAL_S * SECOND, blocks, block_limit, width, clips_lengths)) >= 0:
         arrays.moves[row] = _move_row(strategy, arrays)
     # The larger honest group decides which chain is the main one.
-    head = int(variables[kernel.HEADS + (1 if powers[1] >= powers[2] else 2)])
+    larger_group = 1 if powers[1] >= powers[2] else 2
+    head = int(variables[kernel.HEADS + larger_group])
     main_finders = np.zeros(arrays.heights[head], np.int8)
     kernel.finders_of_branch(arrays, head, main_finders)  # fills in the group that mined each block
     attempts, successes, failures = counts.tolist()
     if double_spend:
         double_spend.attempts, double_spend.successes, double_spend.failures = attempts, successes, failures
-    mined, height, is_pool_block = int(variables[kernel.FOUND]), len(main_finders), main_finders == 0
+    mined = int(variables[kernel.FOUND])  # the number of the last block
+    height = len(main_finders)
+    is_pool_block = main_finders == 0
     honest_blocks = int(np.count_nonzero(arrays.finders))
     pool_blocks, pool_main = mined - honest_blocks, int(np.count_nonzero(is_pool_block))
     report = AttackReport(
         strategy=strategy.name,
         alpha=alpha,
         gamma=gamma,
-        rule="heaviest",
+        rule="heaviest",  # the longest chain, since the difficulty is constant
         seed=seed,
         blocks=mined,
         height=height,
@@ -127,9 +136,14 @@ def _move_row(strategy: Strategy, arrays: kernel.Race) -> tuple[int, ...]:
     fork = Fork(*(height - variables[kernel.FORK] for height in heights))
     # The last block's finder is 0 for the pool (`found`), and otherwise an honest group (`heard`).
     move = strategy.heard(fork) if arrays.finders[variables[kernel.FOUND]] else strategy.found(fork)
-    show = len(range(fork.ours)[: move.show])  # the length of the slice `[:move.show]` of the pool's branch
-    show_kind = kernel.SHOW_ALL if show == fork.ours else kernel.SHOW
-    kind = kernel.ADOPT if move.adopt else show_kind if show else kernel.WAIT
+    show = len(range(fork.ours)[: move.show])  # `move.show`, clamped to the pool's branch as a slice would be
+    if move.adopt:
+        kind = kernel.ADOPT
+    elif not show:
+        kind = kernel.WAIT
+    else:
+        # SHOW_ALL needs no length, so it stays right when the row is reused for a longer lead.
+        kind = kernel.SHOW_ALL if show == fork.ours else kernel.SHOW
     return (
         kind,
         show - fork.theirs,

@@ -1,14 +1,18 @@
 """Checker `snapshots`: a node's snapshot has the specified rows and can be installed, and forgeries are refused.
 
-A *snapshot* is a recent state with its proof, from which a node starts without the history. Its *top* is its last
-block. A *trial* takes a running node's snapshot and verifies it unchanged, with each forgery (`sim.forged_snapshots`),
-and as receivers with various prior knowledge (`Known`) would. An `Offer` is the content that a receiver is given.
+A *snapshot* is a recent state with its proof, from which a node starts without the history. It comes from an untrusted
+peer, so its verification must accept exactly the right ones. It consists of database *rows* (table, key, value): the
+validator changes, recent headers and blocks, and the state after its *top*, the last final block with a certificate.
+
+A *trial* exports a running node's snapshot as an `Offer`, an unverified copy in memory. It verifies that unchanged,
+with each forgery, and for receivers with various prior knowledge (`Known`). Then it installs it in a scratch database.
 
 A trial runs at the end of the run, and the first time that each of these situations occurs: the top is a border, the
 top is below the head, or the node itself began at a snapshot.
 
 A *term* is the period of one validator set. Its last block is its *border*, and the block before its first is its
-*base*. A *reset* is the operators' replacement of the validators without a vote.
+*base*. A *reset* is the operators' replacement of the validators without a vote. `Border(header, record)` starts the
+term that `record` describes; made without a certificate, as everywhere in this file, it is a reset.
 """
 
 from collections.abc import Iterator, Sequence
@@ -46,8 +50,8 @@ from raclette.store.memory import MemoryStore
 from raclette.store.row_file import RowReader
 
 _STREAM = 762  # number of this checker's own random stream
-# Marker rows (table, key, value). An installation must keep the node's own rows, and drop those about its former
-# blocks.
+# *Markers*: dummy rows that are planted in a database before an installation. Those that stand for the node's own data
+# must survive it. Those that stand for data about its former chain must be dropped.
 _ROWS_TO_KEEP = [
     (table, b"own", b"row") for table in (Table.META, Table.CONSENSUS, Table.OUTBOX, Table.PEERS, Table.EVIDENCE)
 ]
@@ -55,20 +59,25 @@ _ROWS_TO_DROP = [(Table.META, key, b"former") for key in (b"chain/former", REACH
 
 
 class Snapshots(Base):
-    """Checker for runs in which a node joins from a snapshot."""
+    """Checker for runs in which a node joins from a snapshot. Their protocols have terms, hence the casts to `Terms`.
+
+    The simulation calls `observe` for each notice of a node, and `finish` at the end. The inherited `report` adds to
+    `violations`; after the first, no more trials run. `subject` has the run's settings and its archive of blocks.
+    """
 
     name = "snapshots"
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
-        # `installed` is the run's live table of the nodes that began at a snapshot.
-        self._subject, self._installed = subject, subject.upkeep.installed
+        self._subject = subject
+        self._installed = subject.upkeep.installed  # by index, the nodes that began at a snapshot; the run updates it
         self._random = Random(subject.config.seed, _STREAM)
         self._tested_situations: set[str] = set()  # the situations of `observe` that have had their trial
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         if host.honest and isinstance(notice, NewHead | NewFinal) and isinstance(node := host.node, Node):
-            top, base = last_certified(node).number, cast(Terms, node.view.terms()).current.base.number
+            top = last_certified(node).number
+            base = cast(Terms, node.view.terms()).current.base.number  # the previous term's border
             situations = {"border": top == base, "below head": top < node.chain.head.number}
             situations["joined"] = host.index in self._installed
             untested = {name for name, holds in situations.items() if holds} - self._tested_situations
@@ -93,7 +102,8 @@ class Snapshots(Base):
 def _lowest_top(node: Node) -> int:
     """Return the lowest block after which the node has the state and enough headers for a snapshot."""
     chain = node.chain
-    # `kept.header` is the lowest height whose header has not been pruned.
+    # `kept.header` is the lowest height whose header has not been pruned. A snapshot needs `snapshot_headers` headers
+    # below its top, unless they reach back to block 1.
     lowest_with_headers = chain.kept.header + chain.retention.snapshot_headers if chain.kept.header > 1 else 1
     return max(chain.oldest_state, lowest_with_headers, 1)
 
@@ -139,7 +149,8 @@ class _Trial:
         if isinstance(self._verify(self._true_offer, self._newcomer, size - 1), Snapshot):
             yield "a snapshot above the limit of bytes is accepted"
         # Harmless extras must be dropped, not refused: unused code, and a storage mark on an account without storage.
-        result = self._verify(self._true_offer.put(Table.STATE, code_key(keccak256(b"\xfe")), b"\xfe"), self._newcomer)
+        with_unused_code = self._true_offer.put(Table.STATE, code_key(keccak256(b"\xfe")), b"\xfe")
+        result = self._verify(with_unused_code, self._newcomer)
         if isinstance(result, PeerFault) or result.state != snapshot.state:
             yield "code that no account has is not dropped from a snapshot"
         for key in [key for key, value in snapshot.state.items() if _is_plain_account(key, value)][:1]:  # one, if any
@@ -194,16 +205,17 @@ class _Trial:
         """Yield (description, offer, receiver's knowledge, whether it must accept) for receivers with a history."""
         # `Known` has the receiver's terms, its last final block, and the resets that it has yet to apply.
         true_offer, newcomer, top, terms = self._true_offer, self._newcomer, self._top, self._terms
-        # `successor` describes a next term, by default with the same validators.
-        parent, next_record = self._branch[-2].header, terms.current.successor()
+        parent = self._branch[-2].header  # of the top
+        next_record = terms.current.successor()  # describes a next term with the same validators
         parent_terms = Terms(tuple(term for term in terms.all if term.base.number <= parent.number))
         pending_resets = [reset for reset in newcomer.resets if reset not in parent_terms.borders]
         yield "that lacks one block", true_offer, Known(parent_terms, parent, pending_resets), True
-        yield "that has its block", true_offer, Known(terms, top), False
+        yield "that has its block", true_offer, Known(terms, top), False  # the snapshot brings nothing new
         if parent.number:
             forked = Known(parent_terms, other_block(parent), pending_resets)  # a sibling of the true parent
             yield "with another final block", true_offer, forked, False
-        seats = {bytes(32): 1}  # a made-up validator set
+        # A reset below the top that the snapshot lacks: the receiver must refuse, whether it has applied it or not.
+        seats = {bytes(32): 1}  # a made-up validator set: node id -> voting weight
         foreign_border = Border(parent, parent_terms.current.successor(seats))
         foreign_terms = parent_terms.extended(foreign_border)
         yield "that has seen another term", true_offer, Known(foreign_terms, parent, pending_resets), False
@@ -223,9 +235,10 @@ class _Trial:
         """
         top, bases = self._top.number, [term.base.number for term in self._terms.all]
         for number in sorted({1, self._first_height, bases[-1], bases[-1] + 1, top, top + 1} - {0}):
-            header = self._branch[min(number, top)].header
+            header = self._branch[min(number, top)].header  # there is no block top + 1, so it borrows the top's hash
             base = max(base for base in bases if base < number)  # the base of that block's term
-            must_accept = number in bases or (base >= self._first_height - 1 and number <= top)
+            has_headers_from_term_start = base >= self._first_height - 1 and number <= top
+            must_accept = number in bases or has_headers_from_term_start
             known = self._newcomer._replace(trusted=TrustedBlock(number, header.hash))
             yield f"that trusts block {number}", self._true_offer, known, must_accept
             if must_accept:
@@ -235,20 +248,24 @@ class _Trial:
     def _check_installation(self, snapshot: Snapshot) -> Iterator[str]:
         """Install the snapshot in place of a database with marker rows, and yield the problems of the result."""
         config = replace(self._node.config, trusted=None, keep_blocks=0)
-        old, new = MemoryStore(), MemoryStore()
+        old, new = MemoryStore(), MemoryStore()  # an installation reads `old` and fills `new`
         Node(config, old)  # writes genesis
+        # `read_known` drops a trusted block that the database has reached. This one has not reached block 1.
         known = read_known(old, config.genesis, self._branch[0], (), TrustedBlock(1, self._branch[1].hash))
         if known.trusted is None:
             yield "a node without blocks would take a snapshot without regard to its trusted block"
         # The added row stands for an entry of the former block tree.
         rows_to_drop = [*_ROWS_TO_DROP, (Table.META, TREE_PREFIX + bytes(40), b"former")]
         old.write(Batch(*_ROWS_TO_KEEP, *rows_to_drop))
-        with suppress(StoreRefused):  # the installation must raise, which skips the `yield`
+        # Claim another final block than `old` has. The installation must raise, which skips the `yield`.
+        with suppress(StoreRefused):
             install_snapshot(old, MemoryStore(), snapshot, known._replace(final=self._top))
             yield "a snapshot replaces a database that has changed since its verification"
         install_snapshot(old, new, snapshot, known)
         for table, key, value in (*_ROWS_TO_KEEP, *rows_to_drop):
-            if (new.get(table, key) == value) != ((table, key, value) in _ROWS_TO_KEEP):
+            was_kept = new.get(table, key) == value
+            must_keep = (table, key, value) in _ROWS_TO_KEEP
+            if was_kept != must_keep:
                 yield f"the installation of a snapshot mishandles the row {key!r} of table {table.value}"
         if bool(new.get(Table.CONSENSUS, TERMS_BEGUN)) != bool(self._terms.borders):
             yield "the installed database does not say whether its validators have changed"
@@ -258,10 +275,10 @@ class _Trial:
         # Delete the marker rows, which hold no valid data, before a node opens the database.
         new.write(Batch(*((table, key, None) for table, key, _ in _ROWS_TO_KEEP)))
         node = Node(config, new)
-        installed = Installed(self._top.number, self._full_blocks()[-1].number, self._first_height)
+        installed = Installed(top=self._top.number, first=self._full_blocks()[-1].number, header=self._first_height)
         audit = StoredRows(node, self._subject, installed)
         top = installed.top
-        # The heights of the head, the last final block, the stored state, the first body and the first header.
+        # `marks` begins with the heights of the head, last final block, stored state, first body and first header.
         if audit.marks[:5] != (top, top, top, installed.first, installed.header):
             yield f"after a snapshot with {installed}, the database has {audit.marks}"
         # The weight of a certified chain is its height.

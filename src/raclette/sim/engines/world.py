@@ -1,15 +1,17 @@
-"""Event loop of engine fidelity: runs any engine of `raclette.protocols` unchanged and carries out its effects.
+"""Discrete-event simulation of consensus engines without the rest of a node: no mempool, ledger or database.
 
-Events are ordered by (time, place, number), never by insertion. Proofs of work are drawn rather than searched. Gossip
-repair, mempool, ledger and store are not modelled: see `fault_plan`, `links` and `chain`. `delivery` routes messages.
+An *engine* is a protocol's state machine: it takes an event and returns effects, such as "send" or "set a timer".
+`EngineLoop` pops a queued callback, which passes an event to an engine (`dispatch`), whose effects queue further
+callbacks. Their order never depends on insertion (see `schedule`). Times are virtual ns from 0; engines see them with
+`EPOCH` added. The *trace*, a hash of all events, shows whether two runs were equal.
 
-An *engine* is a consensus protocol's state machine; *engine fidelity* simulates it without the rest of a node. An
-event's *place* packs its kind and nodes into a sort key. The *work* is the synthetic load of transactions,
-and the *registry* holds all blocks. A node *settles* a block by finalising it, or by adopting it in a protocol without
-certificates. The *trace* is a hash of all events. Times are virtual ns from 0; engines see them with `EPOCH` added.
-
-An *item* is one transaction of the work, and the event `Pending` tells an engine that items wait for a block.
-`delivery` may hold votes back until they reach a threshold, and then *releases* them as one `Gathered` event.
+- The *work* is the load: `work.blocks` batches of synthetic transactions (*items*). The event `Pending` tells an engine
+  that items wait for a block. The `registry` holds the work and all nodes' blocks.
+- A node *settles* a block by finalising it, or in a protocol without certificates by adopting it into its chain.
+  A run is done when the nodes have settled all work.
+- `delivery` models the network. It takes the sent messages, and calls back when they arrive. It may hold votes back
+  until they reach a threshold, and then *releases* them as one `Gathered` event.
+- A *seal* is a proof of work. Nothing is searched: the time to find one is drawn.
 """
 
 from collections.abc import Callable, Sequence
@@ -55,7 +57,7 @@ EPOCH = EPOCH_S * SECOND
 # Events that one event may cause at one node in the same instant; more count as an endless loop.
 EVENTS_PER_TURN_MAX = 1_000
 _STREAM_SEAL = 1 << 34  # plus a node's index: the random stream of its mining
-_MASK63 = (1 << 63) - 1
+_MASK63 = (1 << 63) - 1  # cuts an event's `content` to fit a signed 64-bit integer
 # The number of each kind of event in the trace.
 _CRASH_CODE, _RESTART_CODE = -1, -2
 _TRACE_CODES = {
@@ -77,18 +79,21 @@ class Node:
     node_id: bytes
     chain: WorkChain
     engine: Engine
-    hash_power: Rate = 0
+    hash_power: Rate = 0  # hashes per second; 0: it does not mine
     alive: bool = True
     records: dict[bytes, bytes] = field(default_factory=dict)  # the disk
-    timers: dict[str, tuple[int, int]] = field(default_factory=dict)  # name -> (due time, number)
-    # `_set_timer` explains why this may be earlier than the due time.
-    queued: dict[str, int] = field(default_factory=dict)  # timer's name -> time of its valid queue entry
+    # The timers that the engine has set: name -> (due time, serial number from `counter`).
+    timers: dict[str, tuple[int, int]] = field(default_factory=dict)
+    # Timer's name -> time of its valid heap entry. Postponing or cancelling a timer changes only `timers`, which saves
+    # heap operations; `_check_timer` compares the two when the entry comes up.
+    queued: dict[str, int] = field(default_factory=dict)
     searching: int = 0  # the number of the current nonce search; 0: none
     counter: int = 0  # the last number given to a timer or search
     crashes: int = 0
-    asked: dict[bytes, int] = field(default_factory=dict)  # requested block's hash -> empty responses so far
+    asked: dict[bytes, int] = field(default_factory=dict)  # for `delivery`: requested block -> empty responses so far
     is_done: bool = False  # whether it has settled all work, or is planned to crash for good
-    counts: Callable[[Message], VoteInfo | None] | None = None  # describes a message as a vote
+    # The engine's optional method `ballot`, with which `delivery` recognises the votes that it may hold back.
+    counts: Callable[[Message], VoteInfo | None] | None = None
 
     def __post_init__(self) -> None:
         self.install(self.engine)
@@ -126,13 +131,13 @@ class EngineLoop:
     ) -> None:
         self.now = 0
         self._runaway_timers = RunawayTimerCheck()
-        # (time, place, number) of the current event.
+        # (time, sort_key, number) of the running callback, which `fast_delivery` reads.
         self.current_key = (0, 0, 0)
         self.registry = registry
         self.trace = trace.new_trace()
-        self.plan = plan
+        self.plan = plan  # the faults; this class carries out only the crashes, `plan.down`
         self.delivery: Any = None
-        self._event_counts = [0] * (len(_TRACE_CODES) + 1)
+        self._event_counts = [0] * (len(_TRACE_CODES) + 1)  # by trace code; index 0 is unused
         self.accusations: list[Accusation] = []
         # By block hash: when each node settled it (-1: not yet).
         self.settled: dict[bytes, list[int]] = {}
@@ -163,7 +168,7 @@ class EngineLoop:
             power = hash_power[index] if hash_power else 0
             self.nodes.append(Node(index, node_id, chain, make(index, chain, {}), power))
         self.unfinished_nodes = len(self.nodes)  # the number of nodes that are not `is_done`
-        # (votes, their hash for the trace) to deliver to the current node right after the effects being executed.
+        # (votes, their hash for the trace). `delivery` appends them, and `dispatch` gives them to the current node.
         self.released_votes: list[tuple[Gathered, int]] = []
         self._adopted = False  # whether the engine has just moved its head, so that it may need a `Pending`
 
@@ -179,7 +184,8 @@ class EngineLoop:
     def schedule(self, time: int, sort_key: int, number: int, step: int, action: Action, argument: Any) -> None:
         """Schedule `action(argument)`. Events run in the order of (time, sort_key, number, step).
 
-        `sort_key` comes from `place`. `number` is the serial number of a timer, frame or fault; `step` is usually 0.
+        `sort_key` is `place(kind, node)`, an integer that orders simultaneous events by kind, then by node. `number` is
+        the serial number of a timer, message or fault. `step` breaks a last tie, as between a crash and its restart.
         """
         heappush(self._heap, (time, sort_key, number, step, action, argument))
 
@@ -258,12 +264,12 @@ class EngineLoop:
         self.dispatch(node, Started(EPOCH + self.now))
 
     def _announce_batch(self, number: int) -> None:
-        """Send `Pending` for batch `number` of the work to the nodes that had nothing pending before it.
+        """Send `Pending` for batch `number` (from 1) to the nodes that had nothing pending before it.
 
         Batches arrive every `work.pace` ns, or all at once if that is 0.
         """
         work = self.registry.work
-        earlier_items = work.arrived(self.now - 1) if self.now else 0
+        earlier_items = work.arrived(self.now - 1) if self.now else 0  # the items of all previous batches
         if work.pace and number < work.blocks:
             self.schedule(self.now + work.pace, place(Kind.CLIENT, 0), number, 0, self._announce_batch, number + 1)
         for node in self.nodes:
@@ -326,10 +332,12 @@ class EngineLoop:
         if node.queued.get(name) != self.now:  # an earlier entry has replaced this one
             return
         del node.queued[name]
-        due, current_number = node.timers.get(name, (0, 0))  # 0: cancelled
-        if current_number and (due, current_number) != (self.now, number):  # set again since it was queued
+        if name not in node.timers:  # cancelled, or lost in a crash
+            return
+        due, current_number = node.timers[name]
+        if (due, current_number) != (self.now, number):  # set again since it was queued
             self._queue_timer(node, name, due, current_number)
-        elif current_number:
+        else:
             self._fire(node, name, number)
 
     def _fire(self, node: Node, name: str, number: int) -> None:
@@ -346,7 +354,7 @@ class EngineLoop:
         self._adopted = True
         if not node.engine.needs_certificate:
             header: Header | None = node.chain.head
-            # A reorganisation adopts several blocks at once.
+            # A reorganisation adopts several blocks at once, so walk back to a settled block or to genesis.
             while header is not None and header.number and not self._has_settled(node, header):
                 self._settle(node, header)
                 header = node.chain.header(header.parent_hash)
@@ -363,6 +371,7 @@ class EngineLoop:
         return header.hash in self.settled and self.settled[header.hash][node.index] >= 0
 
     def _settle(self, node: Node, header: Header) -> None:
+        """Record when the node first settled this block, and mark the node done if the block completes the work."""
         times = self.settled.get(header.hash)
         if times is None:
             times = self.settled[header.hash] = [-1] * len(self.nodes)
@@ -385,8 +394,9 @@ class EngineLoop:
         node.counter += 1
         node.searching = node.counter
         draw = draw64(self._seed, _STREAM_SEAL + node.index, node.counter)
-        mean = ((1 << 256) // (effect.target + 1)) * SECOND // node.hash_power
-        time = self.now + 1 + fixed_point.exponential(mean, draw)
+        expected_hashes = (1 << 256) // (effect.target + 1)
+        mean_ns = expected_hashes * SECOND // node.hash_power
+        time = self.now + 1 + fixed_point.exponential(mean_ns, draw)  # at least 1 ns, so that time advances
         argument = (node, effect.header, node.counter)
         self.schedule(time, place(Kind.SEALED, node.index), node.counter, 0, self._finish_search, argument)
 
@@ -395,7 +405,7 @@ class EngineLoop:
 
     def _finish_search(self, argument: tuple[Node, Header, int]) -> None:
         node, header, number = argument
-        if node.searching == number:
+        if node.searching == number:  # otherwise the search was stopped or replaced
             node.searching = 0
             self.dispatch(node, Sealed(EPOCH + self.now, self._seal.seal(header)), number)
 

@@ -1,11 +1,15 @@
 """Boundary values of protocols whose committee is in genesis: seats, quorums, leaders, block times and progress.
 
-`ask` works for any such protocol. `ask_in_dialect` checks more, with messages that a `Dialect` makes.
+Random runs rarely hit an off-by-one error, such as a certificate that is accepted one vote short. So these checks give
+a consensus engine inputs on both sides of each limit; `expect(what, actual, expected)` raises Violation on a mismatch.
+The entry point `ask` works for any such protocol. `ask_in_dialect` checks more, with messages that a `Dialect` makes.
+Checks that need a simulated network (*world*) are slower, and run only for a random share of the small committees.
 
-To *ask* is to compare an engine's behaviour with the specification. A `Case` is one committee with its parameters,
-which `case.read` has in parsed form. A *seat* is a unit of voting weight, and `weights` are the seats of each member. A
-*turn* is one leader's view or round, and `turns` lists the leaders of one rotation. A *world* is a simulated network.
-`expect(what, actual, expected)` reports a difference. `case.complete` is the case's parameters with its validators.
+- A `Case` is one committee. `case.ids` are its members' node ids, `case.complete` its genesis parameters including the
+  validators, and `case.read` the same in parsed form. `case.engine(number)` creates an engine and its chain.
+- A *seat* is a unit of voting weight, and `weights` are the seats of each member; by default one.
+- A *turn* is one leader's view or round. The list `turns` has the leaders' member numbers for one rotation.
+- `quorum_of` and `faults_of` are the usual BFT formulas; `quorum_under` and `faults_under` respect a protocol's own.
 """
 
 from abc import ABC, abstractmethod
@@ -52,7 +56,7 @@ class Dialect(ABC):
     first_round: int  # the number of the protocol's first turn
     # Parameters that make a turn last about `TIMEOUT_MS`.
     timing: Mapping[str, Any]
-    # Kinds of messages without which no leader makes progress.
+    # Kinds of messages without which no leader makes progress. The timeout test withholds them.
     lost: Sequence[str]
     # The checker of the protocol's timeout back-off.
     patience: type[Patience]
@@ -67,7 +71,7 @@ class Dialect(ABC):
 
     @abstractmethod
     def certificate(self, engine: Any, votes: Sequence[tuple[int, bytes]], above: Sequence[Header]) -> bytes:
-        """Encode a finality certificate of these votes, with the headers `above` its block."""
+        """Encode a finality certificate of (member's number, signature) votes, with its block's descendants `above`."""
 
     @abstractmethod
     def longest(self, parameters: Any) -> int:
@@ -118,7 +122,7 @@ def ask_in_dialect(dialect: Dialect, case: Case) -> None:
     engine, _ = case.engine(random.below(case.nodes + 1))  # any member, or an observer
     _check_committee_numbers(case, engine, weights)
     expect("rewards", [engine.reward(number) for number in (0, 1, 2, 1 << 40)], [0] * 4)
-    expect("weight of a block", engine.weight(GENESIS), 1)
+    expect("weight of a block", engine.weight(GENESIS), 1)  # its weight in fork choice, unrelated to seats
     _check_leaders(case, engine, dialect, turns, random)
     _check_certificates(case, engine, dialect, weights, random)
     _check_certificate_headers(case, engine, dialect, parameters)
@@ -152,10 +156,12 @@ def _check_timeout_recovery(case: Case, dialect: Dialect, weights: Sequence[int]
 
 def ask(case: Case) -> None:
     """Check the quorum rules of any protocol with a committee in genesis. Raises Violation."""
-    random, weights = Random(case.seed, _STREAM), list(case.read.weights) or [1] * case.nodes
+    random = Random(case.seed, _STREAM)
+    weights = list(case.read.weights) or [1] * case.nodes
     engine, _ = case.engine(random.below(case.nodes + 1))
     _check_committee_numbers(case, engine, weights)
     if sum(weights) <= SEATS_MAX // 2 and random.chance(1, 5):
+        # No dialect says which parameters set the timeouts, so keep only the seats and use the default timing.
         default_case = replace(
             case, parameters={name: case.parameters[name] for name in _SEAT_PARAMETERS if name in case.parameters}
         )
@@ -175,7 +181,7 @@ def _check_committee_numbers(case: Case, engine: Any, weights: Sequence[int]) ->
 
 
 def _check_leaders(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int], random: Random) -> None:
-    """Check the leaders of three rotations, and of one much later turn."""
+    """Check the leaders of three rotations (at most 64 turns, to bound the work), and of one much later turn."""
     distant_turn = random.below(1 << 40)
     header = _child(GENESIS, EPOCH_S)
     for turn in (*range(dialect.first_round, min(3 * len(turns), 64)), distant_turn):
@@ -203,6 +209,7 @@ def _check_certificates(case: Case, engine: Any, dialect: Dialect, weights: Sequ
 
 
 def _subsets(weights: Sequence[int], random: Random) -> list[tuple[int, ...]]:
+    """Return sets of signers, as sorted member numbers: all sets in a small committee, else a sample."""
     members = range(len(weights))
     if len(weights) <= ALL_SUBSETS_MAX:
         return [chosen for count in range(len(weights) + 1) for chosen in combinations(members, count)]
@@ -227,6 +234,7 @@ def _check_certificate_headers(case: Case, engine: Any, dialect: Dialect, parame
     longest = dialect.longest(parameters)
     if longest > SHORT_CHAIN:
         return
+    # `headers[0]` is the block to prove. Its descendants follow, one a turn, and one more than the limit allows.
     headers = [dialect.header(_child(GENESIS, EPOCH_S), case.ids[0], 1)]
     for number in range(longest + 1):
         headers.append(dialect.header(_child(headers[-1], EPOCH_S), case.ids[0], number + 2))
@@ -253,7 +261,9 @@ def _check_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[in
     drift, now = case.read.clock_drift_s, EPOCH_S + random.below(1_000)  # seconds
     parent_time = now + random.choice((-5, 0, drift, drift + 7))
     parent_turn = random.between(1, 5)
-    parent = dialect.header(Header(bytes(32), random.between(1, 5), parent_time), case.ids[0], parent_turn)
+    parent = dialect.header(
+        Header(parent_hash=bytes(32), number=random.between(1, 5), timestamp=parent_time), case.ids[0], parent_turn
+    )
     turn = parent_turn + random.between(1, len(turns) + 1)
     leader = case.ids[turns[turn % len(turns)]]
     clock_ns = now * SECOND + random.below(SECOND)
@@ -262,7 +272,12 @@ def _check_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[in
         return verdict(engine, header, parent, lookup=lambda block_hash: None, now=clock_ns)
 
     for time in {parent_time - 1, parent_time, parent_time + 1, now + drift, now + drift + 1}:
-        expected = REFUSED if time < parent_time else TAKEN if time == parent_time or time <= now + drift else EARLY
+        if time < parent_time:
+            expected = REFUSED
+        elif time == parent_time or time <= now + drift:
+            expected = TAKEN
+        else:
+            expected = EARLY
         header = dialect.header(_child(parent, time), leader, turn)
         expect(
             f"a block {time - parent_time} s after its parent, {time - now} s from now", verdict_on(header), expected
@@ -282,7 +297,9 @@ def _check_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[in
 
 def _check_timeout_joining(case: Case, dialect: Dialect, weights: Sequence[int], random: Random) -> None:
     """Check that a replica joins a timeout exactly when more than f seats have reported one."""
-    receiver, timed_out_seats, now = random.below(case.nodes), 0, EPOCH_S * SECOND
+    receiver = random.below(case.nodes)
+    timed_out_seats = 0
+    now = EPOCH_S * SECOND
     engine, _ = case.engine(receiver)
     engine.handle(Started(now))
     for sender in random.sample(range(case.nodes), case.nodes):
@@ -296,8 +313,8 @@ def _check_timeout_joining(case: Case, dialect: Dialect, weights: Sequence[int],
 def _check_progress(case: Case, timing: Mapping[str, Any], weights: Sequence[int], timeout_ms: int) -> None:
     """Check that enough seats decide without the others, and that less than a quorum never does.
 
-    In a built-in protocol a quorum is enough. Another protocol (`may_be_clocked`) may need several live leaders in a
-    row, so it must decide only if no more seats are offline than it tolerates.
+    Normally a quorum is enough. A protocol whose rounds might be fixed time slots (`may_be_clocked`) may need several
+    live leaders in a row, so it must decide only if no more seats are offline than it tolerates.
     """
     subsets = [chosen for count in range(1, case.nodes + 1) for chosen in combinations(range(case.nodes), count)]
     seats = {chosen: sum(weights[number] for number in chosen) for chosen in subsets}
@@ -310,9 +327,10 @@ def _check_progress(case: Case, timing: Mapping[str, Any], weights: Sequence[int
         (chosen for chosen in subsets if seats[chosen] < quorum), key=lambda chosen: seats[chosen], default=()
     )
     for alive, must_decide in ((enough, True), (too_few, False)):
-        if alive:
+        if alive:  # `too_few` is empty if every member is a quorum alone
             # Allow four timeouts a turn. Wait for a rotation and four turns, or two turns if nothing may be decided.
-            wait_ms = (sum(weights) + 4 if must_decide else 2) * 4 * timeout_ms
+            turns_to_wait = sum(weights) + 4 if must_decide else 2
+            wait_ms = turns_to_wait * 4 * timeout_ms
             decided = _decides(case, timing, alive, wait_ms)
             expect(f"do {alive} of seats {list(weights)} decide", decided, must_decide)
 

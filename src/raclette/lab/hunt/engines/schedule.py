@@ -1,9 +1,15 @@
-"""Schedule of an engine world: its replicas, the Byzantine ones among them, and all fault steps.
+"""The inputs of one randomised test of consensus engines: the replicas, the Byzantine ones, and the faults.
 
-A *schedule* determines one run of the hunt, here in a *world*: a simulated network of consensus engines. Its faults end
-after `duration`, when the world is *healed*. A *place* is the index of an engine instance: first the replicas, then
-twins, then observers. *Lies* forge messages, and *plans* delay or withhold them. An *adapter* describes a protocol to
-the hunt. `parts`, `with_parts` and `simpler` serve the shrinking of a failing schedule.
+The *hunt* draws a schedule from a seed, and runs it in a *world*, a simulated network. Its *steps* are faults and
+transactions; most begin `at` a time and end `lasting` ms later. After `duration` the world is *healed*: network faults
+and crashes end, and it must make progress. A failing schedule is shrunk, and saved as JSON for replay.
+
+- A *liar* is a Byzantine replica. A `Lie` step forges its messages, a `Plan` delays or withholds them, and
+  `Unsolicited` sends extra ones.
+- A *twin* is a second instance of a liar with the same key, so that the two equivocate. An *observer* has no vote.
+- A *place* is an instance's index. With `nodes=4, twins=(2,), observers=1`, places 0 to 3 are the replicas (the
+  *members*), 4 is the twin of replica 2, and 5 is the observer.
+- An *adapter* describes a protocol to the hunt. It may adjust a drawn schedule: see `fitted`.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -35,7 +41,7 @@ NODES_MAX = 40
 
 @dataclass(frozen=True)
 class EngineSchedule(Schedule):
-    """Inputs of a run of engines.
+    """Inputs of a run of engines. `Schedule` supplies the JSON form; shrinking calls `with_parts` and `simpler`.
 
     `liars` are the numbers of Byzantine replicas; those in `twins` run twice, with second instances placed after the
     last replica. Three fields describe the healed world, in which progress is judged:
@@ -60,7 +66,7 @@ class EngineSchedule(Schedule):
     absent_end: tuple[int, ...] = ()
     # The metadata gives the JSON codec the step classes by name.
     steps: tuple[Step, ...] = field(default=(), metadata={codec.FAMILY: STEPS})
-    parts_field = "steps"
+    parts_field = "steps"  # the field whose items the inherited `with_one_simpler` replaces, one at a time
 
     @property
     def places(self) -> int:
@@ -69,7 +75,7 @@ class EngineSchedule(Schedule):
 
     @property
     def lies(self) -> Mapping[int, str]:
-        """Byzantine replicas and their second instances."""
+        """A label for each Byzantine place, twins included. These are not the `Lie` steps."""
         twins = {self.nodes + number: f"twin of {replica_name(first)}" for number, first in enumerate(self.twins)}
         return dict.fromkeys(self.liars, "liar") | twins
 
@@ -80,13 +86,13 @@ class EngineSchedule(Schedule):
 
     @property
     def parts(self) -> Sequence[Any]:
-        """Steps, then twins (as their numbers)."""
+        """The pieces that shrinking may leave out: the steps, then the entries of `twins`, which are ints."""
         return (*self.steps, *self.twins)
 
     def with_parts(self, kept: Sequence[Any]) -> "EngineSchedule":
         """Return a copy with only these steps and twins.
 
-        Only trailing twins are removed, so that places keep their meaning; a former twin stays Byzantine.
+        If a twin would move to another place, all twins are kept. `liars` does not change.
         """
         twins = tuple(part for part in kept if isinstance(part, int))
         if twins != self.twins[: len(twins)]:
@@ -95,6 +101,7 @@ class EngineSchedule(Schedule):
         return replace(self, steps=steps, twins=twins)
 
     def simpler(self) -> Iterator["EngineSchedule"]:
+        """Yield copies that are simpler in one way each, for shrinking to test whether they still fail."""
         if self.observers:
             yield replace(self, observers=0)
         if self.wire:
@@ -108,6 +115,7 @@ class EngineSchedule(Schedule):
             yield replace(self, keeps_lying=False)
         for kept in with_one_removed(self.absent_end):
             yield replace(self, absent_end=kept)
+        # Four replicas are the fewest that tolerate a liar. Removing one would shift the places of twins and observers.
         if self.nodes > 4 and not self.twins and not self.observers and not self.absent_end:
             yield from self._with_nodes(self.nodes - 1)
         # End the faults just after the last step begins, or halve the time that follows it.
@@ -126,14 +134,14 @@ class EngineSchedule(Schedule):
         )
 
     def _with_nodes(self, nodes: int) -> Iterator["EngineSchedule"]:
-        """Yield a copy without the last place, unless a step names it individually."""
-        removed = nodes
+        """Yield a copy with `nodes` replicas, one fewer, unless the last is a liar or a step names it individually."""
+        removed = nodes  # the last replica's place
         if removed not in self.liars and not any(removed in _single_places(step) for step in self.steps):
             yield replace(self, nodes=nodes, steps=tuple(_without_place(step, removed) for step in self.steps))
 
     def name_of(self, place: int) -> str:
-        twin_number_at = dict(enumerate(self.twins, start=self.nodes))
-        return replica_name(place, twin_number_at.get(place))
+        replica_by_twin_place = dict(enumerate(self.twins, start=self.nodes))
+        return replica_name(place, replica_by_twin_place.get(place))
 
     def describe(self) -> list[str]:
         lines = [
@@ -144,7 +152,7 @@ class EngineSchedule(Schedule):
             "parameters " + format_pairs(self.parameters, ", "),
         ]
         for step in sorted(self.steps, key=lambda step: step.at):
-            values = codec.write(step, KIND_OF[type(step)])
+            values = codec.write(step, KIND_OF[type(step)])  # the step's JSON object, with its name as "kind"
             kind, at = values.pop("kind"), values.pop("at", 0)
             lines.append(f"{at:>7} ms  {kind:<9} {format_pairs(values)}")
         if self.keeps_lying:
@@ -154,6 +162,7 @@ class EngineSchedule(Schedule):
         return lines
 
     def check(self, path: str) -> None:
+        """Raise ConfigError for a value out of range. `path` is the schedule's key in the JSON file, for messages."""
         if not 1 <= self.nodes <= NODES_MAX or not 0 <= self.observers <= NODES_MAX:
             raise ConfigError(f"{path}.nodes: {self.nodes}; accepted are 1 to {NODES_MAX}")
         for number in sorted(self.faulty):
@@ -177,6 +186,7 @@ class EngineSchedule(Schedule):
 
 
 # Fields of steps that name one place, and those that name several. A step class has only some of them.
+# List any new field that holds places here, or `check` and the removal of a replica will overlook it.
 _PLACE_FIELDS = ("place", "sender", "receiver", "alone", "late")
 _PLACE_LIST_FIELDS = ("to", "deaf", "fooled")
 
@@ -219,7 +229,7 @@ def simpler_steps(step: Step) -> Iterator[Step]:
                 yield replace(step, duplicates=0)
             if loss:
                 yield replace(step, loss=loss // 2)
-            if high > 10:
+            if high > 10:  # shorter delays are not shrunk further
                 yield replace(step, low=min(low, high // 2), high=high // 2)
         case Submit(to=to) if len(to) > 1:
             yield replace(step, to=to[: len(to) // 2])
@@ -235,10 +245,10 @@ class Fitter(Protocol):
 
 @runtime_checkable
 class Planner(Protocol):
-    """An adapter with scripted (*planned*) schedules for faults that need several conditions at once."""
+    """An adapter with scripted schedules for faults that need several conditions at once. Unrelated to `Plan`."""
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
-        """Return a planned schedule for some seeds, and `schedule` (already fitted) for the others."""
+        """Return a scripted schedule for some seeds, and `schedule` (already fitted) for the others."""
 
 
 def fitted(
@@ -248,7 +258,7 @@ def fitted(
 
     The adapter first limits the schedule to what its protocol tolerates. It may then replace it by a scripted one,
     which is returned unchanged, since its steps stay within the protocol's guarantees only with its own parameters.
-    Any other schedule may get unusual parameters, and is then passed through `extend`.
+    Any other schedule may get unusual protocol parameters (`varied`), and then the caller's additions (`extend`).
     """
     limited = adapter.fit(schedule) if isinstance(adapter, Fitter) else schedule
     if isinstance(adapter, Planner) and (planned := adapter.plan(limited)) != limited:

@@ -1,5 +1,8 @@
 """Hand-made fault schedules of `ballot`, for conditions that the hunt (randomised testing) rarely draws together.
 
+In `ballot`, miners make candidate blocks, and stakeholders elect one for each height. In voting version 1, a quorum is
+a share of the voters, and votes weigh by rank in stake. In version 2, both go by stake. The scenarios are:
+
 - Two branches that both win elections. A quorum of a third lets both sides of a partition elect blocks. One side has
   most of the weight and the other most of the miners, so that the longer branch is often the lighter one.
 - Voters that crash and return. Meanwhile the others reach a quorum only with a Byzantine voter (the *liar*).
@@ -21,24 +24,28 @@ from raclette.protocols.ballot.lab.attacks import STOCKPILE, TIMED_VOTES
 
 # One in this many schedules is replaced by the one with two branches.
 _TWO_BRANCHES_ONE_IN = 16
-# The `HEAVY_VOTERS` richest of ten voters weigh 2.5 times as much as the others (BAL-3). With one more voter they are
-# four, just above the quorum of a third. `STAKE_STEP` is the stride that shuffles the stakes.
-NODES, HEAVY_VOTERS, STAKE_STEP = 10, 3, 7
+# The replicas in each scenario. All of them mine and vote.
+NODES = 10
+# In version 1, the three richest of ten voters weigh 2.5 and the others 1 (BAL-3).
+HEAVY_VOTERS = 3
+# The stride that shuffles the stakes: ten places get 100, 800, 500, 200 and so on.
+STAKE_STEP = 7
 # Choices for the partition's duration. Each side elects several blocks in that time.
 PARTITION_MS = (6_000, 9_000, 12_000)
 _VERSION_OF_BANDS = 1  # the voting version in which votes weigh by rank in stake (BAL-3)
 # Of the other schedules, one in so many has returning voters, and one in so many a stockpile.
 _RETURNING_VOTERS_ONE_IN, _STOCKPILE_ONE_IN = 8, 16
-# Quorum -> tolerated Byzantine share. Where that is not zero, it covers one liar among `NODES` equal voters.
+# The parameter "faults" (the tolerated Byzantine share of the weight) for each "quorum". Unless zero, it covers one
+# liar among `NODES`, since in version 2 `adapter.py` makes all stakes about equal.
 FAULTS = {"1/3": "0/1", "2/3": "1/9", "3/4": "1/6"}
-# Choices for the number of extra identities over which the liar splits its stake.
+# Choices for the number of extra identities over which the liar splits its stake. A repeated choice is likelier.
 PSEUDONYMS = (0, 0, 3, 12)
 # The time for candidate blocks to be mined and spread before the vote, and the timeout of a voting round.
 WINDOW_MS, ROUND_MS = 100, 200
 
 
 def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
-    """Return a planned schedule for some draws, otherwise `schedule`."""
+    """Return the randomly drawn `schedule`, or by chance one of the scenarios, with the same protocol and seed."""
     if random.chance(1, _TWO_BRANCHES_ONE_IN):
         return _two_branches(schedule, random.choice(PARTITION_MS))
     if random.chance(1, _RETURNING_VOTERS_ONE_IN):
@@ -54,11 +61,14 @@ def stakes_of(nodes: int) -> list[int]:
 
 
 def _two_branches(schedule: EngineSchedule, partition_ms: int) -> EngineSchedule:
-    # The heavy side has the richest voters and the poorest one. `groups` gives each place's side.
+    """Return a schedule with a partition into a heavy side of four voters and a light side of six.
+
+    The three richest need a fourth voter, the poorest, to exceed a third of the voters. They then weigh 8.5 against 6.
+    """
     stakes = stakes_of(NODES)
     richest = sorted(range(NODES), key=lambda place: -stakes[place])
     heavy_side = {*richest[:HEAVY_VOTERS], richest[-1]}
-    groups = tuple(int(place in heavy_side) for place in range(NODES))
+    groups = tuple(1 if place in heavy_side else 0 for place in range(NODES))  # each place's side
     parameters = {**schedule.parameters, "quorum": "1/3", "faults": "0/1", "voting_version": _VERSION_OF_BANDS}
     # A candidate counts as created at most `claim_bound_ms` before its arrival.
     parameters |= {"window_ms": 100, "claim_bound_ms": 20}
@@ -67,12 +77,13 @@ def _two_branches(schedule: EngineSchedule, partition_ms: int) -> EngineSchedule
     steps += [
         Submit(at=1_000 * number, number=number, to=tuple(range(NODES))) for number in range(partition_ms // 1_000)
     ]
+    # Drop the drawn liars, their second instances (twins) and the replicas without a vote (observers).
     all_honest = replace(schedule, nodes=NODES, liars=(), twins=(), observers=0)
     return replace(all_honest, parameters=parameters, duration=partition_ms + 1_000, steps=tuple(steps))
 
 
 def _with_liar(schedule: EngineSchedule, random: Random, plan: str, quorum: str, duration: int) -> EngineSchedule:
-    """Return a schedule of voting version 2 whose only fault is the last member, which follows `plan`."""
+    """Return a schedule of voting version 2 whose only fault is the last member, which runs the attack `plan`."""
     parameters = {
         **schedule.parameters,
         "quorum": quorum,
@@ -80,8 +91,10 @@ def _with_liar(schedule: EngineSchedule, random: Random, plan: str, quorum: str,
         "voting_version": 2,  # votes weigh by stake
         "candidates": 40,  # the expected number of candidate blocks per block interval
     }
+    # A round's timeout doubles up to `round_cap_ms`, so here it stays constant.
     parameters |= {"window_ms": WINDOW_MS, "claim_bound_ms": 20, "round_ms": ROUND_MS, "round_cap_ms": ROUND_MS}
-    # The test adapter reads "names" (the number of registered accounts that never vote) and "pseudonyms".
+    # A miner renews its candidate every `time_refresh_ms`. The other keys are not the protocol's: `adapter.py` reads
+    # them to register the voters. "names" is the number of extra accounts that never vote.
     parameters |= {"time_refresh_ms": 200, "names": 0, "pseudonyms": random.choice(PSEUDONYMS)}
     steps = (Plan(at=0, lasting=0, place=NODES - 1, plan=plan), Submit(at=0, number=0, to=tuple(range(NODES))))
     base = EngineSchedule(
@@ -93,19 +106,20 @@ def _with_liar(schedule: EngineSchedule, random: Random, plan: str, quorum: str,
 
 def _returning_voters(schedule: EngineSchedule, random: Random) -> EngineSchedule:
     """Stop voters until the others need the liar's votes. When they return, others may restart, or leave for good."""
-    quorum, begin = random.choice(("2/3", "3/4")), random.below(3 * WINDOW_MS)
+    quorum = random.choice(("2/3", "3/4"))
+    begin = random.below(3 * WINDOW_MS)  # the absent voters are down from `begin` to `end`, in ms
     end = begin + random.between(4, 16) * ROUND_MS
-    quorum_size = int(Fraction(quorum) * NODES) + 1
+    quorum_size = int(Fraction(quorum) * NODES) + 1  # voters: strictly more than that share
     honest = random.sample(range(NODES - 1), NODES - 1)  # in random order
     present, absent = honest[: quorum_size - 1], honest[quorum_size - 1 :]  # `present` is one short of a quorum
     crashes = [Crash(at=begin, lasting=0, place=place) for place in absent]
     if random.chance(1, 2):
-        # All crashes end at `end`, so this restarts the present voters just as the absent ones return.
+        # `end` is the schedule's duration, so the present voters restart just as the absent ones return.
         crashes += [Crash(at=end - 1, lasting=0, place=place) for place in present]
-    # These stay down after `end`. The remaining honest voters are still a quorum.
+    # These are down from `end` on (`absent_end`). The remaining honest voters are still a quorum.
     leaving = present[: random.between(0, len(honest) - quorum_size)]
     # The liar times its votes around the voters' round timers, to make them open round after round.
-    base = _with_liar(schedule, random, TIMED_VOTES, quorum, end)
+    base = _with_liar(schedule, random, TIMED_VOTES, quorum, duration=end)
     return replace(base, steps=(*base.steps, *crashes), absent_end=tuple(sorted(leaving)))
 
 

@@ -1,9 +1,13 @@
 """Lookup of a protocol's lemmas, and the invariant that checks them.
 
-A *lemma* is a step of a protocol's safety proof, written as a check of each *word* (signed message) that an honest
-replica signs. A lemma *of finality* checks each block that it finalises instead. Both query the run's *history* of
-words and blocks. A *liar* is a Byzantine replica, and a *world* a simulated network. A *maker* is a protocol's
-`make_engine`, which is a function or a class, or one of that class's bases.
+A bug breaks a step of the safety proof far more often than it causes a fork. So a protocol's author can write such
+steps as predicates, *lemmas*: for example, "a replica votes once per round". `lemmas_of` finds them in the protocol's
+modules, and the checker `Lemmas` evaluates them during a run of a *world*, a simulated network.
+
+- A lemma's *subject* is a *word* (signed message) that an honest replica has just signed. For a lemma *of finality*,
+  it is a block that the replica has just finalised.
+- Lemmas query the *history*, the words and blocks so far. `history.faulty` has the Byzantine replicas (*liars*).
+- A protocol's `make_engine` is a function or a class. Its *makers* are itself and, for a class, all its bases.
 """
 
 import ast
@@ -38,6 +42,7 @@ from raclette.sim.harness.replica import Replica
 LEMMAS = "lemmas"
 # A violation lists the lemma's queries with their answers. A long list is cut to this many at each end.
 _ANSWERS_SHOWN = 4
+# The set that `recording_lemmas` is filling; None outside of it.
 _lemmas_that_ran: ContextVar[set[str] | None] = ContextVar("lemmas that ran", default=None)
 
 
@@ -65,9 +70,8 @@ def lemmas_of(protocol: str) -> list[Lemma]:
     bases = [maker for maker in reversed(makers) if _word_classes_of(maker) <= _word_classes_of(module.make_engine)]
     maker_modules = set(map(inspect.getmodule, makers))
     proof = getattr(module.make_engine, "proof", None)
-    lemmas_with_same_proof = _lemmas_in(
-        module, [maker for maker in bases if getattr(maker, "proof", proof) == proof], maker_modules
-    )
+    bases_with_same_proof = [maker for maker in bases if getattr(maker, "proof", proof) == proof]
+    lemmas_with_same_proof = _lemmas_in(module, bases_with_same_proof, maker_modules)
     return [
         lemma
         for lemma in _lemmas_in(module, bases, maker_modules)
@@ -110,6 +114,7 @@ def _imported_by(module: ModuleType) -> tuple[ModuleType, ...]:
         if isinstance(statement, ast.Import):
             values += [sys.modules.get(alias.name) for alias in statement.names]
         elif isinstance(statement, ast.ImportFrom):
+            # `from package import name` counts only if that name is a module.
             values += [vars(module).get(alias.asname or alias.name) for alias in statement.names]
     return tuple(value for value in values if isinstance(value, ModuleType))
 
@@ -131,6 +136,8 @@ def lemma_checkers(protocol: str) -> list[Checker]:
 class Lemmas(Checker):
     """Invariant: the lemmas hold for each new word and final block. One instance must watch all honest replicas.
 
+    The world calls the hooks of `Checker`: `booted` when an engine is created, and `after` or `interrupted` per event.
+
     Words are read from the records that an engine persists when it signs (key prefix `SAID`), since a word for the
     replica itself is never sent. A replica that restarts without such a record may contradict itself, and counts as a
     liar from then on. A safety proof assumes a bound on the liars, so the checks end if they exceed it.
@@ -138,8 +145,8 @@ class Lemmas(Checker):
 
     def __init__(self, lemmas: Sequence[Lemma]) -> None:
         self._lemmas = lemmas
-        self._history: RecordedHistory | None = None
-        # Node id -> database key -> its last word of that kind, encoded.
+        self._history: RecordedHistory | None = None  # created by `history_of`, which needs an engine
+        # What each node's disk must hold: node id -> key (one per kind of word) -> the last such word, encoded.
         self._records: dict[bytes, dict[bytes, bytes]] = {}
         # By node id: the words that the node has received or signed. Only lemmas of finality need them.
         self._received: defaultdict[bytes, ReceivedWords] = defaultdict(ReceivedWords)
@@ -165,12 +172,12 @@ class Lemmas(Checker):
         """Note a start from these stored records, and count the replica as faulty if one of its words is missing."""
         history, node_id = self.history_of(replica), replica.engine.node_id
         history.names.setdefault(node_id, replica.name)
-        # The disk must have the last word of each kind that the replica was seen to sign.
-        if not self._records.get(node_id, {}).items() <= records.items():
+        has_kept_its_words = self._records.get(node_id, {}).items() <= records.items()
+        if not has_kept_its_words:
             history.faulty.add(node_id)
         if self._has_finality_lemmas and node_id not in self._received:
-            # A node may begin with the database of another key, and then holds stored messages (prefix `KEPT`) that it
-            # never received.
+            # At its first start, a node may have another node's database. Count the messages that are stored there
+            # (key prefix `KEPT`) as received, since no event will deliver them.
             for key, value in records.items():
                 if key.startswith(KEPT):
                     self._received[node_id].add(replica.engine.codec.decode_record(value))
@@ -213,7 +220,8 @@ class Lemmas(Checker):
                     received.add(word)
             elif isinstance(effect, Finalize) and received is not None:
                 headers = _headers_of(replica, effect)
-                # One proof finalises a block and its ancestors; check only the block that it decides, once.
+                # A proof for block 7 may also finalise 5 and 6. Each has an effect whose headers end at 7, the
+                # *decided* block. Check only that one, once.
                 if headers and headers[-1] != decided:
                     decided = headers[-1]
                     for header in headers:
@@ -222,9 +230,10 @@ class Lemmas(Checker):
         return violations
 
     def history_of(self, replica: Replica) -> RecordedHistory:
-        """Return the history of the replica's world."""
+        """Return the one history that all replicas share, creating it at the first call."""
         if self._history is None:
-            self._history, world = RecordedHistory(replica.engine), replica.world
+            self._history = RecordedHistory(replica.engine)
+            world = replica.world
             self._history.faulty.update(node_id for number, node_id in enumerate(world.ids) if number in world.liars)
         return self._history
 
@@ -236,9 +245,9 @@ class Lemmas(Checker):
             replica.world.excuse(f"{LEMMAS}: not checked once liars and replicas that lost a word exceed the tolerance")
         elif replica.engine.node_id not in history.faulty:
             for lemma in self._lemmas:
-                if not is_omitted(lemma.name) and (
-                    detail := _describe_failure(lemma, subject, history, _lemmas_that_ran.get())
-                ):
+                if is_omitted(lemma.name):
+                    continue
+                if detail := _describe_failure(lemma, subject, history, ran=_lemmas_that_ran.get()):
                     yield Violation(lemma.name, detail, replica.number)
 
 
@@ -257,6 +266,7 @@ def _content_of(replica: Replica, event: Event) -> object:
 
 
 def _proof_in(replica: Replica, header: Header, certificate: bytes) -> object:
+    """Return the certificate's decoded proof, of the protocol's type `proof`; None if the certificate is invalid."""
     with suppress(InvalidCertificate):
         return replica.engine.codec.finality.decode(header, certificate).proof
     return None
@@ -303,7 +313,7 @@ def _describe_failure(
 
 
 def _explain(lemma: Lemma, subject: Word | FinalBlock, history: RecordedHistory) -> str:
-    """Run a broken lemma again, and return its sentence, its subject, and what the history has answered."""
+    """Run a broken lemma again, and return its claim in prose, its subject, and what the history has answered."""
     answers: list[str] = []
     history.answers = answers  # while this is set, the history logs each query's answer in it
     try:
