@@ -166,7 +166,7 @@ class Student:
 @pytest.mark.parametrize(
     "is_full", [pytest.param(False, id="short"), pytest.param(True, id="full", marks=pytest.mark.long)]
 )
-@pytest.mark.parametrize("section", [name for name in SECTIONS if name not in ("C", "On")])
+@pytest.mark.parametrize("section", [name for name in SECTIONS if name != "C"])
 def test_rows_of_a_design_run_on_its_network(
     section: str, is_full: bool, shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

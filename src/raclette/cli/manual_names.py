@@ -36,6 +36,8 @@ OTHER_NAMES = {
     "changelog#0150": "changelog#older-releases",
     "changelog#0160": "changelog#older-releases",
     "changelog#0170": "changelog#older-releases",
+    "five-designs#on-several-machines": "classroom",
+    "five-designs#the-next-lesson": "classroom#the-next-lesson",
     "hunt-score#results": "hunt-score",
     "hunt-score#bugs-on-which-the-tactic-was-tuned": "hunt-score",
     "hunt-score#other-bugs-in-the-same-examples": "hunt-score",
