@@ -1,11 +1,15 @@
 """Guard that simulations run the code that is on disk, and the same code in every worker process.
 
-An *extension* is a user's own protocol or ledger, and *the program* is the user's script or notebook. Python keeps
-running a module's old code after its file is edited, while a new worker loads the new code. So every measurement first
-calls `measured_code`, which refuses edited files and imports that resolve to the wrong file.
+Python keeps running a module's old code after its file is edited, while a new worker loads the new code. A
+*measurement* (a set of simulated runs) could thus mix two versions unnoticed. Three steps prevent that:
 
-If the program has imported or registered an extension itself, it may have changed its objects in memory. Runs then stay
-in the program's process (they are *tied* to it). Any other code may run in workers, which load the same files.
+1. `measured_code` hashes the files, and refuses edited ones and imports that resolve to the wrong file.
+2. `MeasuredCode.processes` decides whether workers may be used.
+3. Each worker receives the `MeasuredCode`, and calls `confirm` to compare it with its own code.
+
+*The program* is the user's script or notebook. An *extension* is a user's own protocol or ledger, loaded by name from a
+file. The program may also *register* one, by putting it into a table such as `PROTOCOLS`. A worker sees neither such an
+entry nor changes to an extension's objects in memory, so runs that may depend on them stay in the program's process.
 """
 
 import inspect
@@ -34,18 +38,14 @@ _LOADED = software()
 
 @dataclass(frozen=True)
 class MeasuredCode:
-    """Fingerprint of the code and data of a measurement. Workers receive it and `confirm` that they have the same.
+    """Fingerprint of the code and data of a measurement."""
 
-    `extensions` has (kind, name) pairs. `digests` has the hashes of their source files by name, and `files` those of
-    data files by absolute path. `registered` has the names that the program has put into a registry of protocols or
-    ledgers. `software` identifies Raclette itself.
-    """
-
-    extensions: tuple[tuple[Kind, str], ...] = ()
+    extensions: tuple[tuple[Kind, str], ...] = ()  # (PROTOCOL or LEDGER, name)
+    # Hashes of the extensions' source files as loaded, by a relative name such as "agora/votes.py".
     digests: Mapping[str, str] = field(default_factory=dict)
-    files: Mapping[str, str] = field(default_factory=dict)
-    registered: tuple[str, ...] = ()
-    software: str = _LOADED
+    files: Mapping[str, str] = field(default_factory=dict)  # hashes of data files, by path
+    registered: tuple[str, ...] = ()  # the measurement's protocols and ledgers that the program has registered
+    software: str = _LOADED  # the fingerprint of Raclette itself
 
     def tie_to_process(self) -> str:
         """Return why runs must stay in this process; "" if a worker would get the same code from the files."""
@@ -70,7 +70,10 @@ class MeasuredCode:
         return wanted
 
     def send_to(self, others: str) -> None:
-        """Warn if `others`, such as "the workers of dask", will not see the program's objects. This sends nothing."""
+        """Warn, before the caller sends runs to other processes, if those will miss the program's changes in memory.
+
+        `others` names them in the notice, as in "the workers of dask".
+        """
         if reason := self.tie_to_process():
             _warn_once(f"Although {reason}, {others} use only the files.")
 
@@ -90,7 +93,7 @@ class MeasuredCode:
         return changes({**self.digests, **self.files}, loaded | edited | files)
 
     def confirm_installation(self) -> None:
-        """Raise ConfigError if Raclette's own files have changed. Reading them takes too long for every run."""
+        """Raise ConfigError if Raclette's own files have changed on disk. This is too slow to be part of `confirm`."""
         if software_on_disk() != self.software:
             raise _raclette_changed()
 
@@ -116,15 +119,16 @@ def measured_code(
         *((LEDGER, name) for name in ledgers if name not in LEDGERS),
     )
     # `find` imports the extension's module, and returns None if there is none.
-    extensions = tuple(each for each in custom if find(*each) is not None)
+    extensions = tuple((kind, name) for kind, name in custom if find(kind, name) is not None)
     registered = dict(_registered(protocols, ledgers))
     sources = _sources(extensions)
-    _refuse_stale(
-        [*sources, *(source for module in registered.values() if module for source in latest_sources_of(module))]
-    )
+    # The program may have reloaded a registered module, so its files are compared with their latest import.
+    registered_sources = [source for module in registered.values() if module for source in latest_sources_of(module)]
+    _refuse_stale([*sources, *registered_sources])
     _report_second_copies(extensions)
     digests = {source.name: source.digest for source in sources}
-    return MeasuredCode(extensions, digests, {str(path): digest_of(path) for path in sorted(files)}, tuple(registered))
+    data_digests = {str(path): digest_of(path) for path in sorted(files)}
+    return MeasuredCode(extensions=extensions, digests=digests, files=data_digests, registered=tuple(registered))
 
 
 def changes(before: Mapping[str, str], after: Mapping[str, str]) -> str:
@@ -134,9 +138,9 @@ def changes(before: Mapping[str, str], after: Mapping[str, str]) -> str:
 
 
 def _registered(protocols: Iterable[str], ledgers: Iterable[str]) -> Iterator[tuple[str, ModuleType | None]]:
-    """Yield the names for which the program has added or replaced an entry of a registry, with the entry's module."""
+    """Yield the names that the program has registered, each with the module that defines it (None if unknown)."""
     for name in protocols:
-        entry = PROTOCOLS.get(name) or MINING_RULES.get(name)
+        entry = PROTOCOLS.get(name) or MINING_RULES.get(name)  # mining rules are variants of `nakamoto`
         # A built-in entry has no user module (`own`), and its key equals its name.
         if entry is not None and (entry.own is not None or entry.name != name):
             yield name, inspect.getmodule(entry.own)
@@ -150,20 +154,25 @@ def _registered(protocols: Iterable[str], ledgers: Iterable[str]) -> Iterator[tu
 
 
 def _sources(extensions: Iterable[tuple[Kind, str]]) -> list[Source]:
-    """Return the files of the extensions. Raises ConfigError if one is missing or imports the wrong file."""
+    """Return the files of the extensions, and of the user's modules that they import.
+
+    Raises ConfigError if an extension is missing or imports the wrong file.
+    """
     all_sources: list[Source] = []
     for kind, name in extensions:
         module = find(kind, name)
         if module is None:
             raise ConfigError(f"the {kind.word} {name!r} is missing")
         sources = sources_of(module)
-        # The extension's path may be a symbolic link, so both the link's folder and the target's count.
+        # `location` is the extension's file or package. It may be a symbolic link, so files under the link's folder
+        # and under the target's both count as beside it.
         if location := place_as_named(module, name):
             folders = {location.parent.resolve(), location.resolve().parent}
             siblings = (source for source in sources if not folders.isdisjoint(source.path.resolve().parents))
             # Refuse an import that names a file beside the extension but resolves elsewhere, and one that works only
             # through another extension's folder.
-            refuse_shadowed(location, (name for source in siblings for name in source.imports), sources)
+            imported_names = (imported for source in siblings for imported in source.imports)
+            refuse_shadowed(location, imported_names, sources)
             refuse_borrowed(location, sources)
         all_sources += sources
     return all_sources
@@ -179,12 +188,16 @@ def _refuse_stale(sources: list[Source]) -> None:
                 f"{source.path} was imported from the cached bytecode of another version; delete its __pycache__, "
                 f"and {_RESTART}"
             )
+    # Modules imported `earlier` than Raclette were hashed only at Raclette's import.
     if early := next((source for source in sources if source.module in user_imports.earlier), None):
         _warn_once(f"{early.name} was imported before Raclette, which cannot notice an edit between the two imports.")
 
 
 def _report_second_copies(extensions: Iterable[tuple[Kind, str]]) -> None:
-    """Tell the user if the program has changed a copy of an extension that the runs do not use."""
+    """Tell the user if the program has changed a copy of an extension that the runs do not use.
+
+    Raclette loads an extension under a prefixed module name, so a later `import NAME` runs its file a second time.
+    """
     for kind, name in extensions:
         if (module := find(kind, name)) and (copy := second_copy_of(module, name)) and has_changed(copy):
             _warn_once(
@@ -199,5 +212,5 @@ def _raclette_changed() -> ConfigError:
 
 @cache
 def _warn_once(sentence: str) -> None:
-    """Print a notice once."""
+    """Print a notice; the cache suppresses repeats of the same sentence."""
     print(sentence, file=sys.stderr, flush=True)

@@ -1,11 +1,13 @@
 """Engine exam (conformance test): targeted checks for bugs that random testing finds only under rare schedules.
 
-This module only selects and runs them. They use the parameters of a new genesis and the protocol's declaration, so they
-need a `Protocol`, not just an engine factory. A `Question` (its title `asks`, and a hint) is yielded before each check,
-so a failure belongs to the last one yielded.
+Each check provokes one such situation directly, in a *world*: a simulated network of consensus engines that records
+their events and messages. The checks are in other modules; this one decides which apply to a `Protocol`, and runs them.
 
-A *world* is a simulated network of engines, a *roll* the validator registry, and a *liar* a Byzantine replica. A *seal*
-is a proof of work, and `protocol.seals` is true if blocks need one.
+`questions` is a generator. It yields a `Question` (a title, `asks`, and a hint for mending a failure), and runs that
+check when it is resumed. So an exception belongs to the last question yielded. A `Skipped` reports a check that does
+not apply; it follows the `Question` if part of the check has run anyway.
+
+A *liar* is a Byzantine replica. A *seal* is a proof of work, and `protocol.seals` is true if blocks need one.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -74,8 +76,11 @@ def questions(
 ) -> Iterator[Question]:
     """Yield and run the checks, and yield a `Skipped` for each that is left out. Raises InvariantBroken.
 
-    `add_validators` adds the validators to `parameters`, of which the user has set those in `chosen`. With
-    `tolerates_one_failure`, the protocol must tolerate the loss of one engine. `without` names invariants to skip.
+    - `parameters`: the exam's values of protocol parameters. `chosen` names those that the user has set.
+    - `add_validators(parameters, ids)` returns the parameters with these node ids as validators.
+    - `roll`: the validator registry of the worlds' chains.
+    - `tolerates_one_failure`: the chain must grow even while one replica's clock is false.
+    - `without`: invariants to skip. "liveness" selects OUTAGES, "patience" TIMERS, and "timestamps" TIMES.
     """
 
     def world_factory(
@@ -100,13 +105,14 @@ def questions(
         yield from (Skipped(question.asks, "it needs the exam's own `validators`") for question in _ALL_QUESTIONS)
         return
     # `protocol.own` is the module of a user's protocol, and None for a built-in one.
-    make_world, is_built_in = world_factory(ExamWorld), protocol.own is None
+    is_built_in = protocol.own is None
+    make_world = world_factory(ExamWorld)
+    # This world runs once, through the outages. Later checks read its recording, and make fresh worlds to run.
     world = make_world()
     parsed_parameters = parse_parameters(protocol.parameters, world.parameters)
     values = parsed_parameters.model_dump()
     yield OUTAGES
-    # The outages run even without "liveness", since the later checks use this world's recording.
-    fatal_outage = run_outages(world)
+    fatal_outage = run_outages(world)  # the outage that halted the chain; "" if none did
     if "liveness" in without:
         yield Skipped(OUTAGES.asks, _LEFT_OUT)
     elif fatal_outage:
@@ -114,27 +120,30 @@ def questions(
     yield PROMISES
     check_promises(world, _find_remembers(protocol))
     yield PERIODS
+    # This second world tests altered copies of the signed messages that it sends, with pieces from the first world.
     watched_world = world_factory(periods.WatchedWorld, seed=seed + 1)()
     periods.check_periods(world, watched_world)
     no_liar_reason = _why_no_liar(protocol, parsed_parameters, chosen)
-    # "patience" is the name of the invariant on timeouts.
+    # The next two checks need a liar.
     if no_liar_reason or "patience" in without:
         yield Skipped(TIMERS.asks, no_liar_reason or _LEFT_OUT)
     else:
         yield TIMERS
-        # `strict` also attacks retransmission timers, and lets no single message restart a timer.
+        # `strict` also attacks retransmission timers, and lets no single message restart a timer. It assumes that
+        # an engine reports one leader's period as its "view" or "round".
         timers.check_timers(make_world, world, strict=is_built_in)
         if protocol.seals and "time_refresh_ms" in values:
             # A miner must renew the timestamp of the block that it works on at this interval.
             block_times.check_candidates(make_world(), values["time_refresh_ms"])
-    limit_s = block_times.future_limit_s(values)  # how far a block may be ahead of the clock
+    limit_s = block_times.future_limit_s(values)  # how far a block may be ahead of the clock; None: not stated
     if no_liar_reason or "timestamps" in without:
         yield Skipped(TIMES.asks, no_liar_reason or _LEFT_OUT)
     else:
         yield TIMES
         block_times.check_old_headers(world, limit_s)
         block_times.check_false_clocks(make_world, world, limit_s, tolerates_one_failure=tolerates_one_failure)
-    # Branches can compete only if blocks are mined, or are adopted without a certificate.
+    # Branches can compete only if blocks are mined, or are adopted without a quorum's certificate.
+    # `world[0]` is the first replica; all run the same engine.
     if protocol.seals or not world[0].engine.needs_certificate:
         yield REORGANISATIONS
         # The exam's parameters may make every block final at once, which leaves nothing to reorganise. The defaults
@@ -142,11 +151,14 @@ def questions(
         parameter_sets = (parameters, {}) if is_built_in and not chosen else (parameters,)
         # Try two seeds, since not every pair of branches brings the engine back to a height at which it has mined.
         seeds = (seed,) if world[0].engine.needs_certificate else (seed, seed + 1)
-        # `sum` runs all seeds, while `any` stops at the first parameter set that caused a reorganisation.
-        if not any(
-            sum(check_reorganisations(world_factory(ForkedWorld, variant, run_seed), limit_s) for run_seed in seeds)
-            for variant in parameter_sets
-        ):
+        for variant in parameter_sets:
+            # Each check returns whether there was a reorganisation to judge.
+            reorganised = [
+                check_reorganisations(world_factory(ForkedWorld, variant, run_seed), limit_s) for run_seed in seeds
+            ]
+            if any(reorganised):
+                break
+        else:
             yield Skipped(REORGANISATIONS.asks, "two halves of the network built no competing branches")
 
 
@@ -165,6 +177,7 @@ def _make_engine(protocol: Protocol, setup: EngineSetup) -> Engine:
 
 
 def _seal_header(header: Header, target: int) -> Header:
+    """Seal without searching for a nonce: a simulated seal meets any `target`."""
     return _SEAL.seal(header)
 
 

@@ -1,9 +1,13 @@
 """Worst-case benchmark of the native EVM: loops each opcode and precompile on slow operands until gas runs out.
 
-A block full of the slowest operation must not stall a validator.
+Gas limits a block's execution time only if no operation is much slower than its price suggests. So each `Job` becomes a
+contract that repeats one operation forever, and the *native* EVM (Raclette's compiled interpreter) is timed on it.
 
-The *native* EVM is Raclette's compiled interpreter. Jobs are written for `assemble`, where a number is pushed, so an
-opcode's first operand stands last.
+Jobs are source text for `assemble`. A number is pushed, so an opcode's first operand stands last: "1 0 SSTORE" stores 1
+in slot 0. Two idioms recur:
+
+- A setup such as "0 32000 MSTORE" expands the memory once, before the loop.
+- "1 ADD" in a body advances a counter that the setup has pushed, so each pass touches a new slot or address.
 """
 
 import time
@@ -21,9 +25,10 @@ from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.hashing import sha256
 from raclette.primitives.keys import AccountKey
 
-# Required minimum throughput, in millions of gas per second.
+# The throughput that every job should reach, in millions of gas per second. It is printed, and not enforced here.
 FLOOR = 20
-_REPEATS = 3
+_REPEATS = 3  # runs of each job; the fastest counts
+# The transaction's sender, the looping contract, and a contract that stops at once (also the block's beneficiary).
 _CALLER, _CONTRACT, _OTHER = (number.to_bytes(20) for number in (0x1000, 0x2000, 0x3000))
 # The jobs "of new contracts" count up from this address. Each address has different code of the maximum size.
 _LARGE_CONTRACTS_START, _LARGE_CODE_BYTES = 0x10000, 24_576
@@ -32,20 +37,18 @@ _BODY_BYTES_MAX = 4_000
 
 
 class Job(NamedTuple):
-    """A benchmark loop: `first` prepares the stack, `body` leaves it unchanged, and `data` is the calldata."""
+    """A benchmark loop: the setup `first` runs once, `body` must keep the stack's height, and `data` is calldata."""
 
     body: str
     first: str = ""
     data: bytes = b""
 
 
-# Operands: the largest word, another full word, a 128-bit divisor, and the largest signed word.
-_LARGEST, _FULL_WORD, _DIVISOR, _LARGEST_SIGNED = (
-    f"0x{'ff' * 32}",
-    f"0x{'ab' * 32}",
-    f"0x{'f1' * 16}",
-    f"0x7f{'ff' * 31}",
-)
+# Operands of arithmetic, as source text.
+_LARGEST = f"0x{'ff' * 32}"
+_FULL_WORD = f"0x{'ab' * 32}"
+_DIVISOR = f"0x{'f1' * 16}"
+_LARGEST_SIGNED = f"0x7f{'ff' * 31}"
 
 
 def _encode_words(*numbers: int) -> bytes:
@@ -70,7 +73,7 @@ def _opcode_jobs() -> dict[str, Job]:
         "LOG0": Job("0 0 LOG0"),
         "LOG4": Job("0 0 0 0 0 0 LOG4"),
         "BLOBHASH": Job("0 BLOBHASH POP"),
-        "BLOCKHASH": Job("999 BLOCKHASH POP"),
+        "BLOCKHASH": Job("999 BLOCKHASH POP"),  # the parent of the block in `measure_job`
         "CLZ": Job("1 CLZ POP"),
         "JUMPDEST": Job("JUMPDEST"),
         "DUP16": Job("DUP16 POP", "0 " * 16),
@@ -83,7 +86,7 @@ def _opcode_jobs() -> dict[str, Job]:
         "CALLDATALOAD": Job("255 CALLDATALOAD POP"),
         "KECCAK256 of nothing": Job("0 0 KECCAK256 POP"),
         "KECCAK256 of a word": Job("32 0 KECCAK256 POP", "0 0 MSTORE"),
-        "KECCAK256 of 136 bytes": Job("136 0 KECCAK256 POP", "0 160 MSTORE"),
+        "KECCAK256 of 136 bytes": Job("136 0 KECCAK256 POP", "0 160 MSTORE"),  # the least that needs two permutations
         "KECCAK256 of 32,000 bytes": Job("32000 0 KECCAK256 POP", "0 32000 MSTORE"),
         "SLOAD": Job("0 SLOAD POP"),
         "SLOAD of new slots": Job("1 ADD DUP1 SLOAD POP", "1000"),
@@ -94,6 +97,7 @@ def _opcode_jobs() -> dict[str, Job]:
         "TSTORE": Job("1 0 TSTORE"),
         "TSTORE of new slots": Job("1 ADD DUP1 DUP1 TSTORE", "1000"),
         "EXTCODECOPY": Job("0 0 0 ADDRESS EXTCODECOPY"),
+        # Pushed for CALL: output size and offset, input size and offset, value, address, gas. STATICCALL has no value.
         "CALL": Job(f"0 0 0 0 0 {int.from_bytes(_OTHER)} GAS CALL POP"),
         "CALL with money": Job(f"0 0 0 0 1 {int.from_bytes(_OTHER)} GAS CALL POP"),
         "CALL of new contracts": Job("1 ADD 0 0 0 0 0 DUP6 GAS CALL POP", f"{_LARGE_CONTRACTS_START}"),
@@ -125,9 +129,10 @@ def precompile_inputs() -> dict[str, tuple[int, bytes]]:
         8495653923123431417604973247489272438418190587263600148770280649306958101930,
     )
     bls1, bls2 = G1Point() * Scalar(2**200 + 7), G2Point() * Scalar(2**200 + 7)
-    scalar = b"\x73" + b"\xa5" * 31
+    scalar = b"\x73" + b"\xa5" * 31  # 255 bits, a little below the order of BLS12-381's groups
     # A KZG opening of the constant polynomial 5 at the point 77. Its proof is the point at infinity.
     commitment, proof = (G1Point() * Scalar(5)).to_compressed_bytes(), G1Point.identity().to_compressed_bytes()
+    # The input begins with the commitment's versioned hash (EIP-4844).
     kzg_input = b"\1" + sha256(commitment)[1:] + _encode_words(77, 5) + commitment + proof
     # A valid P-256 signature: hash, r, s and the public key's x and y.
     p256_input = bytes.fromhex(
@@ -150,6 +155,7 @@ def precompile_inputs() -> dict[str, tuple[int, bytes]]:
         "bn254 product": (7, _encode_words(*bn_g1, 2**253 - 1)),
         "bn254 pairing of nothing": (8, b""),
         "bn254 pairings": (8, _encode_words(*bn_g1, *bn_g2) * 5),
+        # The number of rounds, then zeros for state, message, offsets and final flag (EIP-152).
         "blake2f, one round": (9, (1).to_bytes(4) + bytes(209)),
         "blake2f, 1,000 rounds": (9, (1_000).to_bytes(4) + bytes(209)),
         "kzg": (10, kzg_input),
@@ -168,10 +174,11 @@ def precompile_inputs() -> dict[str, tuple[int, bytes]]:
 
 
 def _precompile_jobs() -> dict[str, Job]:
-    first = "CALLDATASIZE 0 0 CALLDATACOPY"
+    """Return jobs that copy their calldata to memory once, and then keep calling a precompile with it."""
+    setup = "CALLDATASIZE 0 0 CALLDATACOPY"
     return {
-        name: Job(f"0 0 CALLDATASIZE 0 {number} GAS STATICCALL POP", first, data)
-        for name, (number, data) in precompile_inputs().items()
+        name: Job(f"0 0 CALLDATASIZE 0 {address} GAS STATICCALL POP", first=setup, data=data)
+        for name, (address, data) in precompile_inputs().items()
     }
 
 
@@ -185,7 +192,9 @@ def _state(job: Job, gas: int) -> MemoryState:
     code = first + assemble("JUMPDEST") + body + assemble(f"{len(first)} JUMP")
     state.put(_CONTRACT, balance=10**9, code=code, nonce=1)
     state.put(_OTHER, code=b"\0", nonce=1)
-    if str(_LARGE_CONTRACTS_START) in job.first:
+    visits_large_contracts = str(_LARGE_CONTRACTS_START) in job.first  # the setup pushes that address as its counter
+    if visits_large_contracts:
+        # Each visit costs at least a cold access. A code begins with STOP (0), and the index makes it unique.
         for index in range(gas // GAS_COLD_ACCOUNT):
             state.put(
                 (_LARGE_CONTRACTS_START + 1 + index).to_bytes(20),
@@ -197,7 +206,8 @@ def _state(job: Job, gas: int) -> MemoryState:
 def measure_job(job: Job, gas: int) -> float:
     """Return millions of gas per CPU second. Raises InvariantBroken unless the job ends out of gas."""
     block = Environment(number=1_000, timestamp=1, beneficiary=_OTHER, gas_limit=gas)
-    state, best = _state(job, gas), 0.0
+    state = _state(job, gas)  # a machine only reads it, so all runs start alike
+    best = 0.0
     for _ in range(_REPEATS):
         machine = machine_called("native")(NEWEST, block, state)
         start = time.process_time()

@@ -1,9 +1,14 @@
 """Registry of tactics, and the assignment of tactics to seeds.
 
-A *tactic* generates (*draws*) the *schedule* of a test run from a seed, and runs (*plays*) it. Some run *whole nodes*,
-others only their consensus *engines*. A *turn* is a seed that `shares` gives to a tactic. A protocol's *adapter*
-describes it to the hunt. A *term* is the period of one validator set, and its last block is the *border*; the tactic
-`borders`, however, tests boundary values. docs/reference/hunt-tactics.md describes each tactic.
+The *hunt* (randomised testing) makes one run per seed. `tactic_of` picks the seed's *tactic*, which generates (*draws*)
+the run's input, its *schedule*, and runs (*plays*) it. Some tactics run whole nodes, others only consensus *engines*.
+
+A new tactic needs an entry in `_ALL`, and one in `shares.SHARES`, which lets users choose it and sets its share of the
+work. From the shares follow three cycles of names that seeds index: `TURNS` for built-in protocols, `CUSTOM_TURNS` for
+users' own, and `LEDGER_TURNS` for the hunt of one ledger. A *turn* is one position in a cycle.
+
+A protocol's *adapter* describes it to the hunt, and a *term* is the period of one validator set.
+docs/reference/hunt-tactics.md describes each tactic.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -60,11 +65,15 @@ from raclette.protocols import PROTOCOLS, find_protocol
 from raclette.protocols.terms import has_terms
 from raclette.sim.harness.adapter import Adapter, find_adapter
 
-_Draw: TypeAlias = Callable[[Adapter, int], EngineSchedule]
+_Draw: TypeAlias = Callable[[Adapter, int], EngineSchedule]  # the int is the seed
 
 
 def _engine_fault_tactic(name: str, draw: _Draw) -> Tactic:
-    """Make a tactic of engines with faults; the adapter may adjust each schedule, or replace it by a scripted one."""
+    """Make a tactic of engines with faults.
+
+    `fitted` lets the adapter limit a drawn schedule to what its protocol tolerates, or replace it by a scripted one.
+    Only a schedule that is not replaced goes on to `with_lasting_faults`.
+    """
 
     def draw_fitted(protocol: str, seed: int) -> Schedule:
         adapter = find_adapter(protocol)
@@ -79,7 +88,7 @@ def _engine_load_tactic(name: str, draw: _Draw, play: Callable[[EngineSchedule, 
     def draw_fitted(protocol: str, seed: int) -> Schedule:
         adapter = find_adapter(protocol)
         schedule = draw(adapter, seed)
-        if not isinstance(adapter, Fitter):
+        if not isinstance(adapter, Fitter):  # it has no method `fit`
             return schedule
         return replace(schedule, parameters=adapter.fit(schedule).parameters)
 
@@ -87,22 +96,26 @@ def _engine_load_tactic(name: str, draw: _Draw, play: Callable[[EngineSchedule, 
 
 
 def _draw_rivals(adapter: Adapter, seed: int) -> EngineSchedule:
-    # A protocol with a single phase has no votes, and so no certificate that one replica could hold alone.
-    return (draw_rivals if len(adapter.phases) > 1 else draw_swarm)(adapter, seed)
+    # `phases` are the kinds of message in a round. With only one there are no votes, and so no certificate that one
+    # replica could hold alone; the run then gets a random mix of faults.
+    draw = draw_rivals if len(adapter.phases) > 1 else draw_swarm
+    return draw(adapter, seed)
 
 
 def _draw_explored(protocol: str, seed: int) -> Schedule:
     """Return an exploration's default run of four replicas, whatever the seed."""
-    return _read_explored(protocol, {"nodes": 4}, "schedule")
+    return _read_explored(protocol, {"nodes": 4}, path="schedule")
 
 
 def _play_explored(schedule: Any, tactic: str, sink: Sink | None) -> Outcome:
+    """Replay `schedule`, a `Plan` from the systematic search of `raclette lab explore`."""
     from raclette.lab.explore.plan import play
 
     return play(schedule, sink)
 
 
 def _read_explored(protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
+    """Parse a `Plan` from JSON; `path` locates `values` in error messages."""
     from raclette.lab.explore.plan import Plan
 
     return Plan.from_json(protocol, values, path)
@@ -114,7 +127,7 @@ def _has_terms(protocol: str) -> bool:
 
 def _is_built_in_with_terms(protocol: str) -> bool:
     # The model of `term-rules` assumes that an idle node makes no block, which a custom protocol may do.
-    is_built_in = find_protocol(protocol).own is None
+    is_built_in = find_protocol(protocol).own is None  # `own` is the module of a user's protocol
     return is_built_in and _has_terms(protocol)
 
 
@@ -142,6 +155,7 @@ _ALL = (
     # Engines alone, message by message, with a random mix of faults.
     _engine_fault_tactic("engines", draw_swarm),
     # Engines of a custom protocol built on `protocols.kit`; one decides alone, and the others are led to another block.
+    # `spell_out` rewrites a failing schedule's random choices as explicit steps.
     Tactic("forks", draw_forks, play_forks, ForkSchedule.from_json, has_forks, spell_out),
     # Copies of such engines get forged and late events, and the protocol's lemmas (proof steps) judge what they sign.
     Tactic(PROBES, draw_probes, play_probes, ProbeSchedule.from_json, has_probes),
@@ -155,7 +169,7 @@ _ALL = (
     _engine_load_tactic("calm", draw_calm, play_calm),
     # Constant delay and members that are offline throughout; the latency of payments is checked.
     _engine_load_tactic("steady", draw_steady, play_steady),
-    # Engines whose validators change, with the faults of `engines` and faults at borders.
+    # Engines whose validators change, with the faults of `engines` and faults at the ends of terms.
     Tactic("terms", draw_terms, play_terms, TermSchedule.from_json, _has_terms),
     # One such engine without peers, at the boundary values of the rules for approving a change and ending a term.
     Tactic("term-rules", draw_rules, play_rules, RuleSchedule.from_json, _is_built_in_with_terms),
@@ -178,7 +192,7 @@ TACTICS: Mapping[str, Tactic] = {tactic.name: tactic for tactic in _ALL}
 def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = (), without: Sequence[str] = ()) -> Tactic:
     """Return the tactic of this seed. The `chosen` tactics, if any, take equal turns in alphabetical order.
 
-    Probes get no turns if `without`, the names of the checks to skip, covers all lemmas.
+    `without` names the checks to skip. If it covers all lemmas, `probes` has nothing to judge and takes no turns.
     Raises ConfigError for an unknown protocol, or a chosen tactic that the protocol does not have.
     """
     is_custom = find_protocol(protocol).own is not None
@@ -191,13 +205,16 @@ def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = (), without: Seq
         return TACTICS["forks"]
     # Each built-in ledger has its own range of `SEEDS_PER_LEDGER` seeds, above the ordinary ones.
     if ledger := ledger_of_seed(seed):
-        # As in an ordinary hunt, `bursts` takes about one turn in each cycle; here it is turn 63.
-        if seed % SEEDS_PER_LEDGER % len(LEDGER_TURNS) == 63 and protocol in PROTOCOLS and can_pay_on(ledger):
+        offset = seed % SEEDS_PER_LEDGER
+        # `bursts` is in no cycle, so it takes over one fixed turn; 63 is also the number that `yields_to_bursts` uses.
+        is_turn_of_bursts = offset % len(LEDGER_TURNS) == 63
+        if is_turn_of_bursts and protocol in PROTOCOLS and can_pay_on(ledger):
             return TACTICS["bursts"]
         applicable = [name for name in SHARES if TACTICS[name].applies(protocol) and _supports_ledger(name, ledger)]
         ledger_turns = [name for name in LEDGER_TURNS if name in applicable]
-        return TACTICS[ledger_turns[seed % SEEDS_PER_LEDGER % len(ledger_turns)]]
-    # An ordinary seed indexes a cycle of tactics' names. Some of those turns then go to `probes` or `bursts`.
+        return TACTICS[ledger_turns[offset % len(ledger_turns)]]
+    # An ordinary seed indexes a cycle of tactics' names. `probes` and `bursts` are in no cycle, so other tactics give
+    # up (*yield*) some turns to them. `engines` applies to every protocol, and takes the turns of those that do not.
     turns = CUSTOM_TURNS if is_custom else TURNS
     tactic = TACTICS[turns[seed % len(turns)]]
     if yields_to_probes(tactic.name, seed) and has_probes(protocol) and lemmas_in(protocol, without):
@@ -210,13 +227,13 @@ def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = (), without: Seq
 def _supports_ledger(tactic: str, ledger: str) -> bool:
     """Return whether the tactic can run on this ledger. Some tactics need the default ledger's payments."""
     if tactic == "routines" and ELECTIONS in traits_of(ledger).capabilities:
-        return True
+        return True  # it has a routine for an election's deadline
     return ledger == DEFAULT_LEDGER or tactic not in ("payments", "meetings", "long-chain", "routines")
 
 
 def check_tactics(protocol: str, chosen: Sequence[str]) -> None:
     """Raise ConfigError for the first name that is not a tactic of this protocol."""
-    known = sorted(SHARES)
+    known = sorted(SHARES)  # all but `explored`, which only replays
     accepted = [name for name in known if TACTICS[name].applies(protocol)]
     for name in chosen:
         if name not in accepted:
@@ -225,7 +242,7 @@ def check_tactics(protocol: str, chosen: Sequence[str]) -> None:
 
 
 def find_tactic(name: Any, path: str) -> Tactic:
-    """Return the tactic of this name. Raises ConfigError."""
+    """Return the tactic of this name, an unchecked value from input. Raises ConfigError that cites the key `path`."""
     if not isinstance(name, str) or name not in TACTICS:
         raise ConfigError(f"{path}: {name!r} is unknown; accepted are {', '.join(TACTICS)}")
     return TACTICS[name]

@@ -9,9 +9,12 @@ that found the honest block, since a group stands for many miners.
 Fork choice, header rules and difficulty are the protocol's, and the pool is that of `sim.liars`. Latency, gossip,
 transactions and stale blocks among honest miners are not modelled.
 
-An *engine* is the protocol's state machine, and its *view* its chain of headers. The *pool* is the attacker. To *seal*
-a header is to give it a proof of work, here a simulated one. A *mining rule* (`protocols.mining`) is a variant of the
-built-in protocol with its own ties, fork choice, rewards or difficulty.
+Each `InstantWorld.step` draws who finds the next block and when, lets that group's *engine* (the protocol's state
+machine) build the header, *seals* it with a simulated proof of work, and delivers it. The *pool* is the attacker.
+
+Three things are called a rule. A *mining rule* (`protocols.mining`) is a variant of the built-in protocol with its own
+ties, fork choice, rewards or difficulty. A *difficulty rule* gives the next block's difficulty. The `rule` of
+`run_attack` and of its report is the fork choice.
 """
 
 from collections import Counter
@@ -54,7 +57,8 @@ EPOCH = 1_700_000_000 * SECOND  # the Unix time of genesis, in ns
 CHAIN_ID = 1
 # Most blocks by which a run is extended so that the last double-spend attempt can end.
 OVERTIME_MAX = 100_000
-# Rates are fixed-point numbers with 64 binary places, and one more for each bit of a difficulty beyond this many.
+# Block rates (power / difficulty) are fixed-point numbers with 64 binary places. Each bit of a difficulty beyond this
+# many adds a place, so that a small group's rate does not round to zero.
 _DIFFICULTY_BITS = 54
 STREAM_ATTACK = 11  # the number of this simulation's random stream
 _POOL = 0  # the pool's group
@@ -122,14 +126,15 @@ class Watcher(Protocol):
 
 
 class _Group:
-    """An engine, its view, and its hash power in parts."""
+    """Miners that act as one: an engine, its chain of headers (`view`), and their hash `power` out of `PARTS`."""
 
     def __init__(
         self, protocol: str, number: int, power: int, parameters: Mapping[str, Any], genesis: Header, pool: Pool
     ) -> None:
         self.number = number
         self.power = power
-        self.view = View(genesis, CHAIN_ID, lambda: pool.lowest)  # the lowest height at which the pool may still fork
+        # The view drops old headers, but none from the lowest height at which the pool may still fork.
+        self.view = View(genesis, CHAIN_ID, fork=lambda: pool.lowest)
         self.beneficiary = sha256(b"raclette miners %d" % number)[:20]
         self.setup = EngineSetup(
             parameters=parameters,
@@ -156,7 +161,11 @@ def powers_of(alpha: float, gamma: float) -> tuple[int, int, int]:
 
 
 class InstantWorld:
-    """A pool and two honest groups that mine without latency."""
+    """A pool and two honest groups that mine without latency.
+
+    `groups` is numbered as in `Watcher`. `pool` holds the attacker's strategy and private branch, `now` is virtual Unix
+    time in ns, and `reorganisations` counts those of honest groups by depth.
+    """
 
     def __init__(
         self,
@@ -172,9 +181,9 @@ class InstantWorld:
     ) -> None:
         """Set up the groups. `parameters` override the defaults here: a fixed difficulty and 10-minute blocks.
 
-        Raises ConfigError.
+        `clock` chooses the pool's timestamps, and `protocol` is `BUILT_IN` or a mining rule. Raises ConfigError.
         """
-        measured_code([protocol])  # loads and hashes the code of a custom rule
+        measured_code([protocol])  # only as a guard: raises if a user's mining rule was edited since it was loaded
         powers = powers_of(alpha, gamma)
         settings = {
             "difficulty_rule": "fixed",
@@ -182,8 +191,9 @@ class InstantWorld:
             "block_interval_s": INTERVAL_S,
             "half_life_s": 72 * INTERVAL_S,
         } | dict(parameters or {})
-        self.mining_rule = rule = None if protocol == BUILT_IN else find_rule(protocol, settings)
-        self.parameters = parse_parameters(Parameters, settings) if rule is None else rule.parameters
+        mining_rule = None if protocol == BUILT_IN else find_rule(protocol, settings)
+        self.mining_rule = mining_rule
+        self.parameters = parse_parameters(Parameters, settings) if mining_rule is None else mining_rule.parameters
         genesis = Header(bytes(32), 0, EPOCH // SECOND, difficulty=self.parameters.initial_difficulty)
         self.pool = Pool(strategy)
         self.groups = [
@@ -197,7 +207,7 @@ class InstantWorld:
         self.reorganisations: Counter[int] = Counter()
         self._watcher = watcher
         self._rule: DifficultyRule = (
-            make_rule(self.parameters, genesis) if rule is None else RuleDifficulty(rule, genesis)
+            make_rule(self.parameters, genesis) if mining_rule is None else RuleDifficulty(mining_rule, genesis)
         )
         self._random = Random(seed, STREAM_ATTACK)
         # The difficulty at which the whole hash power finds one block per interval.
@@ -210,7 +220,8 @@ class InstantWorld:
     def step(self) -> None:
         """Mine the next block and deliver all blocks that become public."""
         group = self._draw()
-        header = sealed = _SEAL.seal(self._candidate(group))
+        sealed = _SEAL.seal(self._candidate(group))  # the form that the engine asked to have sealed
+        header = sealed  # the form that goes into the chain; it can differ only under a mining rule
         paid = None  # under a mining rule: (group, amount in block rewards) for each payment of the block
         if self.mining_rule is not None:
             header = group.view.built.sealed_with(sealed.nonce)  # the full header, with its references to stale blocks
@@ -227,6 +238,8 @@ class InstantWorld:
             for honest in self.groups[1:]:
                 self._deliver(honest, published)
             return
+        # An honest block goes to the pool first, which may answer with withheld blocks. Even the finder's group gets
+        # it as a received block, so that the pool's answer can overtake it there.
         block = Block(header)
         pool_reply = self._handle(self.groups[_POOL], BlockReceived(self.now, peer=None, block=block, certificate=b""))
         # Group 1, the share gamma of the honest power, receives the pool's blocks first.
@@ -248,7 +261,8 @@ class InstantWorld:
         total = sum(rates)
         nominal_rate = (PARTS << precision) // self._scale  # gives one block per interval
         mean_ns = self.parameters.block_interval_s * SECOND * nominal_rate // total
-        self.now += 1 + fixed_point.exponential(mean_ns, self._random.next64())
+        self.now += 1 + fixed_point.exponential(mean_ns, self._random.next64())  # at least 1 ns passes
+        # Choose the finder with a probability in proportion to its rate.
         pick = self._random.below(total)
         for group, rate in zip(self.groups, rates, strict=True):
             if pick < rate:
@@ -265,7 +279,7 @@ class InstantWorld:
         raise InvariantBroken(f"group {group.number} does not mine")
 
     def _deliver(self, group: _Group, blocks: list[Block]) -> None:
-        if group.power:
+        if group.power:  # an honest group is empty if gamma is 0 or 1
             for block in blocks:
                 self._handle(group, BlockReceived(self.now, peer=None, block=block, certificate=b""))
 
@@ -288,7 +302,7 @@ class InstantWorld:
 
     @property
     def head(self) -> Header:
-        """The head of the larger honest group, which decides an unfinished race."""
+        """The head of the main chain: that of the larger honest group, in case the two disagree."""
         return max(self.groups[1:], key=lambda group: group.power).view.head
 
     def run(self, blocks: int) -> None:
@@ -309,7 +323,7 @@ class InstantWorld:
             self.step()
 
     def report(self, seed: int, alpha: float, gamma: float) -> AttackReport:
-        """Return the report for the branch of `head`."""
+        """Return the report for the branch of `head`. The arguments are only copied into it."""
         head = self.head
         owners = self.ledger.owners_of_branch(head.hash)  # the group that found each block
         pool_blocks = self.ledger.found_by(_POOL)
@@ -362,7 +376,8 @@ def run_attack(
     double-spend attempt that is under way after `blocks` runs to its end.
 
     With the default rule, parameters and clock, the strategies of this package run in machine code, with the same
-    results. `kernel="reference"` runs the engines instead; `"fast"` fails if there is no compiler.
+    results. `kernel="reference"` runs the engines instead; `"fast"` fails if there is no compiler. The default,
+    `"auto"`, uses machine code if it can. Attacks with other settings run the engines, even with `"fast"`.
     """
     # The compiled loop reads moves from a table. `horizon_of` is None for a strategy that cannot be tabulated.
     is_compilable = rule == "heaviest" and not parameters and clock is true_clock and horizon_of(strategy) is not None

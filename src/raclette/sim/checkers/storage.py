@@ -1,16 +1,15 @@
 """Checker `storage`: nodes keep what the rules of pruning keep, and no more (`stored_rows`).
 
-Nodes are audited at each start and at the end. Then a copy of the longest database is pruned step by step, as after a
-new `keep_blocks`, and is opened again after a power cut at one of those writes.
+A node with `keep_blocks` above 0 keeps that many final blocks, and prunes older ones. It deletes them in small *steps*,
+one per timer, and begins a *round* of steps every `round_blocks` blocks. This is checked in three ways:
 
-Pruning deletes old blocks in *steps*, one per timer; a *round* of steps begins every `round_blocks` blocks. Its
-*target* is the height of the first block that must stay. `Marks` are the heights that a database records, such as its
-first block. The *archive* is the checkers' own copy of all blocks, which is never pruned. A call of `view_of` whose
-result is unused brings the archive up to date.
+1. An *audit* (`StoredRows`) at each restart and at the end compares a database's rows with those that it should have.
+   These follow from the *archive*, the checkers' own unpruned copy of all blocks.
+2. At the end, pruning must have reached the *target* that it had a round ago: the lowest height that must stay.
+3. A copy of the longest database is pruned step by step, and is opened again after a power cut at one of those writes.
 
-Among the marks, `first` is the lowest block after genesis with a body, and `header` the one from which all headers are
-kept. A node's `keep_blocks` is how many final blocks it keeps (0: all), and its `history` how many blocks back its
-states can be queried. An *audit* (`StoredRows`) compares a database's rows with those that it should have.
+`Marks` are the heights that a database records: its `head`, its `final` block, the `first` block after genesis with a
+body, and `header`, from which all headers are kept. The `_check_*` generators yield one message per problem.
 """
 
 from collections.abc import Iterable, Iterator
@@ -45,29 +44,37 @@ _TOKEN_HOLDER_KEY = ROW[HAS_HAD] + bytes(40)
 
 
 class Storage(Base):
-    """Checker for runs in which a node prunes or joins from a snapshot. It reports the first problem of each node."""
+    """Checker for runs in which a node prunes or joins from a snapshot. It reports the first problem of each node.
+
+    `Base` provides `report`, which appends to `violations`, and `view_of(host)`. The latter is called here only for its
+    side effect: it adds the host's blocks to the archive, where `read_marks` looks them up. A `Host` is the simulated
+    machine, which outlives the crashes of its `Node`.
+    """
 
     name = "storage"
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
         self._subject = subject
-        # `_installed` has, by node, the heights of the snapshot that it was set up from.
-        self._archive, self._installed = subject.archive, subject.upkeep.installed
-        # By node, since its start: the target at each height of its head, and the final blocks seen with a certificate.
+        self._archive = subject.archive
+        # All three maps are by host index. This one has the heights of the snapshot, for nodes set up from one.
+        self._installed = subject.upkeep.installed
+        # Since the node's last start: height of its head -> its target when `look` first saw that height.
         self._targets: dict[int, dict[int, int]] = {}
+        # Since its last start: hashes of final blocks for which it had a certificate (proof of finality).
         self._certified: dict[int, set[bytes]] = {}
 
     def booted(self, world: World, host: Host) -> None:
-        """Audit a node that starts again."""
+        """Forget the samples of a node that starts, and audit it if this is a restart."""
         self._targets[host.index], self._certified[host.index] = {}, set()
         if host.honest and host.crashes and isinstance(host.node, Node):  # `crashes` is 0 at the first start
             self._report_first(world, host, self._audit(host, host.node).problems())
 
     def look(self, world: World) -> None:
-        """Note each pruning node's current target and certified final block, for `_check_progress`."""
+        """Sample each pruning node's current target and certified final block, for `_check_progress`."""
         for host, node in running_nodes(world):
-            targets, head = self._targets.setdefault(host.index, {}), node.chain.head.number
+            targets = self._targets.setdefault(host.index, {})
+            head = node.chain.head.number
             if node.config.keep_blocks and head not in targets:
                 self.view_of(host)
                 targets[head] = read_marks(node.store, self._archive).target(node.config.keep_blocks)
@@ -87,6 +94,7 @@ class Storage(Base):
             # Copy the node that stores the most blocks, and prune it with the run's strictest setting that it allows.
             host, node = max(nodes, key=lambda pair: pair[1].chain.head.number - pair[1].chain.first)
             self.view_of(host)
+            # A node refuses to keep fewer blocks than its `history`, the number of past states that can be queried.
             keep = max(min(keep_settings), node.config.history, node.config.limits.retention.keep_min)
             config = replace(node.config, active=False, keep_blocks=keep)  # the copy neither proposes nor votes
             self._report_first(world, host, _check_bad_settings(config))
@@ -97,6 +105,7 @@ class Storage(Base):
         return StoredRows(node, self._subject, self._installed.get(host.index, Installed()))
 
     def _report_first(self, world: World, host: Host, problems: Iterable[str]) -> None:
+        """Report the first of `problems`. If the host already has a violation, the generator does not run at all."""
         is_first = all(violation.node != host.index for violation in self.violations)
         if is_first and (problem := next(iter(problems), "")):
             self.report(world, host.index, problem)
@@ -106,7 +115,7 @@ class Storage(Base):
         head_a_round_ago = marks.head - node.config.limits.retention.round_blocks
         target = max(
             (target for head, target in self._targets.get(host.index, {}).items() if head <= head_a_round_ago),
-            default=1,
+            default=1,  # no sample is that old, so nothing need be pruned yet
         )
         # A round that is still under way may yet reach the target.
         if marks.first < target and not node._pruning._is_running and not _may_need_old_blocks(node):
@@ -119,12 +128,14 @@ class Storage(Base):
     def _prune_copy(self, world: World, host: Host, config: NodeConfig) -> Iterator[str]:
         """Prune a copy of the host's database to the end; check each step, the result, and the state after a crash."""
         store = copy_of(host.store)
-        # Pruning must raise the database's format version from 1, and must keep the token holder's row.
+        # Plant two rows for `_check_pruned`. Pruning must raise format version 1, so that software without pruning
+        # refuses the database, and it must keep the token holder's row.
         store.write(Batch((Table.META, contract.FORMAT_KEY, (1).to_bytes(4)), (Table.INDEX, _TOKEN_HOLDER_KEY, b"")))
         node = Node(config, store)
         index = Index(node.chain, node.ledger, store, node.decode)
-        while index.turn():  # completes the address index
+        while index.turn():  # index all blocks by address, so that pruning has index rows to delete
             pass
+        # The copy is outside the simulation: its events are fed by hand, and only its pruning timer ever fires.
         effects = node.handle(NodeStarted(host.now))
         if node.chain.head.hash not in self._archive.blocks:  # the copy has adopted a side branch that is not archived
             return
@@ -151,10 +162,12 @@ class Storage(Base):
     def _check_step(self, node: Node, before: Marks, after: Marks) -> Iterator[str]:
         """Check that a step has deleted as many blocks as its limits allow."""
         retention, target = node.config.limits.retention, after.target(node.config.keep_blocks)
+        # The stored blocks below the target, newest first.
         blocks = [block for block in self._archive.branch(node.chain.head) if before.first <= block.number < target]
         deleted: list[bytes] = []  # the transactions of the blocks that the step should delete
         expected = before.first
         for block in blocks[::-1][: retention.step_blocks]:  # oldest first
+            # The limits are tested before a block is added, so a step's last block may exceed them.
             if len(deleted) < retention.step_transactions and sum(map(len, deleted)) < retention.step_bytes:
                 deleted += block.transactions
                 expected += 1
@@ -179,7 +192,8 @@ def _check_pruned(node: Node, store: MemoryStore, start: Marks, marks: Marks) ->
     if marks.first < marks.target(keep) and not _may_need_old_blocks(node):
         yield f"pruning has ended at block {marks.first}; expected {marks.target(keep)}"
     oldest = min(indexed_heights(store), default=marks.first)
-    if marks.head >= keep and marks.first - oldest >= max(1, keep // _UNSWEPT_DIVISOR):
+    unswept_blocks = marks.first - oldest
+    if marks.head >= keep and unswept_blocks >= max(1, keep // _UNSWEPT_DIVISOR):
         yield f"the address index still has rows of block {oldest}; the first block is {marks.first}"
     if store.get(Table.INDEX, _TOKEN_HOLDER_KEY) is None:
         yield "pruning has deleted a row that names the holder of a token"

@@ -1,16 +1,25 @@
 """Compiled block relay over flat arrays, equivalent to `sim.block_relay`, which describes the model.
 
-A node announces a block (INV), and a neighbour requests it (GETDATA). The block reaches the neighbour's receiving port
-(PORT), arrives (BLOCK) and is validated (READY). RETRY is a timeout, and LINK the end of a *cut*, a link's outage. In
-the *pushed* relay, nodes send blocks unasked. A push's event is queued one *look-ahead* (the shortest delay of a
-message) after its real time, and `step` subtracts that again.
+This is a discrete-event simulation of blocks spreading among thousands of nodes. `step` carries out one event:
+
+- INV: an announcement arrives. A node that lacks the block requests it.
+- GETDATA: a request arrives. The block leaves as soon as the sender's uplink is free.
+- PORT: the block reaches the receiver's port (its downlink), where it waits for earlier blocks.
+- BLOCK: it has arrived. READY: it is validated, and is announced in turn. Unless SERIAL is set, BLOCK does both.
+- RETRY: a timeout expires. LINK: a *cut*, a link's outage, ends.
+
+In the *pushed* relay, nodes send blocks unasked; INV, RETRY and LINK then all mean "push now" (`_on_push`). A push at
+time t is computed late, by an event at t plus the *look-ahead*, the shortest delay of any message. The block cannot
+arrive sooner anyway, and uplinks are thus used in the same order however far the relay runs ahead of the miners.
 
 A block's *slot* is its serial number. Until all nodes have the block, it also has a *row* of per-node state, which is
-then reused. An event is (time, code); the *code* packs kind, slot, receiver and sender. Times are in ns.
+then reused. An event is (time, code); times are in ns, and the *code* is
+`kind << KIND_SHIFT | slot << SLOT_SHIFT | receiver << NODE_BITS | sender`.
 
-`sim.fast.relay` runs events in *batches*, and reads the delivered blocks after each. The functions that take `net` are
-compiled with their callers, so they must keep to the subset of Python in `compiler.arrays.translate`. Random draws are
-hashes (`draw`, `mix`) of a message's code, so they do not depend on the order of events.
+`sim.fast.relay` runs events in *batches*, passes the delivered blocks on to the miners' engines, and grows the arrays.
+All functions that take `net` become machine code, so they must keep to the subset of Python in
+`compiler.arrays.translate`; `@compiled` marks those that Python calls. `Number` stands for integers and Booleans.
+Random draws are hashes (`draw`, `mix`) of a message's code, so they do not depend on the order of events.
 """
 
 from fractions import Fraction
@@ -61,7 +70,7 @@ Ints = npt.NDArray[Any]
 # - NOW: the time of the last event. LIMIT: the time before which the current batch of events ends.
 # - EVENTS, SKIPPED, LOST, INCOMPLETE: the numbers of events, redundant announcements, lost messages, and blocks that
 #   some node still lacks.
-# - DONE_SLOT, DONE_ROW: a block that has just reached all nodes, whose row the caller must free.
+# - DONE_SLOT, DONE_ROW: a block that has just reached all nodes, whose row the caller must free (NO_ROW: none).
 (
     HEAP_SIZE,
     NOW,
@@ -81,7 +90,8 @@ Ints = npt.NDArray[Any]
 # - OVERHEAD: a fixed delay per message. PROCESSING: a block's validation time. PRUNE: skip redundant announcements.
 # - STOP_AND_WAIT: a sender's uplink is busy until its block has arrived.
 # - IMPAIRED: messages can be lost. CLEAN: they are neither lost nor duplicated.
-# - PUSH_OFFSET: the network's look-ahead. LOOKAHEAD: how far a batch may run beyond its first delivery.
+# - PUSHED: the relay is pushed. PUSH_OFFSET: the look-ahead. RETRY_AFTER: the timeout for a lost message.
+# - LOOKAHEAD: how far a batch may run beyond its first delivery; at most the look-ahead.
 # - HEAP_RESERVE: the free heap entries to keep for one event.
 # - DEFER_RETRY: a node repeats no request while the block is under way.
 # - INLINE_VALIDATION: the validation time added to an arrival; 0 if blocks queue for validation instead (SERIAL).
@@ -108,12 +118,12 @@ TRACE_TIME, TRACE_CODE = range(2)
 _GOLDEN, _SALT_DUPLICATE, _SALT_LATE = U64(GOLDEN), U64(SALT_DUPLICATE), U64(SALT_LATE)
 _LATE_SHIFT = U64(LATE_SHIFT)
 _INV_BITS = INV << KIND_SHIFT
-TRACE_ROWS = 1 << 16
-BATCH_ROWS = 1 << 12
+TRACE_ROWS = 1 << 16  # the capacity of `trace`
+BATCH_ROWS = 1 << 12  # the capacity of `out`
 
 
 class RelayArrays(NamedTuple):
-    """All arrays of a run."""
+    """All arrays of a run. Those without a comment are described above, with their indices."""
 
     meta: Ints
     const: Ints
@@ -123,13 +133,18 @@ class RelayArrays(NamedTuple):
     edges: Ints  # the neighbour's region << NODE_BITS | the neighbour
     places: Ints  # by node: its region
     transmit: Ints  # by the regions of sender and receiver
-    kinds: Ints  # by the regions of sender and receiver: the index into `laws` and `quantiles`
+    kinds: Ints  # by the regions of sender and receiver: the index into `laws` and `quantiles` (not an event's kind)
     laws: Ints  # the distinct distributions of delays as rows of `_pareto_parameters`
     quantiles: Ints  # by law: the delay for each value of a draw's top bits
     tables: Ints  # logarithms and powers, for `exact_delay`
     clocks: Ints
-    state: Ints  # by row and node: UNKNOWN < REQUESTED < RECEIVED < HELD < KEPT (mined here, not announced yet)
-    # By row and node: since when it has the block. Before that, when an announcement or the block is due, or NEVER.
+    # By row and node: UNKNOWN < REQUESTED < RECEIVED (awaits validation) < HELD (validated and announced) < KEPT (mined
+    # here, not announced yet).
+    state: Ints
+    # By row and node: a time, at first NEVER, whose meaning depends on `state`.
+    # - UNKNOWN: when the earliest announcement (if PRUNE) or pushed copy (if PUSHED) is due.
+    # - REQUESTED: when the block is due (if DEFER_RETRY).
+    # - HELD, KEPT: since when the node has the block.
     times: Ints
     who: Ints  # by row, role and node: a peer or -1; used only if IMPAIRED
     slots: Ints
@@ -254,7 +269,7 @@ def _is_cut(net: RelayArrays, a: Number, b: Number, start: Number, end: Number) 
 
 
 def _trace_event(net: RelayArrays, time: Number, code: Number) -> None:
-    """Add an event to the trace."""
+    """Add an event to the trace, whose digest must equal that of the reference implementation."""
     index = net.meta[TRACED]
     net.trace[index, TRACE_TIME] = time
     net.trace[index, TRACE_CODE] = code
@@ -269,7 +284,7 @@ def _queue(net: RelayArrays, time: Number, code: Number) -> None:
 def announce(net: RelayArrays, time: Number, slot: Number, node: Number) -> None:
     """Announce a block to the node's neighbours. The heap must have room for `HEAP_RESERVE` events."""
     first, last = net.offsets[node], net.offsets[node + 1]
-    net.meta[EVENTS] += last - first
+    net.meta[EVENTS] += last - first  # one for each neighbour, even if its announcement is skipped
     row = net.slots[slot, ROW]
     if row == NO_ROW:
         net.meta[SKIPPED] += last - first
@@ -287,7 +302,10 @@ def announce(net: RelayArrays, time: Number, slot: Number, node: Number) -> None
 
 
 def _announce_pruned(net: RelayArrays, time: Number, slot: Number, row: Number, node: Number) -> None:
-    """Announce a block, except to neighbours that know of it or will get an earlier announcement."""
+    """Announce a block, except to neighbours that know of it or will get an earlier announcement.
+
+    `time` already includes OVERHEAD.
+    """
     partial_code = _INV_BITS | slot << SLOT_SHIFT | node
     region = net.places[node]
     state, earliest = net.state[row], net.times[row]
@@ -403,6 +421,8 @@ def _transfer(net: RelayArrays, start: Number, arrival: Number, slot: Number, no
         arrival if net.const[STOP_AND_WAIT] else start + net.transmit[sender_region, receiver_region, SENDING]
     )
     port_lead_ns = net.transmit[sender_region, receiver_region, RECEIVING]
+    # `arrival` includes the time in the receiving port and any inline validation. PORT comes before both, and
+    # `_on_port` adds them again after any wait. A time of 0 means that receiving ports are not modelled.
     if port_lead_ns:
         port_lead_ns += net.const[INLINE_VALIDATION]
     return _send(net, start, arrival, BLOCK << KIND_SHIFT | slot << SLOT_SHIFT | peer << NODE_BITS | node, port_lead_ns)
@@ -427,7 +447,7 @@ def _postpone_retry(net: RelayArrays, slot: Number, node: Number, arrival: Numbe
 
 
 def _push(net: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> Number:
-    """Send the block unless `peer` has it or gets it sooner; return whether it was sent, even if it is then lost."""
+    """Send the block unless `peer` has it or gets it sooner; return False only if it is skipped for that reason."""
     row = net.slots[slot, ROW]
     if row == NO_ROW or net.state[row, peer] != UNKNOWN:
         return False
@@ -461,7 +481,10 @@ def _push_round(net: RelayArrays, time: Number, slot: Number, node: Number, firs
 
 
 def _on_push(net: RelayArrays, time: Number, kind: Number, slot: Number, node: Number, peer: Number) -> None:
-    """Carry out an INV, RETRY or LINK event of the pushed relay; `time` is one look-ahead before the event."""
+    """Carry out an INV, RETRY or LINK event of the pushed relay; `time` is one look-ahead before the event.
+
+    For INV and RETRY, the pushing node is the event's sender `peer`, so the calls swap the two names.
+    """
     if kind == INV:
         _push_round(net, time, slot, peer, node)  # the receiver's field holds a position among the sender's neighbours
     elif kind == RETRY:
@@ -509,7 +532,7 @@ def _on_ready(net: RelayArrays, time: Number, slot: Number, node: Number, peer: 
 
 @compiled
 def mark_held(net: RelayArrays, time: Number, slot: Number, row: Number, node: Number, state: Number) -> None:
-    """Record that `node` has the block; after the last node, set `DONE_ROW`."""
+    """Record that `node` has the block, in the `state` HELD or KEPT; after the last node, set `DONE_ROW`."""
     net.state[row, node] = state
     net.times[row, node] = time
     net.slots[slot, HELD_BY] += 1
@@ -566,7 +589,7 @@ def step(net: RelayArrays, time: Number, code: Number) -> None:
         is_traced = False
     elif kind == INV:
         is_traced = _on_inv(net, time, slot, node, peer)
-        net.meta[EVENTS] -= is_traced  # an announcement was counted when it was made
+        net.meta[EVENTS] -= is_traced  # cancels the count below: an announcement is counted when it is sent
     elif kind == GETDATA:
         _on_getdata(net, time, slot, node, peer)
     elif kind == BLOCK and net.const[SERIAL]:

@@ -1,4 +1,4 @@
-"""Tactic `steady`: no lost message, constant delay, and members that are offline, or lie, for the whole run.
+"""Tactic `steady`: tests progress under a constant delay, with members that stay offline or Byzantine.
 
 All other tactics restore a fast network before they judge liveness (`EngineWorld.settle`). A protocol that
 makes progress only in such a network passes them. Here the conditions last from the first message to the last, and the
@@ -10,12 +10,15 @@ latency of every payment is judged:
 - `pace`: after half of the payments, when timeouts have had time to adapt, none takes longer than a round of a working
   leader and the timeouts of all offline leaders in a row.
 
-A *hop* is the delay of one message, and a *unit* is the protocol's natural time, such as its view timeout; both are in
-virtual ms. A timeout backs off from its *base* to its *cap*. A *liar* is a Byzantine member, which forges messages
-(*lies*) or delays and withholds them (*plans*). The *adapter* describes the protocol. `slots_of` is None unless the
-protocol's rounds follow the clock. A *step* is a fault or a payment; a fault with `lasting=0` never ends.
+`draw_steady` turns a seed into a *schedule*, a list of timed *steps* (faults and payments), and `play_steady` runs it.
+A fault with `lasting=0` never ends. The `_with_*` functions make a schedule harder. Some return it unchanged if they do
+not apply, or if the protocol would no longer promise progress (`is_tolerated`). The *adapter* describes the protocol.
 
-A *place* is a replica's index. `is_tolerated` says whether the protocol must make progress under a schedule's faults.
+- A *member* is a voting replica, and its *place* is its index. A *faulty* one is Byzantine, or crashes for good.
+- A *liar* is a Byzantine member. It forges messages (`Lie`), or delays and withholds them (`Plan`).
+- An *outage* is temporary: one kind of message is lost, or honest members are *absent*.
+- A *hop* is one message's delay, and a *unit* the protocol's natural time, such as its view timeout (virtual ms).
+- A timeout backs off from its *base* to its *cap*.
 """
 
 from collections.abc import Iterable, Mapping
@@ -42,6 +45,7 @@ from raclette.sim.harness.checker import Violation
 from raclette.sim.harness.invariants import Innocence
 from raclette.sim.harness.slots import slots_of
 
+# Ids of independent random sequences. In the tuples of choices below, a repeated value is drawn more often.
 _STREAM, _STREAM_VARIANTS = 151, 172
 COMMITTEE_SIZES = (4, 4, 4, 5, 7)
 # Sizes at which a quorum needs every honest replica.
@@ -50,7 +54,9 @@ TIGHT_SIZES = (4, 4, 7)
 PAYMENTS, LONG_RUN_PAYMENTS = 6, 16
 # Choices for a hop, in percent of the unit. Only small committees also draw from `LONG_HOPS_PERCENT`: with
 # such long hops replicas retransmit until their timeouts have grown, which costs CPU time.
-HOPS_PERCENT, SMALL_COMMITTEE, LONG_HOPS_PERCENT = (2, 10, 25, 50), 5, (100, 100, 200)
+HOPS_PERCENT = (2, 10, 25, 50)
+LONG_HOPS_PERCENT = (100, 100, 200)
+SMALL_COMMITTEE = 5  # the most members of a small committee
 # A timeout's cap is the larger of `CAP_BASES` times its base and `CAP_HOPS` hops; a round takes fewer hops.
 CAP_BASES, CAP_HOPS = 16, 16
 # Choices for `_with_short_caps`: a timeout's cap in multiples of its base, and the hop in percent of that cap.
@@ -82,7 +88,9 @@ def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
     if last_outage_end_ms(schedule) or schedule.liars:
         return schedule
     if random.chance(1, 2):
-        return _with_withheld_certificates(adapter, random, schedule) if random.chance(1, 3) else schedule
+        if random.chance(1, 3):
+            return _with_withheld_certificates(adapter, random, schedule)
+        return schedule
     return random.choice(_VARIANTS)(adapter, random, schedule)
 
 
@@ -94,7 +102,7 @@ def _draw_plain(adapter: Adapter, seed: int) -> EngineSchedule:
     unit = adapter.unit_ms(parameters)
     hop_choices = HOPS_PERCENT + LONG_HOPS_PERCENT if nodes <= SMALL_COMMITTEE else HOPS_PERCENT
     hop_ms = max(1, unit * random.choice(hop_choices) // 100)
-    if slots := slots_of(adapter.protocol):
+    if slots := slots_of(adapter.protocol):  # rounds are fixed time slots, into which several hops must fit
         hop_ms = min(hop_ms, slots.hop_ms_max)
     parameters |= {name: max(CAP_BASES * base, CAP_HOPS * hop_ms) for name, base in _bases_of_caps(parameters).items()}
     offline = random.sample(range(nodes), random.between(0, adapter.liars_max(nodes)))
@@ -103,7 +111,7 @@ def _draw_plain(adapter: Adapter, seed: int) -> EngineSchedule:
         hop_ms,
         tuple(sorted(offline)),
         PAYMENTS,
-        interval_ms=(unit + 10 * hop_ms) // 2,
+        interval_ms=(unit + 10 * hop_ms) // 2,  # between payments: half of the default of `Conditions`
         parameters=parameters,
     )
     if isinstance(adapter, Bounded):
@@ -149,10 +157,12 @@ def _with_later_payments(schedule: EngineSchedule, lasting: int, faults: Iterabl
 
 
 def _with_short_caps(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
-    """Lower the caps of timeouts, and make a hop about as long as the longest turn that they allow, or longer."""
-    bases, factor = _bases_of_caps(schedule.parameters), random.choice(SHORT_CAP_BASES)
+    """Lower the caps of timeouts, and make a hop so long that a round cannot finish within a cap."""
+    bases = _bases_of_caps(schedule.parameters)
+    factor = random.choice(SHORT_CAP_BASES)
     if not bases or schedule.nodes > SMALL_COMMITTEE or slots_of(adapter.protocol):
         return schedule
+    # The unit stands in for the base here, so `factor` units are the new cap.
     hop_ms = factor * adapter.unit_ms(schedule.parameters) * random.choice(HOPS_PERCENT_OF_CAP) // 100
     steps = tuple(
         replace(step, low=hop_ms, high=hop_ms) if isinstance(step, LinkFaults) else step for step in schedule.steps
@@ -163,7 +173,10 @@ def _with_short_caps(adapter: Adapter, random: Random, schedule: EngineSchedule)
 
 
 def _with_returning_members(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
-    """Let the faulty members take part while as many others are absent; when those return, the faulty ones stop."""
+    """Let the faulty members take part while as many others are absent; when those return, the faulty ones stop.
+
+    The returning members must thus catch up and vote in their stead.
+    """
     faulty = conditions_of(schedule).offline
     others = [member for member in range(schedule.nodes) if member not in faulty]
     if not faulty or len(faulty) > len(others):
@@ -179,7 +192,8 @@ def _with_returning_members(adapter: Adapter, random: Random, schedule: EngineSc
 
 def _with_lies(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
     """Let the faulty members tell a few lies, each to some places, to the end or until absent members return."""
-    liars, names = conditions_of(schedule).offline, [*adapter.lies, *adapter.retorts]  # retorts are forged answers
+    liars = conditions_of(schedule).offline
+    names = [*adapter.lies, *adapter.retorts]  # a lie replaces the liar's own message; a retort answers another's
     steps: list[Step] = [step for step in schedule.steps if not isinstance(step, Crash | Plan)]
     for liar in liars:
         for name in random.sample(names, min(len(names), random.between(1, LIES_MAX))):
@@ -192,13 +206,14 @@ def _with_lies(adapter: Adapter, random: Random, schedule: EngineSchedule) -> En
 
 
 def _with_withheld_certificates(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
-    """Let as many members as tolerated withhold certificates, on a fast network and for several rotations."""
+    """Let as many members as tolerated withhold certificates, on a fast network and for several turns as leader."""
     nodes = fitted_size(adapter.protocol, random.choice(TIGHT_SIZES))
     liars = tuple(sorted(random.sample(range(nodes), adapter.liars_max(nodes))))
     if not liars or adapter.seals:  # `seals`: blocks are mined
         return schedule
     unit = adapter.unit_ms(schedule.parameters)
-    hop_ms = min(conditions_of(schedule).hop_ms, max(1, unit * random.choice(HOPS_PERCENT[:2]) // 100))
+    short_hop_ms = max(1, unit * random.choice(HOPS_PERCENT[:2]) // 100)
+    hop_ms = min(conditions_of(schedule).hop_ms, short_hop_ms)
     load = Conditions(
         nodes, hop_ms, payments=LONG_RUN_PAYMENTS, interval_ms=unit * len(liars), parameters=schedule.parameters
     )
@@ -212,7 +227,10 @@ _VARIANTS = (_with_short_caps, _with_returning_members, _with_lies)
 
 
 def last_outage_end_ms(schedule: EngineSchedule) -> int:
-    """Return the end of the schedule's last outage of messages or members (ms)."""
+    """Return the end of the schedule's last outage of messages or members (ms); 0 if it has none.
+
+    A permanent crash counts with its start, so a member that is offline from time 0 is no outage.
+    """
     outages = (step for step in schedule.steps if isinstance(step, KindLoss | Crash))
     return max((step.at + step.lasting for step in outages), default=0)
 
@@ -229,7 +247,7 @@ def conditions_of(schedule: EngineSchedule) -> Conditions:
 
 
 def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule and judge the latency of its payments."""
+    """Run the schedule and judge the latency of its payments. `tactic` names the outcome; `sink` gets the log."""
     adapter = find_adapter(schedule.protocol)
     situations = ReachedSituations()
     # `situations` records coverage, and `Innocence` checks that no honest replica accuses another.
@@ -262,13 +280,14 @@ def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None)
 
 
 def _has_short_cap(conditions: Conditions) -> bool:
+    """Return whether a round may take longer than some timeout's cap, as after `_with_short_caps`."""
     parameters = conditions.parameters
     return any(parameters[name] < CAP_HOPS * conditions.hop_ms for name in _bases_of_caps(parameters))
 
 
 def _judge_liveness(run: PaymentRun, conditions: Conditions, outage_ms: int, limit_ms: int) -> None:
     """Raise Violation if a payment took over `limit_ms`. Time before the outage's end, `outage_ms`, does not count."""
-    waits = run.waits  # by payment, `sent` is in ns and `latency` in ms
+    waits = run.waits  # by payment, `sent` is in ns and `latency` in ms; those still `waiting` have no latency
     began = {payment: max(sent // MILLISECOND, outage_ms) for payment, sent in waits.sent.items()}
     ended = {payment: waits.sent[payment] // MILLISECOND + latency for payment, latency in waits.latency.items()}
     if waits.waiting or any(ended[payment] - began[payment] > limit_ms for payment in ended):
@@ -280,7 +299,8 @@ def _judge_liveness(run: PaymentRun, conditions: Conditions, outage_ms: int, lim
 def _judge_pace(adapter: Paced, run: PaymentRun, conditions: Conditions) -> None:
     """Judge the second half of the payments. Raises Violation."""
     latencies = run.waits.result().finished
-    longest, limit_ms = max(latencies[len(latencies) // 2 :], default=0), adapter.latency_max_ms(conditions)
+    longest = max(latencies[len(latencies) // 2 :], default=0)
+    limit_ms = adapter.latency_max_ms(conditions)
     if longest > limit_ms:
         detail = f"a payment takes {longest:,} ms with hops of {conditions.hop_ms:,} ms; the limit is {limit_ms:,} ms"
         raise Violation("pace", detail)

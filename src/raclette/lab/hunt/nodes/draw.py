@@ -4,9 +4,16 @@ A seed first draws the features that its run may use (kinds of faults and lies, 
 non-default parameters), then the run. Byzantine nodes stay within the protocol's tolerance; other faults may hit any
 nodes, several at once. All faults end within the fault period, after which the network must settle.
 
-A *schedule* is the input of one simulated run, and a *liar* is a Byzantine node. Three traits of a protocol shape the
-draw: it `seals` if blocks carry proof of work, `enrolls` if stake weights its votes, and `rotates` if committees are
-elected from a mined chain. Times are virtual nanoseconds. REP-n are rules of spec/repetition.md.
+`draw_config` is the entry point. `draw_network` makes a `SimConfig`, and each `_with_*` function returns it with one
+more optional variation. A *liar* is a Byzantine node, an *observer* a node that neither votes nor mines, and an *idle
+block* one made while no transaction waits. Three traits of a protocol shape the draw:
+
+- `seals`: its blocks carry proof of work.
+- `enrolls`: stake weights its votes.
+- `rotates`: its committees are elected from a mined chain.
+
+The order of draws determines each seed's run. In a tuple of choices, a repeated value is drawn more often. Times are
+virtual nanoseconds. REP-n are rules of spec/repetition.md.
 """
 
 from collections.abc import Container, Mapping
@@ -41,11 +48,12 @@ from raclette.sim.topology import make_topology
 
 # Ids of independent random sequences, so that a change to one draw does not shift the others.
 _STREAM, _STREAM_LEDGER, _STREAM_IDLE, _STREAM_HASTY, _STREAM_THIN = 103, 105, 109, 131, 254
-PERIOD_MIN_NS, PERIOD_MAX_NS = 2 * SECOND, 6 * SECOND
+PERIOD_MIN_NS, PERIOD_MAX_NS = 2 * SECOND, 6 * SECOND  # length of the fault period
 # In a protocol that rotates, the fault period spans two or three committees, and each fault is shorter than the time
 # after which a mined block counts as stable.
 ROTATING_PERIOD_NS = (12 * SECOND, 20 * SECOND)
 ROTATING_FAULT_NS = 3 * SECOND
+# The most faults and transactions of a run; below, the limits of a `small` run.
 FAULTS_MAX, _LOAD_MAX = 7, 40
 _SMALL_NODES_MAX, _SMALL_FAULTS_MAX, _SMALL_LOAD_MAX = 5, 3, 10
 # One run in so many makes idle blocks for a minute; it costs as much as ten others.
@@ -62,7 +70,8 @@ _LIARS_NEEDING_BANK = (private_chain.NAME,)
 _OUTPUTS_MAX, _TRICKS_MAX = 5, 8
 # Network sizes for stake-weighted protocols, which tolerate no Byzantine node in very small networks.
 _STAKE_WEIGHTED_SIZES = (4, 5, 7, 7, 8, 10)
-# Network models from the slowest to the fastest, each with the delay (ms) that a slot must allow for.
+# Network models from the slowest to the fastest, each with the message delay (ms) that a protocol with fixed time
+# slots must tolerate to run on it.
 _HOP_MS = {"internet-2019": 330, "wan": 30, "lan": 0}
 # Least time to settle for a protocol whose rounds follow the clock, in multiples of its slots' `unit_ms`.
 UNITS_TO_SETTLE = 60
@@ -71,19 +80,21 @@ _FEATURES = (
     "observers",
     "sparse",  # miners are not fully connected
     "mischief",  # attacks by clients
-    "poisson",
-    "parameters",
+    "poisson",  # transactions come at random intervals
+    "parameters",  # more of the protocol's parameters vary
     "slow-machines",
-    "uneven-power",
-    "late-load",
-    "burst",
+    "uneven-power",  # of miners
+    "late-load",  # transactions begin halfway through the fault period
+    "burst",  # transactions come almost at once
 )
 
 
 def draw_config(protocol: str, seed: int) -> NodeSchedule:
     """Draw the run of this seed. Raises ConfigError for an unknown protocol."""
-    config = fitted_to_slots(_with_idle_blocks(with_machine_faults(_with_hasty_clients(draw_network(protocol, seed)))))
-    return NodeSchedule(config, draw_errors(config))
+    config = _with_hasty_clients(draw_network(protocol, seed))
+    config = _with_idle_blocks(with_machine_faults(config))
+    config = fitted_to_slots(config)
+    return NodeSchedule(config, draw_errors(config))  # the errors are exceptions injected into engines
 
 
 def draw_network(protocol: str, seed: int, *, small: bool = False) -> SimConfig:
@@ -93,17 +104,20 @@ def draw_network(protocol: str, seed: int, *, small: bool = False) -> SimConfig:
     random = Random(seed, _STREAM)
     features = [feature for feature in _FEATURES if random.chance(1, 2)]
     rotates = adapter.rotates
-    mines = entry.seals and not rotates
-    sizes = _STAKE_WEIGHTED_SIZES if entry.enrolls else (3, 4, 5, 6, 8) if mines else (4, 4, 4, 4, 5, 7)
+    mines = entry.seals and not rotates  # miners, and no elected committee, order the transactions
+    sizes_without_stake = (3, 4, 5, 6, 8) if mines else (4, 4, 4, 4, 5, 7)
+    sizes = _STAKE_WEIGHTED_SIZES if entry.enrolls else sizes_without_stake
     nodes = random.choice([size for size in sizes if size <= _SMALL_NODES_MAX] if small else sizes)
-    nodes = fitted_size(protocol, nodes)
+    nodes = fitted_size(protocol, nodes)  # larger if the protocol needs more nodes
     fault_period_ns = random.between(*(ROTATING_PERIOD_NS if rotates else (PERIOD_MIN_NS, PERIOD_MAX_NS)))
     liars = _draw_liars(random, protocol, nodes)
     if small and random.chance(1, 2):
         liars = {}
     # Erasing a disk loses the blocks that only this node had. Together with other faults, that could lose a payment.
     may_wipe = mines and not entry.enrolls and not liars and not small
-    period = FaultPeriod(random, nodes, fault_period_ns, may_wipe=may_wipe, longest=ROTATING_FAULT_NS if rotates else 0)
+    longest_fault_ns = ROTATING_FAULT_NS if rotates else 0  # 0: up to the period's end
+    period = FaultPeriod(random, nodes, fault_period_ns, may_wipe=may_wipe, longest=longest_fault_ns)
+    # Only the topology "regular" uses the degree; elsewhere the 8 is a placeholder.
     topology, degree = _draw_topology(random, nodes) if mines and "sparse" in features else ("full", 8)
     if not are_honest_nodes_connected(topology, degree, nodes, seed, liars):
         topology, degree = "full", 8
@@ -123,7 +137,7 @@ def draw_network(protocol: str, seed: int, *, small: bool = False) -> SimConfig:
         liars=liars,
         hash_shares=_draw_hash_shares(random, nodes, liars) if mines and "uneven-power" in features else (),
         duration=fault_period_ns,
-        settle=(600 if entry.seals else 120) * SECOND,
+        settle=(600 if entry.seals else 120) * SECOND,  # the time allowed for recovery after the fault period
         fsync_us=random.choice((0, 200, 200, 5_000)),
         cpu_us=random.choice((20, 500)) if "slow-machines" in features else 0,
     )
@@ -140,8 +154,8 @@ def _with_thin_relay(config: SimConfig) -> SimConfig:
     thin = Setting("flood_max", 0, ALL_NODES)
     all_but_one_thin = (thin, Setting("flood_max", FLOOD_MAX, node=0))
     only_one_thin = (Setting("flood_max", 0, node=0),)
-    mixed = (all_but_one_thin, only_one_thin)
-    return replace(config, settings=(*config.settings, *((thin,) if random.chance(3, 4) else random.choice(mixed))))
+    added = (thin,) if random.chance(3, 4) else random.choice((all_but_one_thin, only_one_thin))
+    return replace(config, settings=(*config.settings, *added))
 
 
 def fitted_to_slots(config: SimConfig) -> SimConfig:
@@ -175,7 +189,7 @@ def _with_hasty_clients(config: SimConfig) -> SimConfig:
     wiped = any(isinstance(fault, Crash) and fault.wipe for fault in config.faults)
     if wiped or not random.chance(1, HASTY_ONE_IN):
         return config
-    lagging, *slow_peers = random.sample(range(config.nodes), config.nodes - 1)
+    lagging, *slow_peers = random.sample(range(config.nodes), config.nodes - 1)  # the node left out stays fast
     delay_ns = random.between(100, 500) * MILLISECOND
     links = tuple(SlowLink(at=0, a=other, b=lagging, lasting=config.duration, extra=delay_ns) for other in slow_peers)
     return replace(config, workload=replace(config.workload, hasty=True), faults=(*config.faults, *links))
@@ -192,7 +206,7 @@ def _with_ledger(config: SimConfig) -> SimConfig:
     ledger = random.choice(weighted_ledgers(config.seed))
     if ledger == DEFAULT_LEDGER or any(spec.name in _LIARS_NEEDING_BANK for spec in config.liars.values()):
         return config
-    # Always include client tricks: on these ledgers they hide no other bugs.
+    # On any ledger but the default, clients attack even without the feature "mischief".
     load = replace(config.workload, mischief=max(config.workload.mischief, random.between(1, _TRICKS_MAX)))
     if SAMPLES[ledger].splits and config.accounts > 1:  # a payment can have several receivers
         load = replace(load, outputs=(1, random.between(1, min(_OUTPUTS_MAX, config.accounts - 1))))
@@ -239,7 +253,7 @@ def with_faults(config: SimConfig) -> SimConfig:
 
 
 def _is_custom(protocol: str) -> bool:
-    """Return whether the protocol has an engine of a user's own."""
+    """Return whether the protocol has a user's own engine. A mining rule only varies the built-in one."""
     return protocol not in PROTOCOLS and not find_protocol(protocol).has_mining_rule
 
 
@@ -269,7 +283,7 @@ def fitting_liars(protocol: str) -> list[LiarKind]:
 
 
 def _draw_liars(random: Random, protocol: str, nodes: int) -> dict[int, LiarSpec]:
-    """Draw Byzantine nodes: none in a third of the runs, and at most two kinds so that each has an effect."""
+    """Draw liars by node: none in a third of the runs, and at most two kinds so that each has an effect."""
     kinds = random.sample(fitting_liars(protocol), 2)
     tolerated_liars = (nodes - 1) // 3
     if find_protocol(protocol).enrolls or _is_custom(protocol):
@@ -330,12 +344,13 @@ def _draw_workload(random: Random, features: list[str], fault_period_ns: int, co
     count = min(count_max, random.choice((10, 25, _LOAD_MAX) if burst else (3, 10, 10, 25, _LOAD_MAX)))
     start = fault_period_ns // 2 if "late-load" in features else SECOND // 4
     # Blocks of one transaction hide bugs between two transactions, so a burst sends all within one or a few blocks.
-    spread = (count + 1) * (random.choice((20, 1_000)) if burst else 1)
+    speedup = random.choice((20, 1_000)) if burst else 1
+    intervals = (count + 1) * speedup  # into which the rest of the fault period is divided
     return Workload(
         count=count,
-        interval=max(MILLISECOND, (fault_period_ns - start) // spread),
+        interval=max(MILLISECOND, (fault_period_ns - start) // intervals),
         start=start,
-        patience=random.choice((1, 2, 3)) * SECOND,
+        patience=random.choice((1, 2, 3)) * SECOND,  # until a client also tries the next node
         poisson="poisson" in features,
         values=random.choice(("uniform", "fixed", "pareto")),
         mischief=random.between(1, 6) if "mischief" in features else 0,

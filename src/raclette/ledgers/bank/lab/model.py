@@ -1,15 +1,19 @@
 """Independent reference model of the payment ledger `bank`, with a generator of random input for it.
 
-Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). `read` predicts decoding, `admit` the
-mempool's check and `perform` execution; each returns None for a refusal. `answers` predicts queries. The `draw_*`
-functions make the input: a *setting* (genesis) and *orders* (unencoded transactions). `near` draws one of its
-arguments, sometimes off by one. Test accounts are numbered; `address` and `text_of` give their addresses.
+Randomised tests give the ledger and this model the same input, and compare the results. The `draw_*` functions make the
+input: a *setting* (genesis) and *orders* (unencoded transactions). An order passes three stages, each of which returns
+None for a refusal:
 
-An order's `cap` is its maximum fee per gas, `bid` its maximum tip, and `envelope` its EIP-2718 type. The *registers*
-are the name directory and the validator registry, which a transaction to the address DIRECTORY or ROLL changes.
+1. `read` predicts decoding, as a `Reading`. The caller bundles order, bytes and reading into a `Sent`.
+2. `admit` predicts the mempool's check against the current state, as a `Standing`.
+3. `perform` executes the order on the model's state, and returns a `Done`. `answers` then predicts queries.
 
-`Reading`, `Standing` and `Done` are the expected results of decoding, admission and execution. `Sent` is a well-formed
-order with its encoding and its `Reading`.
+An order's `envelope` is its EIP-2718 type, and `cap` its maximum fee per gas. Its `bid` is its maximum tip: the field
+`tip`, or `cap` in types before EIP-1559. An order to the address DIRECTORY publishes an account's name, and one to ROLL
+changes the validator registry; `Registers` models both.
+
+Test accounts are numbered: `address(n)` is an address as bytes, and `text_of(n)` as genesis writes it. `near` draws one
+of its arguments, sometimes off by one. In a tuple of choices, a repeated value is drawn more often.
 
 Source: the rules in `bank.bank`, EIP-1559, EIP-161, EIP-2028, EIP-2930.
 """
@@ -50,7 +54,7 @@ from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
 
 TRANSFER = 21_000  # gas of a plain transfer
-SUPPLY_MAX = 2**192
+SUPPLY_MAX = 2**192  # the most wei that a genesis may allocate
 _KEY_BYTES = 33  # length of a compressed public key
 # Storage root and code hash of an account without a contract (Yellow Paper, 4.1).
 _NO_CONTRACT_HASHES = [keccak256(rlp(b"")), keccak256(b"")]
@@ -59,10 +63,13 @@ FEES = (0, 0, 0, 1, 2, 7, 10**9, 2**64 - 1)
 
 
 class Accounts(Model):
-    """Base of the models with Ethereum accounts."""
+    """Base of the models with Ethereum accounts.
+
+    `Model` provides the `setting`, its `base_fee` and `gas_limit`, and the current `block`. It pays rewards by `pay`.
+    """
 
     order_type = Order
-    accounts = ACCOUNTS
+    accounts = ACCOUNTS  # the number of test accounts
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
@@ -75,7 +82,7 @@ class Accounts(Model):
         self.supply = sum(self.balances.values())
         self.refuses = self.supply > SUPPLY_MAX  # whether the ledger must reject this genesis
         self.registers = Registers(dict(setting.alloc), self.accounts)
-        self.sent: list[Order] = []  # the orders drawn so far, for repeats
+        self.sent: list[Order] = []  # drawn orders, before any edge case is applied; `_draw_again` repeats them
 
     def pay(self, account: bytes, amount: int) -> None:
         """Add `amount`, which may be negative, to the account's balance."""
@@ -107,7 +114,8 @@ def number_of(value: int | str) -> int:
 def intrinsic_gas_of(order: Order) -> int:
     """Return the intrinsic gas: 16 per byte of data, but 4 per zero byte, plus the access list (EIP-2930)."""
     data = order.payload
-    gas = TRANSFER + 16 * len(data) - 12 * data.count(0)
+    zero_bytes = data.count(0)
+    gas = TRANSFER + 16 * (len(data) - zero_bytes) + 4 * zero_bytes
     return gas + sum(2_400 + 1_900 * len(slots) for _, *slots in order.access)
 
 
@@ -117,7 +125,9 @@ class BankModel(Accounts):
     def answers(self) -> Iterator[Answer]:
         yield from super().answers()
         for index in range(ACCOUNTS):
-            owner, name = address(index), self.registers.names.get(address(index))
+            owner = address(index)
+            name = self.registers.names.get(owner)
+            # An account publishes its key together with its name.
             key = None if name is None else "0x" + sample_key(index).public_key.hex()
             account = {"balance": self.balances.get(owner, 0), "nonce": self.nonces.get(owner, 0)}
             yield Answer("account", (owner,), account | {"name": name, "public_key": key})
@@ -127,8 +137,9 @@ class BankModel(Accounts):
         envelopes = (LEGACY, ACCESS_LIST, DYNAMIC_FEE)
         if not order.is_readable(raw, self.setting.chain, envelopes, unprotected=unprotected):
             return None
-        to, gas = bytes.fromhex(order.to), intrinsic_gas_of(order)
-        if not to or order.bid > order.cap:
+        to = bytes.fromhex(order.to)
+        gas = intrinsic_gas_of(order)  # the gas that it will use; `order.gas` is the sender's limit
+        if not to or order.bid > order.cap:  # no receiver means a contract creation, which `bank` lacks
             return None
         if to in (DIRECTORY, ROLL):
             gas += GAS_REGISTRATION if to == DIRECTORY else GAS_ENTRY
@@ -140,21 +151,24 @@ class BankModel(Accounts):
 
     def admit(self, sent: Sent) -> Standing | None:
         order = sent.order
-        balance, cost = self.balances[order.sender], order.gas * order.cap + order.value
+        balance = self.balances[order.sender]
+        cost = order.gas * order.cap + order.value  # the most that the order can cost
         if order.nonce < self.nonces[order.sender] or order.cap < self.base_fee or cost > balance:
             return None
         return Standing(next_nonce=self.nonces[order.sender], funds=balance, cost=cost)
 
     def perform(self, sent: Sent) -> Done | None:
         order, standing = sent.order, self.admit(sent)
-        if standing is None or order.nonce != standing.next_nonce:
+        if standing is None or order.nonce != standing.next_nonce:  # only the mempool accepts a later nonce
             return None
         fee = sent.reading.gas * min(order.cap, self.base_fee + order.bid)
         self.nonces[order.sender] += 1
         self.pay(order.sender, -fee - order.value)
         self.pay(self.block.beneficiary, fee)  # unlike in EIP-1559, the base fee is not burnt
         self.pay(bytes.fromhex(order.to), order.value)
-        return Done(succeeded=register(self.registers, order, self.setting.chain), gas=sent.reading.gas)
+        # A request that the registers turn down is still included, and pays its fee.
+        succeeded = register(self.registers, order, self.setting.chain)
+        return Done(succeeded=succeeded, gas=sent.reading.gas)
 
     @classmethod
     def draw_setting(cls, random: Random) -> Setting:
@@ -182,7 +196,7 @@ class BankModel(Accounts):
     def _draw_again(self, random: Random) -> Order:
         """Draw an earlier order, unchanged or priced at the mempool's replacement threshold."""
         order = random.choice(self.sent[-3:])
-        replacement_percent = 100 + self.setting.pool.get("price_bump", 0)
+        replacement_percent = 100 + self.setting.pool.get("price_bump", 0)  # of the old price
         cap = near(random, -(-order.cap * replacement_percent // 100))  # the division rounds up
         return order if random.chance(1, 2) else replace(order, cap=cap, tip=cap)
 
@@ -221,15 +235,9 @@ def draw_alloc(random: Random, fee: int) -> dict[str, Any]:
     alloc: dict[str, Any] = {}
     for account in range(ACCOUNTS - 1):
         if random.chance(4, 5):
-            wei = near(
-                random,
-                0,
-                transfer_cost,
-                2 * transfer_cost,
-                40 * transfer_cost,
-                128,  # the smallest number whose RLP encoding has two bytes
-                *[10**20 + 1_000 * transfer_cost] * 4,  # a rich account, repeated to make it likely
-            )
+            rich = 10**20 + 1_000 * transfer_cost
+            # 128 is the smallest number whose RLP encoding has two bytes.
+            wei = near(random, 0, transfer_cost, 2 * transfer_cost, 40 * transfer_cost, 128, rich, rich, rich, rich)
             alloc[text_of(account)] = {"balance": str(wei)}
         if random.chance(1, 12):
             alloc.setdefault(text_of(account), {})["nonce"] = near(random, 1, 2**32, NONCE_MAX - 1)
@@ -241,7 +249,7 @@ def draw_alloc(random: Random, fee: int) -> dict[str, Any]:
 
 
 def draw_transfer(random: Random, model: Accounts) -> Order:
-    """Draw a transfer that is executable now if its signer has funds."""
+    """Draw an order with its signer's next nonce and a sufficient fee. The caller sets its gas and value."""
     chain, base_fee = model.setting.chain, model.base_fee
     funded = [index for index in range(ACCOUNTS) if model.balances[address(index)] >= TRANSFER * base_fee]
     signer = random.choice(funded) if funded and random.chance(7, 8) else random.below(ACCOUNTS)
@@ -252,8 +260,8 @@ def draw_transfer(random: Random, model: Accounts) -> Order:
     cap = base_fee + random.choice((0, 0, 0, 1, 10, 1_000))
     data = random.choice(("", "", "", "00", "01", "0001ff"))  # zero and non-zero bytes cost different gas
     access: tuple[Any, ...] = ()
-    # LEGACY is type 0, and has no access list. An entry is (address, *storage slots).
-    if envelope and random.chance(1, 6):
+    # An entry of the access list is (address, *storage slots).
+    if envelope != LEGACY and random.chance(1, 6):
         access = tuple((address(index).hex(), *range(random.below(3))) for index in range(random.below(3)))
     return Order(
         signer,
@@ -270,7 +278,7 @@ def draw_transfer(random: Random, model: Accounts) -> Order:
 
 def draw_edge_case(random: Random, order: Order, model: Accounts) -> Order:
     """Choose an amount that may empty the account, and often move one field to a boundary value."""
-    spendable = model.balances[order.sender] - order.gas * order.cap
+    spendable = model.balances[order.sender] - order.gas * order.cap  # negative if the fee is unaffordable
     if bytes.fromhex(order.to) not in (DIRECTORY, ROLL):
         # The last choice aims at a remaining balance of 128, where the RLP encoding changes its length.
         value = random.choice(
@@ -307,4 +315,4 @@ def draw_edge_case(random: Random, order: Order, model: Accounts) -> Order:
     return replace(order, **random.choice(changes))
 
 
-MODEL = BankModel
+MODEL = BankModel  # the name under which the tests find a ledger's model

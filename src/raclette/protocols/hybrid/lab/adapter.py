@@ -5,17 +5,17 @@ In `hybrid` (spec/hybrid.md), miners of the proof-of-work *snail chain* get the 
 *schedule* lists the faults (*steps*) of one run in a *world*, a simulated network of engines. The world is *healed*
 when they have ended. A *liar* is a Byzantine replica, and a *place* a replica's index.
 
-Three parameters count snail blocks: `stable_depth` until a snail block is trusted, `patience` from a committee's forced
-stop to the closing of its day, and `freshness` until a *fruit* (an easier proof of work) expires. Members sign an
-*entry* for each log block, and *complain* if they see no progress.
+Members sign an *entry* for each log block, and *complain* if they see no progress. Three parameters count snail blocks:
 
-Snail blocks come about once a second and committees have three to six seats, so a schedule spans several days. The
-protocol's assumptions are checked in every run (`claim`), and mostly hold: `fit` shortens faults that partition miners,
-and draws the depths `stable_depth` and `patience` above their length. Liars get little hash power, so they seldom win a
-third of a committee.
+- `stable_depth`: until a snail block is trusted.
+- `patience`: from a committee's forced stop to the closing of its day. It is not `patience_ms`, the test's deadline.
+- `freshness`: until a *fruit* (an easier proof of work) expires.
 
-In some runs all committee messages are lost while mining continues, until the day is closed by force. Half of the runs
-follow a hand-made schedule instead (`plans`).
+Snail blocks come about once a second and committees have three to six seats, so a schedule spans several days.
+
+The protocol's *claim* (its guarantees) assumes that honest miners agree on trusted snail blocks, that they hear of log
+blocks in time, and that liars hold under a third of the seats. A random run may break this by chance; `_claim` notices,
+and most checks then stop. To keep that rare, `fit` shortens partitions and gives liars little hash power.
 """
 
 from collections.abc import Mapping, Sequence
@@ -67,9 +67,10 @@ SPARE_BLOCKS = 20
 # No run reaches the depth at which a real node moves snail blocks to its archive (HYB-5). So one schedule in
 # `ARCHIVED_ONE_IN` uses one of these depths instead.
 ARCHIVED_DEPTHS, ARCHIVED_ONE_IN = (1, 3, 10), 8
-# Message kinds of the snail chain, of the log, those that keep miners up to date, and those of all inner protocols.
+# Kinds of messages: those of the snail chain, and those that sign or announce log blocks.
 _SNAIL_KINDS = ("snail-block", "snail-question", "snail-blocks", "fruit", "complaint")
 _LOG_KINDS = ("entry", "logged", "unproven")
+# Miners learn of new blocks of either chain by these kinds, so their loss acts like a partition.
 _UPDATE_KINDS = frozenset(("snail-block", "snail-blocks", "snail-question", "logged", "unproven", "sync"))
 _INNER_ADAPTERS = {name: find_adapter(name) for name in inner_protocols()}
 _INNER_KINDS = tuple(dict.fromkeys(kind for adapter in _INNER_ADAPTERS.values() for kind in adapter.kinds))
@@ -86,39 +87,50 @@ ODD_VALUES: Mapping[str, Sequence[Any]] = {
 
 
 class Hybrid(Adapter):
-    """The hunt's adapter for `hybrid`."""
+    """The hunt's adapter for `hybrid`.
+
+    A run's parameters pass through these hooks in order, and carry some keys that are not genesis parameters:
+
+    1. `draw_parameters` adds "parted_ms" (the longest partition) and "liars_percent" (of the hash power).
+    2. `fit` consumes those two, and adds "shares" (hash power by replica) and sometimes "archived_depth".
+    3. `plan` may substitute a hand-made schedule, which may set "new_depths".
+    4. `parameters` strips all of them. It must run before `factory` and `power`, which use what it remembers.
+    """
 
     protocol = "hybrid"
     kinds = (*_INNER_KINDS, *_LOG_KINDS, *_SNAIL_KINDS)
+    # Of the `kinds`, which the network may lose selectively, these belong to a round.
     phases = (*dict.fromkeys(kind for adapter in _INNER_ADAPTERS.values() for kind in adapter.phases), "entry")
     adversary = HybridAdversary
     # The log's blocks are not mined, so replicas store them as in a BFT protocol. The engine stores the snail chain.
     seals = False
     odd_values = ODD_VALUES
     rotates = True  # committees change during a run
-    plans = STRATEGIES  # the liars' stateful attacks
+    plans = STRATEGIES  # the liars' stateful attacks; unrelated to the method `plan`
 
     def __init__(self, protocol: str = "") -> None:
         super().__init__(protocol)
         self._shares: Sequence[int] = ()  # relative hash power by replica
         self._archived_depth = 0  # 0: the engine's default
-        self._claim = AssumptionMonitor()
+        self._claim = AssumptionMonitor()  # `checkers` replaces it for each world
 
     def factory(self) -> EngineFactory:
         """Return a factory of engines that archive their snail blocks at the schedule's depth, if it has one."""
-        honest, depth = super().factory(), self._archived_depth
+        make_default = super().factory()
+        depth = self._archived_depth
 
         def make(setup: EngineSetup) -> Engine:
-            engine = honest(setup)
+            engine = make_default(setup)
             assert isinstance(engine, HybridEngine)
             engine.snail.chain._heights_in_memory = depth  # the number of heights that stay in memory
             return engine
 
-        return make if depth else honest
+        return make if depth else make_default
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
         """Draw parameters. A third of the worlds elect at a fixed interval; in the rest, complaints can elect early."""
-        inner, size = random.choice(tuple(_INNER_ADAPTERS)), random.between(3, 6)
+        inner = random.choice(tuple(_INNER_ADAPTERS))
+        size = random.between(3, 6)
         elections = ({"complain_ms": 1_000}, {"complain_ms": 4_000}, {"election_interval": size})
         return {
             "inner": inner,
@@ -129,7 +141,6 @@ class Hybrid(Adapter):
             **random.choice(elections),
             "difficulty_rule": random.choice(("fixed", "asert", "ema")),
             "future_limit_s": random.choice((2, 15)),
-            # These two are not genesis parameters; `fit` removes and uses them.
             "parted_ms": random.choice(PARTED_MS_MAX),
             "liars_percent": random.choice(LIARS_PERCENT),
         }
@@ -172,7 +183,8 @@ class Hybrid(Adapter):
         parted_ms = int(parameters.pop("parted_ms"))
         steps = [_shortened(step, parted_ms) for step in schedule.steps]
         blocks = -(-parted_ms // (1_000 * INTERVAL_S))  # snail blocks expected during a partition, rounded up
-        stable, patience = random.between(blocks + 2, blocks + 5), random.between(blocks + 3, blocks + 9)
+        stable = random.between(blocks + 2, blocks + 5)
+        patience = random.between(blocks + 3, blocks + 9)
         parameters |= {"stable_depth": stable, "patience": patience, "freshness": 2 * stable + random.choice((1, 20))}
         parameters["shares"] = _shares(schedule, int(parameters.pop("liars_percent")))
         archive_random = Random(schedule.seed, _STREAM_ARCHIVE)
@@ -181,14 +193,13 @@ class Hybrid(Adapter):
         duration = schedule.duration
         if random.chance(1, 6):
             # Silence the committee for about as long as it takes to close its day by force.
-            lasting = (
-                (parameters["committee_size"] + stable + 2 * patience + random.between(0, 10)) * 1_000 * INTERVAL_S
-            )
+            silent_blocks = parameters["committee_size"] + stable + 2 * patience + random.between(0, 10)
+            lasting = silent_blocks * 1_000 * INTERVAL_S
             at = random.below(duration)
             steps.append(KindLoss(at, lasting, kinds=(*_INNER_KINDS, "entry"), deaf=tuple(range(schedule.places))))
             duration = max(duration, at + lasting)
         elif random.chance(1, 2):
-            # Withhold one phase of the inner protocol, possibly at the end of a day.
+            # Withhold one phase from all receivers or all but one (the `deaf`), possibly at the end of a day.
             phases = (*_INNER_ADAPTERS[parameters["inner"]].phases, "entry")
             deaf = random.sample(range(schedule.places), random.between(schedule.places - 1, schedule.places))
             lasting = random.between(1, parameters["committee_size"] + stable) * 1_000 * INTERVAL_S
@@ -196,6 +207,7 @@ class Hybrid(Adapter):
         return replace(schedule, parameters=parameters, steps=tuple(steps), duration=duration)
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
+        """Replace half of the schedules by hand-made ones."""
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
@@ -210,7 +222,7 @@ class Hybrid(Adapter):
         return {**values, "validators": ["0x" + node_id.hex() for node_id in ids]}
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
-        return 2_000 * INTERVAL_S
+        return 2_000 * INTERVAL_S  # the hunt's unit of time: two intervals between snail blocks
 
     def power(self, parameters: Mapping[str, Any], nodes: int) -> Sequence[int]:
         """Return each node's hashes per second, which together find one snail block per interval."""
@@ -218,7 +230,7 @@ class Hybrid(Adapter):
         return [max(1, INITIAL_DIFFICULTY // INTERVAL_S * share // sum(shares)) for share in shares]
 
     def checkers(self) -> list[Checker]:
-        # Most checkers apply only while the monitor finds that the assumptions hold.
+        # Most checkers apply only while the monitor finds that the assumptions hold, so it must come first.
         claim = self._claim = AssumptionMonitor()
         checks = [ClaimedAgreement(claim), ClaimedFinality(claim), Days(claim), Honesty(claim), Evidence(claim)]
         return [
@@ -233,15 +245,16 @@ class Hybrid(Adapter):
 
     def round_of(self, message: Message) -> int | None:
         """Return the inner engine's round, or an entry's day; snail blocks have none."""
-        if isinstance(message, Signed):
+        if isinstance(message, Signed):  # a message of the kind "entry"
             return message.entry.day
         # These two classes wrap a message of a day's inner engine.
         inner = message.inner if isinstance(message, Daily | DailyBlock) else None
         if inner is None:
             return None
-        return next(
-            (number for adapter in _INNER_ADAPTERS.values() if (number := adapter.round_of(inner)) is not None), None
-        )
+        for adapter in _INNER_ADAPTERS.values():
+            if (number := adapter.round_of(inner)) is not None:
+                return number
+        return None
 
     def unsettled(self, world: EngineWorld) -> str:
         """Return why the honest nodes are not done yet; empty if they are, or if an assumption has failed."""
@@ -251,7 +264,7 @@ class Hybrid(Adapter):
         # Done means that all have executed every transaction, and are at the same height.
         if world.have_all(miners) and len({replica.height for replica in miners}) <= 1:
             return ""
-        return self._missing(world, miners)
+        return self._missing(world, miners)  # inherited: counts missing transactions, and lists each `state_of`
 
     def state_of(self, replica: Replica) -> str:
         status = replica.engine.status()
@@ -270,6 +283,7 @@ class Hybrid(Adapter):
     def patience_ms(self, world: EngineWorld) -> int:
         """Allow time for a stalled day to be closed by force and for the next days to begin."""
         parameters = world.parameters
+        # A generous estimate, not a bound that the protocol guarantees.
         blocks_per_day: int = parameters["committee_size"] + 2 * (parameters["stable_depth"] + parameters["patience"])
         snail_blocks = (1 + CALM_DAYS) * blocks_per_day + 2 * SPARE_BLOCKS
         return 1_000 * INTERVAL_S * snail_blocks + 60 * int(parameters["timeout_ms"])
@@ -277,7 +291,7 @@ class Hybrid(Adapter):
     def finish(self, world: EngineWorld) -> None:
         """Check that without faults the committee rotates and the log grows."""
         target_day = max(map(self._day_of, world.alive)) + CALM_DAYS
-        world.submit(b"calm")
+        world.submit(b"calm")  # one more transaction, which the log must include
 
         def done() -> bool:
             if not self._claim.holds:
@@ -292,7 +306,7 @@ class Hybrid(Adapter):
             )
 
     def _day_of(self, replica: Replica) -> int:
-        """Return the day in charge after the replica's last final block; 0 if there is none."""
+        """Return the day whose committee orders the block after the replica's last final one; 0 if there is none."""
         day = self._claim.head_of(replica).in_charge(replica.chain.finalized)
         return day.number if day is not None else 0
 
@@ -315,7 +329,7 @@ class Hybrid(Adapter):
 
 
 def _shortened(step: Step, limit_ms: int) -> Step:
-    """Limit a step to `limit_ms` if it withholds snail blocks or log announcements; mere delays are exempt."""
+    """Limit a step to `limit_ms` if it withholds snail blocks or log announcements; short delays are exempt."""
     # `high` is the longest delay in ms. Delays within `LONG_HOPS` are short compared with the snail interval.
     if isinstance(step, LinkFaults) and not step.loss and step.high <= max(LONG_HOPS):
         return step

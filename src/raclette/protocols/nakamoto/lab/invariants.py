@@ -5,9 +5,12 @@ section 3. Timestamps: Bitcoin's median of eleven and bound on the future. Diffi
 own specification (M. Lundeberg and others, "ASERT difficulty adjustment algorithm", Bitcoin Cash, 15 November 2020),
 and `ema`, from spec/nakamoto.md with decimal arithmetic.
 
-NAK-n are rules of that specification. The checkers run in simulations of bare engines (an *engine world*) and of *whole
-nodes*; `shared` makes one object watch all nodes. `after` gets each event of a replica with the engine's effects. A
-*place* is a replica's index. A *seal* is a proof of work, and a *pace* is work per second.
+NAK-n are rules of spec/nakamoto.md. A *place* is a replica's index, and a *seal* a proof of work. A replica *accepts* a
+block by storing it, and *adopts* it by making it, or a descendant, its head.
+
+Each `Checker` gets every event of a replica in `after`, with the engine's effects, and raises Violation. All four run
+in simulations of bare engines (an *engine world*), and those in `ON_NODES` also on *whole nodes*. There `shared` makes
+one object watch all nodes, and `after` runs before the effects are carried out.
 """
 
 from collections import Counter, defaultdict
@@ -35,7 +38,7 @@ HARDEST = 1 << 255  # the maximum difficulty
 # Enough decimal digits to round 2**x correctly to 64 binary places.
 _EXACT = Context(prec=60)
 _NUMBER = attrgetter("number")
-# NAK-35 to NAK-38: the blocks over which a pace is measured, the height up to which blocks become final at any pace,
+# For `Finality` (NAK-35 to NAK-38): the blocks over which a pace is measured, the height up to which any pace will do,
 # and a day in seconds.
 PACE_BLOCKS, PACE_EXEMPT_HEIGHT, DAY_S = 128, 64, 86_400
 # The defaults of spec/nakamoto.md, "Parameters".
@@ -53,7 +56,7 @@ _DEFAULTS = {
 
 
 def _parameters_of(replica: Replica) -> Any:
-    """Return the chain's parameters as attributes."""
+    """Return the chain's genesis parameters as attributes, with `_DEFAULTS` for omitted ones."""
     return SimpleNamespace(**{**_DEFAULTS, **replica.world.parameters})
 
 
@@ -77,8 +80,8 @@ class _ReplicaRecord:
 
     # The block adopted last.
     head: Header
-    hashes: set[bytes]
-    # Received blocks that the chain lacks, by parent and hash.
+    hashes: set[bytes]  # of all accepted blocks
+    # Blocks received but not accepted, such as orphans and future-dated ones: parent's hash -> own hash -> header.
     waiting: dict[bytes, dict[bytes, Header]] = field(default_factory=dict)
     # Blocks that have not been compared with the head yet: newly accepted blocks, and former heads.
     fresh: dict[bytes, Header] = field(default_factory=dict)
@@ -96,7 +99,7 @@ class ForkChoice(Checker):
     def __init__(self) -> None:
         self.forks: set[int] = set()
         self._records: dict[int, _ReplicaRecord] = {}  # by place
-        # The blocks of all replicas, and the total work of each branch.
+        # The tree of all honest replicas' blocks, by hash. `_work` sums the difficulties from block 1 to that block.
         self._headers: dict[bytes, Header] = {}
         self._children: dict[bytes, list[Header]] = {}
         self._work: dict[bytes, int] = {}
@@ -112,9 +115,8 @@ class ForkChoice(Checker):
             self._record_headers(replica, record, [header])
         elif isinstance(event, TimerFired) and event.name == RECHECK:  # the engine retries future-dated blocks
             parents = [parent for parent in record.waiting if parent in record.hashes]
-            self._record_headers(
-                replica, record, [header for parent in parents for header in record.waiting.pop(parent).values()]
-            )
+            retried = [header for parent in parents for header in record.waiting.pop(parent).values()]
+            self._record_headers(replica, record, retried)
         head = adopted(effects)  # the new head's hash; empty if there is none
         if head and head != record.head.hash:
             self._check_head_change(replica, record, head)
@@ -128,7 +130,7 @@ class ForkChoice(Checker):
         self._headers[chain.genesis.hash], self._work[chain.genesis.hash] = chain.genesis, 0
         record = self._records[replica.place] = _ReplicaRecord(chain.head, {chain.genesis.hash})
         self._record_headers(replica, record, [chain.head])
-        record.fresh.clear()
+        record.fresh.clear()  # the head's own ancestors cannot beat it, but side blocks can
         self._record_headers(replica, record, _stored_side_blocks(replica))
         return record
 
@@ -165,7 +167,8 @@ class ForkChoice(Checker):
     def _check_head_change(self, replica: Replica, record: _ReplicaRecord, head: bytes) -> None:
         if head not in record.hashes:
             raise Violation("fork-choice", f"{replica.name} adopted a block that it never received", replica.number)
-        before, record.head = record.head, self._headers[head]
+        before = record.head
+        record.head = self._headers[head]
         record.fresh[before.hash] = before
         left, joined = self._work[before.hash], self._work[head]
         if not self._may_move(replica, left, joined):
@@ -188,7 +191,8 @@ class ForkChoice(Checker):
             raise Violation("fork-choice", f"{replica.name} has a head that it never received", replica.number)
         if replica.world.parameters["fork_choice"] == "ghost":
             # Subtree weights have changed only above the common ancestor of the head and the new blocks.
-            root = reduce(self._common_ancestor, (one for one in fresh.values() if one.parent_hash not in fresh), head)
+            lowest_fresh = (header for header in fresh.values() if header.parent_hash not in fresh)
+            root = reduce(self._common_ancestor, lowest_fresh, head)
             self._check_subtrees(replica, record, max(root, final, key=_NUMBER))
         else:
             self._check_work(replica, fresh.values())
@@ -217,17 +221,19 @@ class ForkChoice(Checker):
     def _check_subtrees(self, replica: Replica, record: _ReplicaRecord, root: Header) -> None:
         """Check the ghost rule on the path from `root` to the head."""
         # List the replica's blocks with parents first. In reverse order, each subtree's work then adds up in one pass.
-        tree, on_path = [root], replica.chain.head
+        tree = [root]
         for header in tree:
             tree += [child for child in self._children.get(header.hash, ()) if child.hash in record.hashes]
         weights: Counter[bytes] = Counter()
         for header in reversed(tree):
             weights[header.hash] += header.difficulty
             weights[header.parent_hash] += weights[header.hash]
+        on_path = replica.chain.head  # walks down to `root`
         if weights[on_path.hash] > on_path.difficulty:
             raise Violation("fork-choice", f"{replica.name} stops at a block that has children", replica.number)
         while on_path.number > root.number:
-            own, best = weights[on_path.hash], max(weights[rival.hash] for rival in self._children[on_path.parent_hash])
+            own = weights[on_path.hash]
+            best = max(weights[rival.hash] for rival in self._children[on_path.parent_hash])
             if own < best:
                 detail = f"{replica.name} entered a subtree of {own:,} beside one of {best:,}"
                 raise Violation("fork-choice", detail, replica.number)
@@ -260,7 +266,7 @@ def _ancestors(replica: Replica, header: Header, count: int) -> list[Header]:
 class _ClockRecord:
     """Facts since a replica's start that can justify a block whose timestamp is too far ahead."""
 
-    # The blocks that it had stored at its start.
+    # Hashes of the head and the side blocks that it had at its start.
     stored: set[bytes] = field(default_factory=set)
     # For each block that arrived with a timestamp beyond the future limit: the time (ns) of its first arrival.
     arrivals: dict[bytes, int] = field(default_factory=dict)
@@ -271,6 +277,7 @@ class _ClockRecord:
 class Timestamps(Checker):
     """Invariant: an adopted block is later than the median of eleven, and within the replica's future limit.
 
+    The future limit is `future_limit_s` seconds after the present.
     A timestamp one second after the median is exempt from that limit (NAK-31), as are stored blocks (NAK-32).
     """
 
@@ -313,10 +320,11 @@ class Timestamps(Checker):
             raise Violation("timestamps", detail, replica.number)
         self._median_checked.add(header.hash)
         if is_early:
-            # NAK-33: if a recent ancestor's timestamp (the witness) was itself too far ahead, the limit counts from it.
-            # The engine may have checked at any time since the block arrived, so take the earliest clock reading.
-            witness, earliest = latest_clock_reading(ancestors), clock.arrivals.get(header.hash, now) - clock.lag
-            if witness > earliest // SECOND + limit:
+            # NAK-33: if a recent ancestor was itself too far ahead, clocks were fast, and the limit counts from it.
+            witness = latest_clock_reading(ancestors)  # that ancestor's timestamp
+            # The engine may have checked at any time since the block arrived, so assume its lowest clock reading.
+            earliest_clock_ns = clock.arrivals.get(header.hash, now) - clock.lag
+            if witness > earliest_clock_ns // SECOND + limit:
                 latest = max(latest, witness + limit)
             if header.timestamp > max(latest, median + 1):
                 detail = f"block {header.number} is {header.timestamp - latest} s beyond the bound on the future"
@@ -329,7 +337,7 @@ class Difficulty(Checker):
     shared = True
 
     def __init__(self) -> None:
-        self._known: set[bytes] = set()
+        self._known: set[bytes] = set()  # hashes of the blocks that have passed, at any replica
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         for header in _newly_adopted(replica, effects, self._known) if effects else ():
@@ -342,14 +350,18 @@ class Difficulty(Checker):
 
 
 def usual_difficulty(replica: Replica, header: Header) -> int:
-    """Return the difficulty that the chain's `difficulty_rule` asks of a stored block."""
+    """Return `true_difficulty` for a stored block, with the parameters and ancestors from the replica's chain."""
     parameters = _parameters_of(replica)
     headers = _ancestors(replica, header, MEDIAN_BLOCKS + 1 if parameters.difficulty_rule.endswith("ema") else 1)
     return true_difficulty(parameters, replica.chain.genesis, headers)
 
 
 class Finality(Checker):
-    """Invariant: a block becomes final only at its depth, on a branch that kept the pace (NAK-6, NAK-35 to NAK-39)."""
+    """Invariant: a block becomes final only at its depth, on a branch that kept the pace (NAK-6, NAK-35 to NAK-39).
+
+    A *pace* is work per second, and the *usual* one is that of the last final blocks. If a branch is much slower, many
+    miners may be on another branch, so finality must wait.
+    """
 
     shared = True
 
@@ -372,7 +384,8 @@ class Finality(Checker):
 
     def _check(self, replica: Replica, before: int, final: int, head: Header, now: int) -> None:
         """Check that the final height may rise from `before` to `final` at the time `now` (seconds)."""
-        parameters, label = _parameters_of(replica), f"{replica.name} finalised block {final} below {head.number}"
+        parameters = _parameters_of(replica)
+        label = f"{replica.name} finalised block {final} below {head.number}"
         if not 0 < parameters.finality_depth <= head.number - final:
             raise Violation("rules", f"{label}; finality_depth is {parameters.finality_depth}", replica.number)
         # Exempt from the pace are blocks that were final before, the chain's first ones, and very deep ones (NAK-37).
@@ -380,18 +393,20 @@ class Finality(Checker):
         exempt_height = max(before, PACE_EXEMPT_HEIGHT, head.number - exempt_depth)
         if final <= exempt_height:
             return
-        branch = [*_ancestors(replica, head, head.number - exempt_height), head]
+        branch = [*_ancestors(replica, head, head.number - exempt_height), head]  # begins at `exempt_height`
         # NAK-35: the latest blocks need three quarters of the usual pace.
         recent = branch[-PACE_BLOCKS - 1 :]
-        work, seconds = sum(one.difficulty for one in recent[1:]), max(now, head.timestamp) - recent[0].timestamp
+        work = sum(one.difficulty for one in recent[1:])
+        seconds = max(now, head.timestamp) - recent[0].timestamp
         _, usual = self._time_and_usual_pace(replica, branch[0])
         if 4 * work < 3 * seconds * usual:
             detail = f"{label}: {len(recent) - 1} blocks in {seconds} s are less than three quarters of the usual pace"
             raise Violation("rules", detail, replica.number)
         # NAK-36: the branch needs half of the usual pace since the parent of each newly final block.
-        # This does not apply without `mine_empty`, where pauses in mining are normal.
-        work = sum(one.difficulty for one in branch[1:])
-        for parent, header in pairwise(branch[: final - exempt_height + 1] if parameters.mine_empty else ()):
+        if not parameters.mine_empty:  # miners pause while no transaction waits
+            return
+        work = sum(one.difficulty for one in branch[1:])  # in the loop: all work above `parent`
+        for parent, header in pairwise(branch[: final - exempt_height + 1]):
             began, usual = self._time_and_usual_pace(replica, parent)
             if 2 * work < (now - began) * usual:
                 blocks = head.number - parent.number
@@ -410,10 +425,8 @@ class Finality(Checker):
             # Cap each step at four times the 90th percentile, so that a pause in mining hardly lowers the pace.
             limit = 4 * sorted(steps)[9 * count // 10] if _parameters_of(replica).mine_empty else max(steps)
             seconds = max(1, sum(min(step, limit) for step in steps))
-            self._pace_cache[header.hash] = (
-                times[-1],
-                Fraction(sum(one.difficulty for one in headers[-count:]), seconds),
-            )
+            work = sum(one.difficulty for one in headers[-count:])
+            self._pace_cache[header.hash] = (times[-1], Fraction(work, seconds))
         return self._pace_cache[header.hash]
 
 
@@ -430,6 +443,7 @@ def median_time(headers: Sequence[Header]) -> int:
 def latest_clock_reading(headers: Sequence[Header]) -> int:
     """Return the latest timestamp of the last blocks, skipping any that is the least valid one (NAK-33).
 
+    The least valid timestamp, the median plus one, is allowed whatever the time is, so it says nothing about a clock.
     `headers` are oldest first, and must begin with genesis or reach back far enough to give each of these blocks'
     median time.
     """
@@ -441,7 +455,8 @@ def latest_clock_reading(headers: Sequence[Header]) -> int:
 def true_difficulty(parameters: Any, genesis: Header, headers: Sequence[Header]) -> int:
     """Return the difficulty of the block after `headers` (NAK-12 to NAK-14, NAK-50 to NAK-52).
 
-    `headers` holds the last 12 ancestors, oldest first, or fewer if it begins with genesis.
+    `headers` holds the last 12 ancestors, oldest first, or fewer if it begins with genesis. Only `ema` reads more than
+    the parent. A rule whose name begins with "rising" adds a lower bound to `asert` or `ema`.
     """
     parent = headers[-1]
     if parameters.difficulty_rule == "fixed":
@@ -455,9 +470,8 @@ def true_difficulty(parameters: Any, genesis: Header, headers: Sequence[Header])
     steps = 0
     while (steps + 1) ** 3 <= parent.number + 1:
         steps += 1
-    return max(
-        adjusted, int(min(HARDEST, 2 ** (4 * parameters.rise_start_digits + parameters.rise_bits_per_step * steps)))
-    )
+    lower_bound = 2 ** (4 * parameters.rise_start_digits + parameters.rise_bits_per_step * steps)
+    return max(adjusted, int(min(HARDEST, lower_bound)))
 
 
 def _ema(parameters: Any, headers: Sequence[Header]) -> int:
@@ -468,9 +482,10 @@ def _ema(parameters: Any, headers: Sequence[Header]) -> int:
     # NAK-51: the parent advances time by the step of the median, plus the change in the timestamp's lead over the
     # median. Both are capped, so that a long pause counts only in part.
     pause = max(parameters.half_life_s // 4, 5 * interval)
-    medians = [median_time(headers[:-1]), median_time(headers)]
-    leads = [min(headers[index].timestamp - medians[index], 5 * interval + pause) for index in (-2, -1)]
-    advance = min(medians[1] - medians[0], interval + pause) + leads[1] - leads[0]
+    grandparent_median, parent_median = median_time(headers[:-1]), median_time(headers)
+    grandparent_lead = min(headers[-2].timestamp - grandparent_median, 5 * interval + pause)
+    parent_lead = min(parent.timestamp - parent_median, 5 * interval + pause)
+    advance = min(parent_median - grandparent_median, interval + pause) + parent_lead - grandparent_lead
     # NAK-52: `doublings` and `factor` are fixed-point numbers with 64 binary places.
     doublings = (Fraction(interval - advance, parameters.half_life_s) * 2**64).__floor__()
     power = _EXACT.power(Decimal(2), _EXACT.divide(Decimal(doublings % 2**64), Decimal(2**64)))
@@ -485,10 +500,11 @@ def _ema(parameters: Any, headers: Sequence[Header]) -> int:
 def _asert(parameters: Any, genesis: Header, parent: Header) -> int:
     """Compute ASERT in the specification's integers: the target doubles for each half-life behind schedule."""
     easiest = parameters.minimum_difficulty or max(1, parameters.initial_difficulty // 64)
+    # ASERT counts from the parent of an anchor block. The anchor is genesis, with a parent one interval before it.
     since_anchor = parent.timestamp - (genesis.timestamp - parameters.block_interval_s)
     behind = since_anchor - parameters.block_interval_s * (parent.number + 1)
     exponent = abs(behind) * 65_536 // parameters.half_life_s
-    exponent = exponent if behind >= 0 else -exponent
+    exponent = exponent if behind >= 0 else -exponent  # so the division rounds towards zero
     shifts, rest = divmod(exponent, 65_536)
     # The specification's cubic approximation of 2**x for the exponent's fractional part, with 16 binary places.
     factor = 65_536 + (195_766_423_245_049 * rest + 971_821_376 * rest**2 + 5_127 * rest**3 + 2**47) // 2**48
