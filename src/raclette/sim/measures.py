@@ -1,13 +1,17 @@
-"""Measurements of a recorded run: one definition of each, for every protocol, fidelity and command.
+"""Metrics of a recorded run, defined once so that all protocols and ways of running them can be compared.
 
-The input is a `RunRecord` (`record.py`), which refers to blocks by their index in `record.blocks`; 0 is genesis. *The
-chain* is the canonical branch at the end of the run, and a block is `born` when it is proposed. An *order* is a
-client's transaction. The *observing* nodes are the honest ones that run at the end.
+The input is a `RunRecord` (`record.py`). Times are virtual ns; a missing time is NEVER and a missing index UNKNOWN,
+both -1. A function returns None or an empty result where the record has no measurement. The record has:
 
-Times are virtual nanoseconds. A function returns None or an empty result where the record has no measurement. Rates and
-latencies exclude the time before `RunRecord.warm_up`; `standstills`, `confirmations` and `reverted_blocks` include it.
-Throughput and traffic are measured in a *window* from the warm-up until `RunRecord.rates_until`, if that is set.
-A wait that had not ended with the run is censored: it is known only to be longer.
+- `blocks`: the block tree. Blocks are named by their index here, and 0 is genesis. A block is `born` when it is
+  proposed. *The chain* consists of the `canonical` blocks, the head's branch at the end of the run.
+- `orders`: for each client transaction, when it was first submitted, and first executed by an honest node.
+- `heads`: (time, node, new head, number of blocks given up) for each change of a node's head, in order of time.
+- `finals`: (time, node, block) for each finalisation. `traffic`: the totals of messages and of bytes.
+
+Rates and latencies exclude the time before `warm_up`; `standstills`, `confirmations` and `reverted_blocks` include it.
+Throughput and traffic are measured in a *window* from the warm-up until `rates_until`, unless that is NEVER.
+`Waits` lists the durations that ended apart from the *censored* ones, which the end of the run cut short.
 """
 
 from collections import Counter
@@ -56,6 +60,7 @@ def latencies(record: RunRecord, orders: Iterable[TransactionTimes] | None = Non
 
 def standstills(orders: Iterable[TransactionTimes], end: int) -> list[tuple[int, int]]:
     """Return each (begin, end) in which a transaction waited and none was executed; unfinished ones wait to `end`."""
+    # For example, transactions that wait from 1 to 5 and from 2 to 9 give (1, 5) and (5, 9).
     waits = sorted(
         (end if executed_at == NEVER else executed_at, submitted_at)
         for submitted_at, executed_at in orders
@@ -89,18 +94,22 @@ def throughput(record: RunRecord) -> float | None:
         return None
     start = max(record.warm_up, min(order.submitted for order in sent))
     times = [order.executed for order in sent if order.executed != NEVER]
-    end = max(times) if len(times) == len(sent) else max([record.end, *times])
-    end = end if record.rates_until == NEVER else record.rates_until
+    if record.rates_until != NEVER:
+        end = record.rates_until
+    elif len(times) == len(sent):
+        end = max(times)
+    else:
+        end = max([record.end, *times])
     return sum(start <= time <= end for time in times) * SECOND / (end - start) if end > start else None
 
 
 def traffic_per_block(record: RunRecord) -> list[float] | None:
-    """Return the messages and bytes of `record.traffic` for each block of the chain made in the same period."""
+    """Return [messages, bytes] per block of the chain, as means over the window."""
     return _traffic_per(record, len(window_blocks(record)))
 
 
 def traffic_per_transaction(record: RunRecord) -> list[float] | None:
-    """Return the messages and bytes of `record.traffic` for each transaction submitted in the same period."""
+    """Return [messages, bytes] per submitted transaction, as means over the window."""
     return _traffic_per(record, sum(_is_in_window(order.submitted, record) for order in record.orders))
 
 
@@ -109,7 +118,7 @@ def _traffic_per(record: RunRecord, count: int) -> list[float] | None:
 
 
 def finalities(record: RunRecord) -> Waits:
-    """Return the times from proposal to finality: one for each height and each observing node.
+    """Return the times from proposal to finality: one for each height and each of the `_observing_nodes`.
 
     A height that a node has not finalised gives a censored wait, from the proposal of the chain's block there. Above
     the chain's tip, it counts from the first honest proposal.
@@ -121,20 +130,19 @@ def finalities(record: RunRecord) -> Waits:
             final_heights[node] = max(final_heights[node], block.height)
             if _is_timed(block, record):
                 ended.append(time - block.born)
-    # Choose one block for each height: the chain's if there is one, and otherwise the earliest.
+    # Choose one block for each height: the chain's if there is one, and otherwise the earliest final or honest one.
     awaited_by_height: dict[int, BlockRecord] = {}
     for block in sorted(record.blocks[1:], key=lambda block: (not block.canonical, block.born)):
         if block.canonical or block.final or _is_honest(block, record):
             awaited_by_height.setdefault(block.height, block)
+    nodes_by_final_height = Counter(final_heights.values())
+    censored: list[int] = []
     # If no measured block became final at all, as in a protocol without finality, no wait counts as censored.
-    nodes_by_height = Counter(final_heights.values())
-    censored = [
-        record.end - block.born
-        for block in (awaited_by_height.values() if ended else ())
-        for height, nodes in nodes_by_height.items()
-        if height < block.height and _is_timed(block, record)
-        for _ in range(nodes)
-    ]
+    if ended:
+        for block in awaited_by_height.values():
+            for final_height, node_count in nodes_by_final_height.items():
+                if final_height < block.height and _is_timed(block, record):
+                    censored += [record.end - block.born] * node_count
     return Waits(sorted(ended), sorted(censored))
 
 
@@ -149,21 +157,25 @@ def confirmations(record: RunRecord, depth: int) -> list[TransactionTimes]:
     for time, _, index in sorted(confirmed):
         while index not in visited:
             visited.add(index)
-            for order in record.blocks[index].orders:
-                confirmed_at[order] = time if confirmed_at[order] == NEVER else confirmed_at[order]
+            for order_index in record.blocks[index].orders:
+                if confirmed_at[order_index] == NEVER:
+                    confirmed_at[order_index] = time
             index = record.blocks[index].parent
     return [TransactionTimes(order.submitted, end) for order, end in zip(record.orders, confirmed_at, strict=True)]
 
 
 def reverted_blocks(record: RunRecord, depth: int) -> set[int]:
-    """Return the blocks that an honest node had `depth` blocks deep, and then replaced. Each counts once."""
-    blocks, last_deep, reverted = record.blocks, [0] * record.nodes, set[int]()
-    for _, node, head, _ in record.heads if depth else ():  # every change of a node's head, in order of time
+    """Return the blocks that an honest node replaced after it had `depth` blocks on top of them; none for depth 0."""
+    blocks = record.blocks
+    last_deep = [0] * record.nodes  # by node: its highest block that has been that deep, and was not reverted since
+    reverted: set[int] = set()
+    for _, node, head, _ in record.heads if depth else ():
         if not record.honest[node]:
             continue
-        # Compare the node's highest block that has been `depth` deep with its new branch. If they diverge, all blocks
-        # down to the common ancestor are reverted.
-        confirmed, adopted = last_deep[node], _ancestor(record, head, blocks[last_deep[node]].height)
+        confirmed = last_deep[node]
+        adopted = _ancestor(record, head, blocks[confirmed].height)
+        # A head that only falls back to an ancestor of `confirmed` replaces nothing. If they diverge, all blocks
+        # from `confirmed` down to above the common ancestor are reverted.
         if _ancestor(record, confirmed, blocks[adopted].height) != adopted:
             while confirmed != _ancestor(record, adopted, blocks[confirmed].height):
                 reverted.add(confirmed)
@@ -184,7 +196,7 @@ def _ancestor(record: RunRecord, index: int, height: int) -> int:
     """Return the block at this height on the branch of `index`; `index` itself if it is lower."""
     while index > 0 and record.blocks[index].height > height:
         index = record.blocks[index].parent
-    return max(index, 0)
+    return max(index, 0)  # an UNKNOWN parent counts as genesis
 
 
 def portion_waits(ends: Sequence[tuple[int, int]], items: int, pace: int) -> list[float]:
@@ -196,11 +208,14 @@ def portion_waits(ends: Sequence[tuple[int, int]], items: int, pace: int) -> lis
     """
     waits: list[float] = []
     sum_of_ends = filled = 0
+    # Deal each block's transactions out to the portions. The current one has `filled`, whose times total `sum_of_ends`.
     for end, count in ends:
         unassigned = count
         while unassigned:
             taken = min(unassigned, items - filled)
-            sum_of_ends, filled, unassigned = sum_of_ends + taken * end, filled + taken, unassigned - taken
+            sum_of_ends += taken * end
+            filled += taken
+            unassigned -= taken
             if filled == items:
                 # Portion k arrived at the time k * pace.
                 waits.append(sum_of_ends / items - len(waits) * pace)
@@ -216,7 +231,9 @@ def propagation(record: RunRecord, percent: int) -> float | None:
     None if a block never reached that many nodes.
     """
     observers, blocks_at = _observing_nodes(record), Counter(block.height for block in record.blocks)
-    rank, times = min(len(observers) - 1, len(observers) * percent // 100), []
+    # The index, among a block's sorted arrivals, of the one that exceeds `percent`; for 100, of the last.
+    rank = min(len(observers) - 1, len(observers) * percent // 100)
+    times = []
     # `reached` has, by node, the time at which the block was first on that node's branch.
     for block, reached in zip(record.blocks[1:], record.reached[1:], strict=True):
         has_no_rival = block.canonical and blocks_at[block.height] == 1

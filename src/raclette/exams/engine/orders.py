@@ -1,13 +1,13 @@
-"""Engine exam: decisions do not depend on message order.
+"""Conformance test (exam) of a consensus engine: its decisions do not depend on message order.
 
-The recorded messages are replayed to a new node in several orders: parents after children, votes before or long after
-their blocks, duplicated, with a restart, and with a slow clock. Heaviest-branch protocols must reach the same head or
-one of equal weight; protocols with finality must finalise the same blocks.
+The messages of a finished run are replayed to a new node, once as they were sent and then in awkward orders, such as
+children before parents or votes before blocks. What must stay the same depends on the protocol:
 
-A *world* is a simulated network of engines: `world[i]` is replica i, and `world.sent` the recorded messages. `normal`
-has run without faults. In `degraded`, replica 0 stops sending, so replica 1 supplies the reference chain. An engine
-with `needs_certificate` finalises by quorum. `claims()` are a message's signatures. `fail_requirement` raises, and its
-text states what should have held.
+- If it finalises by quorum (`needs_certificate`), the same blocks must become final: `_check_final`.
+- If it follows the heaviest branch, the head must be the same or of equal weight: `_check_heads`.
+
+A *world* is a simulated network: `world[i]` is replica i, an engine with its chain, and `world.sent` has the messages
+sent. A message's `claims()` are its signatures. `fail_requirement` raises, with a text that says what should have held.
 """
 
 from collections.abc import Sequence
@@ -27,11 +27,13 @@ from raclette.sim.harness.replica import Replica
 # (sender, message)
 SentMessage: TypeAlias = tuple[bytes, Message]
 
-# The most messages replayed per world. If they are all unsigned blocks, the limit is UNSIGNED_BLOCKS, so that they fit
-# into an engine's pool of blocks with unknown parents.
-MESSAGES, UNSIGNED_BLOCKS = 250, 40
-# After a replay, the new node runs on for AFTERWARDS_NS. Each stage of a replay has at most REPLAY_EVENTS events.
-AFTERWARDS_NS, REPLAY_EVENTS = 2 * SECOND, 2_000
+MESSAGES = 250  # the most messages replayed per world
+# The limit if they are all unsigned blocks, which must fit into an engine's pool of blocks with unknown parents.
+UNSIGNED_BLOCKS = 40
+AFTERWARDS_NS = 2 * SECOND  # how long the new node runs on after a replay
+REPLAY_EVENTS = 2_000  # the most events in one call of `run_past`
+# The replica whose chain stands for a recorded run. Replica 0 cannot, since it is the faulty one in `degraded`.
+_REFERENCE_REPLICA = 1
 # `_replay_with_delays` moves each message back by fewer than this many positions.
 DELAY_POSITIONS = 40
 # The lag of the slow clock. To that node, blocks seem further ahead than any protocol allows.
@@ -43,7 +45,11 @@ NON_MEMBER = bytes((0xF0,)) * 32
 
 
 class _Replay(ExamWorld):
-    """A world whose last engine is the new node; the others only serve the chains of the `recorded` worlds."""
+    """A world whose last replica is the new `node`; the others only serve the chains of the `recorded` worlds.
+
+    It inherits the replicas (`instances`), the clock `now` (ns), the random source `rng`, the engines' `accusations`
+    and the event queue: `at(delay, action)` schedules an action. The base class calls `fetch` for each block request.
+    """
 
     # While this is False, block requests wait in `unanswered`.
     serves_blocks = True
@@ -64,7 +70,8 @@ class _Replay(ExamWorld):
         self.node = self[-1]
         needs_certificate = first[0].engine.needs_certificate
         for index, replica in enumerate(self.instances[:-1]):
-            chain = recorded[index % len(recorded)][1].chain
+            # The serving replicas take the recorded worlds in turn, so that each world's branch can be fetched.
+            chain = recorded[index % len(recorded)][_REFERENCE_REPLICA].chain
             # Serve blocks without certificates, so that the messages must decide.
             replica.chain = chain.as_of(chain.head, chain.finalized, certificates={}) if needs_certificate else chain
         if not needs_certificate:
@@ -88,7 +95,7 @@ class _Replay(ExamWorld):
             self.fetch(self.node, effect)
 
     def replay(self, messages: Sequence[SentMessage]) -> None:
-        """Deliver the messages in order."""
+        """Deliver the messages to the new node in order, except those that were sent under its own id."""
         for index, (sender, message) in enumerate(messages):
             if sender != self.node.node_id:
                 # Replica 0 carries each message, but the node sees it as coming from the recorded sender.
@@ -100,7 +107,7 @@ class _Replay(ExamWorld):
         return sorted(messages, key=lambda _: self.rng.next64())
 
     def run_past(self, duration: int = AFTERWARDS_NS) -> "_Replay":
-        """Run up to the first event after `duration` ns."""
+        """Run up to the first event after `duration` ns, or for `REPLAY_EVENTS` events; return this world."""
         end = self.now + duration
         self.run_actions(REPLAY_EVENTS, lambda: self.now > end)
         return self
@@ -109,9 +116,10 @@ class _Replay(ExamWorld):
         """Restart the new node from its disk and check that its head is not lighter."""
         node = self.node
         snapshot_before(node, self.now + 1).restore(node)  # `+ 1` includes the events of this instant
-        before = node.chain.head
+        old_head = node.chain.head
         node.handle(Started(self.now))
-        old_weight, new_weight = [_branch_weight(node.engine, node.chain, head) for head in (before, node.chain.head)]
+        old_weight = _branch_weight(node.engine, node.chain, old_head)
+        new_weight = _branch_weight(node.engine, node.chain, node.chain.head)
         if new_weight < old_weight:
             fail_requirement(
                 f"after a restart the head is not lighter than before: {new_weight} instead of {old_weight}"
@@ -119,17 +127,17 @@ class _Replay(ExamWorld):
 
 
 def check_orders(normal: ExamWorld, degraded: ExamWorld) -> None:
-    """Run the order checks on two finished worlds. Raises InvariantBroken."""
+    """Check two finished worlds: one without faults, and one whose replica 0 fell silent. Raises InvariantBroken."""
     if normal[0].engine.needs_certificate:
         # With faults, progress depends on retransmissions, so a replay of `degraded` need not reach any height.
         _check_final(normal, requires_progress=True)
         _check_final(degraded, requires_progress=False)
     elif any(message.claims() for _, message in normal.sent):
-        # Mixing the two worlds would make the signers equivocate.
+        # Heaviest branch, with signatures. Mixing the two worlds would make the signers equivocate.
         for recorded in (normal, degraded):
             _check_heads([recorded], recorded.sent[:MESSAGES])
     else:
-        # Two branches, one longer than the other.
+        # Heaviest branch, unsigned. The two worlds' blocks form competing branches, the first one longer.
         _check_heads([normal, degraded], normal.sent[:UNSIGNED_BLOCKS] + degraded.sent[: UNSIGNED_BLOCKS // 2])
 
 
@@ -138,7 +146,8 @@ def _check_final(recorded: ExamWorld, *, requires_progress: bool) -> None:
 
     With `requires_progress`, each order must also finalise at least half as many blocks as the original order.
     """
-    messages, reference = _without_proofs(recorded.sent[:MESSAGES]), recorded[1].chain
+    messages = _without_quorum_proofs(recorded.sent[:MESSAGES])
+    reference = recorded[_REFERENCE_REPLICA].chain
     expected = _replay_in_order([recorded], messages).node.chain.finalized.number
     for order, replay in (
         ("backwards", _replay_backwards),
@@ -172,7 +181,8 @@ def _check_heads(recorded: Sequence[ExamWorld], messages: Sequence[SentMessage])
         ("to a node with a slow clock", _replay_with_slow_clock),
     ):
         other = replay(recorded, messages).node
-        weight, expected = [_branch_weight(node.engine, node.chain, node.chain.head) for node in (other, reference)]
+        weight = _branch_weight(other.engine, other.chain, other.chain.head)
+        expected = _branch_weight(reference.engine, reference.chain, reference.chain.head)
         if other.chain.head != reference.chain.head and weight != expected:
             fail_requirement(
                 f"the same blocks and votes lead to the same head in any message order: the head has "
@@ -208,7 +218,7 @@ def _replay_shuffled_twice(recorded: Sequence[ExamWorld], messages: Sequence[Sen
     return world.run_past()
 
 
-def _without_proofs(messages: Sequence[SentMessage]) -> list[SentMessage]:
+def _without_quorum_proofs(messages: Sequence[SentMessage]) -> list[SentMessage]:
     """Drop quorum proofs (several signers, no single author), so that the receiver must count votes itself."""
     return [
         (sender, message)
@@ -220,7 +230,7 @@ def _without_proofs(messages: Sequence[SentMessage]) -> list[SentMessage]:
 def _replay_with_delays(recorded: Sequence[ExamWorld], messages: Sequence[SentMessage]) -> _Replay:
     """Deliver each message once, slightly reordered and without quorum proofs."""
     world = _Replay(recorded)
-    without_proofs = _without_proofs(messages)
+    without_proofs = _without_quorum_proofs(messages)
     order = sorted(range(len(without_proofs)), key=lambda index: index + world.rng.below(DELAY_POSITIONS))
     world.replay([without_proofs[index] for index in order])
     return world.run_past()
@@ -250,7 +260,7 @@ def _replay_with_slow_clock(recorded: Sequence[ExamWorld], messages: Sequence[Se
 
 
 def _replay_with_restart(recorded: Sequence[ExamWorld], messages: Sequence[SentMessage]) -> _Replay:
-    """Deliver half of the messages, restart the node, and deliver all."""
+    """Deliver a random half of the messages, restart the node, and deliver all in random order."""
     world = _Replay(recorded)
     world.replay(world.shuffled(messages)[len(messages) // 2 :])
     world.restart_node()
@@ -261,6 +271,7 @@ def _replay_with_restart(recorded: Sequence[ExamWorld], messages: Sequence[SentM
 def _replay_lighter_branch_first(recorded: Sequence[ExamWorld], messages: Sequence[SentMessage]) -> _Replay:
     """Deliver the lighter branch, restart the node, and deliver all, so that it must switch branches."""
     world = _Replay(recorded)
+    # With one recorded world, this only delivers the last messages first.
     # Where `check_orders` joins two branches, the last third of the messages is the shorter one.
     world.replay(messages[2 * len(messages) // 3 :])
     world.restart_node()

@@ -1,11 +1,15 @@
 """Experiment: message delays, messages and signatures per decision, beside those in each protocol's `lab.costs`.
 
-Engines run with a fixed delay and one decision at a time. If all replicas of a protocol propose, its messages and
-signatures are counted under load instead, while every replica leads in every round.
+Papers state what a *decision*, the agreement on one block, costs among n replicas. To check those figures, the
+consensus state machines (*engines*) run on a simulated network in which every message takes the same time, one *delay*.
+Each row of the result compares one measurement with its formula:
 
-A *decision* is the agreement on one block, and an *engine* is a replica's consensus state machine. `costs.py` defines
-the published figures. Times are in *delays*, multiples of the one-way latency, from `WORK_START`, when the first
-transaction is submitted.
+- Delays from submission to finality. Transactions arrive far apart, the first at `WORK_START`, and each makes a block.
+- Messages and signatures per decision, from the same run. If all replicas propose in every round (`all_propose`), they
+  are counted in a second run under load, in which every replica is a leader.
+- Delays to the first decision if the first one or two leaders have crashed.
+
+A protocol may begin with `empty_rounds` that carry no transactions. Each costs one delay, and is subtracted.
 """
 
 from collections.abc import Mapping, Sequence
@@ -28,23 +32,26 @@ from raclette.protocols import declaration_of
 if TYPE_CHECKING:
     from raclette.sim.engines import Decision, EnginesReport
 
-# By protocol: the published message counts and, where declared, the delays, signatures and parameters of its runs.
+# By protocol: the published number of messages per decision, and the kinds of message that it covers.
 _COSTS = declared_costs()
+# The protocols that are measured here: those that also declare delays, signatures and the parameters for these runs.
 _HOPS = {protocol: costs.hops for protocol, costs in _COSTS.items() if costs.hops is not None}
 # Delays between requests, so that decisions do not overlap.
 _REQUEST_GAP_DELAYS = 100
 # The base timeout in runs with crashed leaders, in delays.
 TIMEOUT_DELAYS = 20
-# The length in rounds of a run in which all replicas propose, and its relative tolerance. Its counts are inexact: three
-# more rounds follow that decide nothing new, and some replicas have nothing to propose, since each account's
-# transactions are assigned to one replica.
-_ROUNDS, _BUSY_TOLERANCE = 20, 0.25
-_BUSY_REASON = "the last rounds decide nothing new, and some replicas have no work"
-_EXACT_REASON, _EXACT_TOLERANCE = "exact, but for nanoseconds between equal messages", 0.001
+_ROUNDS = 20  # rounds, each of n blocks, in the run under load
+# The tolerance of that run, as a fraction of the published figure. Its counts are inexact: three more rounds follow
+# that decide nothing new, and some replicas have nothing to propose, since each account is assigned to one replica.
+_LOADED_TOLERANCE = 0.25
+_LOADED_REASON = "the last rounds decide nothing new, and some replicas have no work"
+# The absolute tolerance of all other measurements. A row carries the reason for its tolerance.
+_EXACT_TOLERANCE = 0.001
+_EXACT_REASON = "exact, but for nanoseconds between equal messages"
 
 
 class SignatureRecorder:
-    """Engine wrapper that collects the signatures it sends in `signed`, which wrappers may share."""
+    """Engine wrapper that adds (message kind, signature) to the shared set `signed`, so that copies count once."""
 
     def __init__(self, engine: Engine, signed: set[tuple[str, Claim]]) -> None:
         self._engine, self._signed = engine, signed
@@ -66,17 +73,18 @@ class SignatureRecorder:
 def run(settings: Settings, progress: Progress) -> Result:
     """Return the rows for every protocol and n."""
     rows: list[Row] = []
-    sizes = settings.wholes("n")
+    sizes = settings.wholes("n")  # the integer values of this parameter of `EXPERIMENT`
     for number, protocol in enumerate(_HOPS):
         progress(number / len(_HOPS), protocol)
         for n in sizes:
             rows += _fault_free_rows(settings, protocol, n)
+        # Fewer than a third of the replicas may crash.
         rows += [_crashed_leaders_row(settings, protocol, n, dead) for dead in (1, 2) for n in sizes if 3 * dead < n]
     return Result(tuple(rows), (_figure(rows, sizes),))
 
 
 def _run(
-    protocol: str, n: int, delay_ms: int, seed: int, parameters: Mapping[str, Any], **more: Any
+    protocol: str, n: int, delay_ms: int, seed: int, parameters: Mapping[str, Any], **run_options: Any
 ) -> "EnginesReport":
     """Simulate n engines with unlimited bandwidth. Timeouts do not fire unless `parameters` shorten them."""
     from raclette.sim.engines import run_engines
@@ -89,7 +97,7 @@ def _run(
         parameters={**declaration_of(protocol).no_timeouts, **parameters},
         seed=seed,
         deadline=600 * SECOND,
-        **more,
+        **run_options,
     )
     if not report.complete:
         raise InvariantBroken(f"{n} replicas of {protocol} did not finish; they decided {len(report.decisions)} blocks")
@@ -99,31 +107,31 @@ def _run(
 def _fault_free_rows(settings: Settings, protocol: str, n: int) -> list[Row]:
     """Measure the delays of sequential decisions, then messages and signatures."""
     costs, hops = _COSTS[protocol], _HOPS[protocol]
-    delay_ms, count = settings.whole("delay_ms"), settings.whole("decisions")
+    delay_ms, decisions = settings.whole("delay_ms"), settings.whole("decisions")
     signed = set[tuple[str, Claim]]()
     wrap = lambda _, engine: SignatureRecorder(engine, signed)  # noqa: E731
     simulate = partial(_run, protocol, n, delay_ms, settings.seed, hops.fault_free(n), wrap=wrap)
     # `pace` is the time between submissions. Each decision's wait counts from its own submission.
-    report = simulate(blocks=count, pace=_REQUEST_GAP_DELAYS * delay_ms * MILLISECOND)
+    report = simulate(blocks=decisions, pace=_REQUEST_GAP_DELAYS * delay_ms * MILLISECOND)
     waits = [
         _delays(decision, delay_ms) - number * _REQUEST_GAP_DELAYS for number, decision in enumerate(report.decisions)
     ]
-    waits[0] -= hops.empty_rounds  # some protocols begin with rounds that carry no transactions
-    rows = [_row(settings, protocol, {"n": n}, "delays to finality", sum(waits) / count, hops.delays)]
+    waits[0] -= hops.empty_rounds  # only the first decision waits for them
+    rows = [_row(settings, protocol, {"n": n}, "delays to finality", sum(waits) / decisions, hops.delays)]
     if costs.all_propose:
         signed.clear()
         report = simulate(blocks=_ROUNDS * n, items=8)  # `items` are transactions per block
-        count = len(report.decisions)
+        decisions = len(report.decisions)
     # Count only the message kinds that the formula covers. In an empty round, each replica signs one message and sends
     # it to all others.
     messages = sum(report.sent.get(kind, 0) for kind in costs.kinds) - hops.empty_rounds * n * (n - 1)
     signatures = sum(kind in costs.kinds for kind, _ in signed) - hops.empty_rounds * n
-    for quantity, value, theory in (
+    for quantity, total, theory in (
         ("messages a decision", messages, costs.messages(n)),
         ("signatures a decision", signatures, hops.signatures(n)),
     ):
-        tolerance = _BUSY_TOLERANCE * theory if costs.all_propose else _EXACT_TOLERANCE
-        rows.append(_row(settings, protocol, {"n": n}, quantity, value / count, theory, tolerance))
+        tolerance = _LOADED_TOLERANCE * theory if costs.all_propose else _EXACT_TOLERANCE
+        rows.append(_row(settings, protocol, {"n": n}, quantity, total / decisions, theory, tolerance))
     return rows
 
 
@@ -133,7 +141,8 @@ def _crashed_leaders_row(settings: Settings, protocol: str, n: int, dead: int) -
     from raclette.sim.faults import Crash
 
     delay_ms, hops = settings.whole("delay_ms"), _HOPS[protocol]
-    # `Crash(time, node)`: the leaders of the first rounds with work crash before that work arrives.
+    # `Crash(time, node)`. Replica r is taken to lead round r (from 1). The leaders that follow the empty rounds
+    # crash before the first transaction arrives.
     faults = [Crash(WORK_START // 2, hops.empty_rounds + leader) for leader in range(1, dead + 1)]
     # If all replicas propose, submit several transactions, since a single one might be assigned to a crashed replica.
     work = {"blocks": 1, "items": 8} if _COSTS[protocol].all_propose else {"blocks": 1}
@@ -159,16 +168,16 @@ def _row(
     theory: int,
     tolerance: float = _EXACT_TOLERANCE,
 ) -> Row:
-    """Compare a measured value with theory. It has no sampling error, so its interval is a single point."""
+    """Compare a measured value with `theory`, the value of the published formula for the inputs in `point`."""
     return compare(
         f"{quantity}, {protocol}",
         point,
         value,
-        (value, value),
+        (value, value),  # the confidence interval: there is no sampling error
         published=float(theory),
         closed_form=float(theory),
         tolerance=tolerance,
-        grounds=_EXACT_REASON if tolerance == _EXACT_TOLERANCE else _BUSY_REASON,
+        grounds=_EXACT_REASON if tolerance == _EXACT_TOLERANCE else _LOADED_REASON,
         trials=settings.whole("decisions"),
         seed=settings.seed,
         source=str(_HOPS[protocol].paper),
@@ -178,17 +187,17 @@ def _row(
 def _figure(rows: list[Row], sizes: Sequence[int]) -> Figure:
     """Plot the messages of the protocols with one leader: each formula, and the counts of those measured here."""
     counted = [protocol for protocol in _HOPS if not _COSTS[protocol].all_propose]
-    others = [protocol for protocol, costs in _COSTS.items() if protocol not in _HOPS and not costs.all_propose]
-    series = {protocol: number for number, protocol in enumerate((*counted, *others))}
+    formula_only = [protocol for protocol, costs in _COSTS.items() if protocol not in _HOPS and not costs.all_propose]
+    series = {protocol: number for number, protocol in enumerate((*counted, *formula_only))}
     layers: list[Layer] = []
-    for protocol in (*others, *counted):
+    for protocol in (*formula_only, *counted):
         costs = _COSTS[protocol]
         formula = [costs.messages(n) for n in sizes]
         layers.append(Line(f"{costs.title}, {costs.formula}", sizes, formula, series=series[protocol]))
         if protocol_rows := select_rows(rows, f"messages a decision, {protocol}"):
             layers.append(points("counted", protocol_rows, "n", series=series[protocol]))
     counted_titles, other_titles = (
-        " and ".join(_COSTS[protocol].title for protocol in group) for group in (counted, others)
+        " and ".join(_COSTS[protocol].title for protocol in group) for group in (counted, formula_only)
     )
     return Figure(
         "hops",

@@ -1,11 +1,16 @@
 """Shared state of a mining pool: its withheld blocks and the public branch.
 
-The pool keeps the block tree from shortly below the fork, consults its strategy after each block, and queues tasks for
-its members. Members share the object through `LiarContext.shared`; `miner` does their network side.
+In selfish mining and similar attacks, a coalition of miners (the *pool*) mines in secret, and chooses when to *show*
+(publish) its blocks. Its members are simulated nodes (`miner.py`) that share one `Pool`. They report their own blocks
+to `find` and public ones to `hear`. The pool asks its strategy for a `Move`, and queues `Task`s for the members.
 
-The *pool* is a coalition of attacking miners in a simulation. *Ours* is the branch on which it mines, *theirs* the best
-public branch, and the *fork* their common ancestor. To *show* a block is to publish it. A *mining rule* is a variant of
-Bitcoin's rules, under which the branch with more work need not win.
+    root - ... - fork - A1 - A2 - A3    *ours*: the branch on which the pool mines
+                    `-- B1              *theirs*: the best public branch
+
+If A1 is public, the strategy sees `Fork(ours=3, theirs=1, shown=1)`. `Move(show=2)` then publishes A2. As the best
+public block, A2 becomes their tip and the new fork: their branch can contain the pool's blocks.
+
+Normally the branch with more work wins. Under a *mining rule*, a variant of Bitcoin's rules, it need not.
 """
 
 from bisect import bisect_left
@@ -37,7 +42,7 @@ class _Entry(Linked):
         self.parent = parent
         self.work: int = header.difficulty + (parent.work if parent is not None else 0)
         self.block = block  # None for the first root and for blocks of other miners
-        self.public = block is None
+        self.public = block is None  # a pool block turns public when it is shown, or a public block builds on it
 
 
 class Task(NamedTuple):
@@ -54,16 +59,16 @@ class Pool:
         self.strategy = strategy
         self.found = 0
         self.restarts = 0
-        # Under a mining rule: whether honest nodes would adopt this withheld block now. The members set it.
+        # Given a withheld block's hash: whether honest nodes would adopt it now. Members set this under a mining rule.
         self.would_win: Callable[[bytes], bool] | None = None
         self._entries: dict[bytes, _Entry] = {}  # by hash; parents come before their children
         self._tip: _Entry | None = None  # the tip of our branch; both tips are None until a member joins
-        self._theirs: _Entry | None = None
+        self._theirs: _Entry | None = None  # the tip of their branch
         # Our last published block, if the strategy said that it does not win at once (`Move.wins`). An honest block on
         # top of it becomes their tip, whatever its work.
         self._rival: _Entry | None = None
-        self._tasks: dict[int, deque[Task]] = {}  # by member
-        # The last result of `_above_fork`, and the two tips for which it holds.
+        self._tasks: dict[int, deque[Task]] = {}  # by member's number; each member empties its own queue
+        # Cache of `_above_fork`: its last result, and (our tip, their tip) at that time, or None if it is invalid.
         self._branch: list[_Entry] = []
         self._branch_of: tuple[_Entry, _Entry] | None = None
 
@@ -104,10 +109,11 @@ class Pool:
         """The lengths of both branches above the fork, and how many of our blocks there are public."""
         branch = self._above_fork()
         ours = len(branch)
-        theirs = self._their_tip().number - self._mine_on().number + ours
+        fork_height = self._mine_on().number - ours
+        theirs = self._their_tip().number - fork_height
         # Under a mining rule, honest nodes may refuse our branch although it is longer.
         is_refused = self.would_win is not None and ours > theirs > 0 and not self.would_win(self.tip)
-        return (RefusedFork if is_refused else Fork)(ours, theirs, _count_public(branch))
+        return (RefusedFork if is_refused else Fork)(ours, theirs, shown=_count_public(branch))
 
     def luck(self, ties: HashTies) -> Luck:
         """Return the pool's prospects in a tie, under a rule that decides ties by block hashes."""
@@ -116,7 +122,7 @@ class Pool:
     # Events
 
     def find(self, member: int, block: Block) -> None:
-        """Add a block that `member` found, and apply the strategy."""
+        """Add a block that `member` found, and have the others store it. If it is our new tip, ask the strategy."""
         self.found += 1
         parent = self._entries.get(block.parent_hash)
         if parent is None or block.hash in self._entries:
@@ -130,11 +136,11 @@ class Pool:
             self._play(self.strategy.found(self.fork))
 
     def hear(self, header: Header) -> None:
-        """Add a public block and apply the strategy. Ignored if it is known or its parent is not."""
+        """Add a public block, unless it is known or its parent is not. If it is their new tip, ask the strategy."""
         parent = self._entries.get(header.parent_hash)
         if parent is None or header.hash in self._entries:
             return
-        entry = self._entries[header.hash] = _Entry(header, parent, None)
+        entry = self._entries[header.hash] = _Entry(header, parent, block=None)
         self._publish_below(parent)
         if entry.work > self._their_tip().work or parent is self._rival:
             self._theirs, self._rival = entry, None
@@ -159,19 +165,23 @@ class Pool:
         and a move that adopts publishes nothing.
         """
         if not move.adopt or move.wins is not None:
-            branch, theirs = self._above_fork(), self._theirs
+            branch = self._above_fork()
+            their_old_tip = self._theirs
             shown = branch[_count_public(branch) : move.show]
             for entry in shown:
                 self._show(entry)
             # The strategy's verdict overrides the comparison of work in `_show`.
             if shown and move.wins is not None:
-                self._theirs, self._rival = (shown[-1], None) if move.wins else (theirs, shown[-1])
+                if move.wins:
+                    self._theirs, self._rival = shown[-1], None
+                else:
+                    self._theirs, self._rival = their_old_tip, shown[-1]
         if move.adopt:
             self._tip, self._rival = self._theirs, None
         self._prune()
 
     def _show(self, entry: _Entry) -> None:
-        """Tell all members to publish this block, unless it is public already."""
+        """Have all members publish this block if it is withheld, and make it their tip if it has more work."""
         if not entry.public and entry.block is not None:
             entry.public = True
             for tasks in self._tasks.values():
@@ -187,7 +197,7 @@ class Pool:
             entry = entry.parent
 
     def _above_fork(self) -> list[_Entry]:
-        """Return our branch since it left theirs, oldest first. The list is reused by the next call."""
+        """Return our branch since it left theirs, oldest first. The next call may change this list in place."""
         ours, theirs = self._mine_on(), self._their_tip()
         if not self._update_branch(ours, theirs):
             self._branch = _branch_above(ours, theirs)
@@ -197,7 +207,7 @@ class Pool:
     def _update_branch(self, ours: _Entry, theirs: _Entry) -> bool:
         """Update `_branch` without a walk down to the fork, which may be any number of blocks deep.
 
-        Return False if a tip has moved in a way that needs that walk.
+        Return False if a tip has moved in a way that needs that walk; `_branch` must then be rebuilt.
         """
         branch = self._branch
         if not branch or self._branch_of is None:
@@ -210,7 +220,7 @@ class Pool:
         # Walk down their new blocks. If one of them is on our branch, the fork has moved up to it.
         while theirs is not theirs_before:
             index = theirs.number - branch[0].number
-            if index < 0:
+            if index < 0:  # at or below the old fork, without meeting their old tip: a reorganisation
                 return False
             if index < len(branch) and branch[index] is theirs:
                 del branch[: index + 1]
@@ -229,7 +239,7 @@ class Pool:
 
     def _begin(self, header: Header) -> None:
         """Replace the tree by this one public block, which is then the tip of both branches."""
-        entry = _Entry(header, None, None)
+        entry = _Entry(header, parent=None, block=None)
         self._entries = {entry.hash: entry}
         self._tip = self._theirs = entry
         self._rival = None
@@ -237,9 +247,9 @@ class Pool:
 
     def _prune(self) -> None:
         """If the root lies far below the fork, move it to `MARGIN` blocks below, and keep only its descendants."""
-        fork_height = self._their_tip().number
         branch = self._above_fork()
-        fork_height = branch[0].number - 1 if branch else fork_height
+        fork_height = branch[0].number - 1 if branch else self._their_tip().number
+        # Pruning walks the whole tree, so wait until enough blocks can go: the longer our branch, the more.
         if fork_height - self.lowest < max(2 * MARGIN, len(branch)):
             return
         root = self._mine_on()
@@ -268,6 +278,7 @@ def _branch_above(ours: _Entry, theirs: _Entry) -> list[_Entry]:
 
 def _count_public(branch: list[_Entry]) -> int:
     """Count the public blocks of a branch; they come before all hidden ones."""
+    # Binary search for the first hidden block: the keys run False, ..., False, True, ..., True.
     return bisect_left(branch, True, key=lambda entry: not entry.public)
 
 

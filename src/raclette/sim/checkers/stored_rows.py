@@ -1,8 +1,16 @@
 """Comparison of a node's database and answers with what pruning keeps (docs/reference/database.md).
 
-The checkers `storage` and `snapshots` use it. Expected values come from the *archive*, the checkers' own copy of all
-blocks. Pruning keeps the headers of *anchors*, the blocks after which the validators changed: by a vote (a *border*) or
-by the operators' order (a *reset*).
+A node that prunes old blocks must delete neither too much nor too little. Its database names the heights from which it
+keeps each sort of data (`Marks`). For the simulation's checkers `storage` and `snapshots`, `StoredRows` checks those
+heights against the node's settings, and then the tables and the node's answers against the heights:
+
+- From `marks.first` to the head, and for genesis, whole blocks are kept.
+- From `marks.header` to below `marks.first`, headers are kept without bodies.
+- Below that, only the headers of *anchors* are kept. These are the blocks after which the validators changed: by a vote
+  (a *border*) or by the operators' order (a *reset*).
+
+Expected values come from the *archive*, the checkers' own copy of all blocks. It is unrelated to `chain.archive`
+(imported as `records`), which defines the database's keys.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -44,7 +52,8 @@ class Marks(NamedTuple):
     def target(self, keep: int) -> int:
         """Return the lowest block that pruning must keep.
 
-        The last `keep` final blocks stay, and so does every block whose state can still be restored.
+        The last `keep` final blocks stay, and so does every block whose state can still be restored. Undo records and
+        history restore the state before their lowest block, hence the `- 1`.
         """
         return max(1, min(self.final + 1 - keep, self.undo_from - 1, self.history_from - 1))
 
@@ -54,11 +63,12 @@ def read_marks(store: Reader, archive: BlockArchive) -> Marks:
     meta = dict(store.scan(Table.META))
     keys = (records.HEAD_KEY, records.FINALIZED_KEY, records.BASE_KEY)
     head, final, base = (archive.blocks[meta[key]].number for key in keys)
-    # This row has two heights of 8 bytes: that of the first body, and that of the first header.
+    # This row has two heights of 8 bytes. If it is absent, both read as 0 and so become 1: nothing is pruned.
     first_row = meta.get(records.FIRST_BLOCK_KEY, b"")
-    first, header = (max(1, int.from_bytes(part)) for part in (first_row[:8], first_row[8:]))
+    first = max(1, int.from_bytes(first_row[:8]))
+    header = max(1, int.from_bytes(first_row[8:]))
     undo_from = int.from_bytes(meta.get(records.UNDO_FROM_KEY, b"\x01"))
-    history_from = int.from_bytes(meta.get(records.HISTORY_KEY, b"")[:8]) or undo_from
+    history_from = int.from_bytes(meta.get(records.HISTORY_KEY, b"")[:8]) or undo_from  # the row may be absent
     return Marks(head, final, base, first, header, undo_from, history_from)
 
 
@@ -74,8 +84,8 @@ def copy_of(store: Reader, without: Collection[Table] = ()) -> MemoryStore:
 
 def indexed_heights(store: Reader) -> set[int]:
     """Return the numbers of the blocks that have rows in the address index."""
-    # Scan the kinds of index row that sort before HAS_HAD; MARK is their common prefix. Each such key ends with a
-    # transaction's `Place`: its block's number, then its index in the block.
+    # The index maps addresses to their transactions. The key range from its prefix MARK (unrelated to `Marks`) up to
+    # ROW[HAS_HAD] has the rows that end with a `Place`: a block's number, then a position in that block.
     rows = store.scan(Table.INDEX, MARK, ROW[HAS_HAD])
     return {int.from_bytes(row[-PLACE_BYTES:][:NUMBER_BYTES]) for row, _ in rows}
 
@@ -84,11 +94,12 @@ class StoredRows:
     """Audit of one node, which has begun at genesis or at a snapshot.
 
     `installed` has the heights of that snapshot's last block (`top`), first whole block (`first`) and first header
-    (`header`); all are 0 without a snapshot.
+    (`header`); all are 0 without a snapshot. `subject` is the run under test. The node is read at three levels:
+    `node.store` is the raw database, `node.chain` the block tree on top of it, and `node.view` what clients see.
     """
 
     def __init__(self, node: Node, subject: Subject, installed: Installed) -> None:
-        archive, self._replayer = subject.archive, subject.replayer
+        archive, self._replayer = subject.archive, subject.replayer  # the replayer computes states from the archive
         self._node, self._archive, self._installed = node, archive, installed
         self.marks = read_marks(node.store, archive)
         # The node's blocks from genesis to its head, indexed by height.
@@ -99,7 +110,7 @@ class StoredRows:
         yield from self._check_retention()
         yield from self._check_tables()
         yield from self._check_reads()
-        with suppress(ReplayFailed):  # `validity` reports it
+        with suppress(ReplayFailed):  # a block that cannot be executed is a matter for the checker `validity`
             yield from self._check_states()
 
     def problems_of_copy(self, verifier: Verifier) -> Iterator[str]:
@@ -126,29 +137,33 @@ class StoredRows:
                 GetHeaders(request=1, locator=(block.parent_hash,), count=1),
                 GetBodies(request=1, hashes=(block.hash,)),
             ):
-                if len(self._answer(request, verifier).items) != is_kept:  # expect one item if kept, else none
+                if len(self._answer(request, verifier).items) != (1 if is_kept else 0):
                     verb = "does not serve" if is_kept else "serves"
                     yield f"it {verb} block {block.number} ({type(request).__name__}); the first block is {first}"
 
     def _answer(self, request: GetHeaders | GetBodies, verifier: Verifier) -> Any:
-        """Pass a sync request to the node, and return its decoded answer."""
+        """Pass a sync request to the node, and return its decoded answer, whose `items` are headers or bodies."""
         node = self._node
         # `out` collects the node's effects. The last one transmits the answer.
         node.out.begin(node.out.now)
-        node.sync.asked(node.node_id, request)
+        node.sync.asked(node.node_id, request)  # its own id stands in for the asking peer
         return node.gate.open(cast(Transmit, node.out.take()[-1]).frame, verifier).content
 
     def _check_retention(self) -> Iterator[str]:
         """Check the heights of the first block and the first header against the retention settings."""
         marks, config, installed = self.marks, self._node.config, self._installed
-        extra_headers = config.limits.retention.headers_below
+        extra_headers = config.limits.retention.headers_below  # how many headers stay below the first body
         lowest_required = marks.final + 1 - config.keep_blocks if config.keep_blocks else 1  # 0 keeps all blocks
+        # Pruning may lag, so there is only an upper limit. A node never had the blocks below its snapshot.
         first_limit = max(installed.first, lowest_required, 1)
         if marks.first > first_limit:
             yield f"the first block is {marks.first} with {marks.final} final; expected at most {first_limit}"
-        # A snapshot brings more headers than pruning keeps; two of them are deleted for each pruned block.
-        lowest = min(marks.first - extra_headers, installed.header + 2 * (marks.first - installed.first))
-        highest = max(marks.first - extra_headers, installed.header, 1)
+        usual_header = marks.first - extra_headers
+        pruned_blocks = marks.first - installed.first
+        # A snapshot may bring more headers than usual; two of them are deleted for each pruned block.
+        lowest = min(usual_header, installed.header + 2 * pruned_blocks)
+        # If it has brought fewer, the node cannot have the missing ones.
+        highest = max(usual_header, installed.header, 1)
         if not lowest <= marks.header <= highest:
             yield f"the first header is {marks.header} below block {marks.first}; expected {lowest} to {highest}"
 
@@ -161,7 +176,7 @@ class StoredRows:
         anchors = [*borders, *(block for block in branch if block.hash in resets)]
         with_body = [branch[0], *branch[marks.first :]]
         with_header = [branch[0], *anchors, *branch[marks.header :]]
-        # The blocks above the base and on side branches, whose rows may exist too.
+        # Table `meta` lists the blocks above `marks.base` and on side branches. Their rows may exist too.
         tree_hashes = {key[-HASH_BYTES:] for key, _ in store.scan(Table.META) if key.startswith(records.TREE_PREFIX)}
         # Transaction hash -> its block's hash and its index in that block.
         locations = {
@@ -186,7 +201,8 @@ class StoredRows:
     ) -> Iterator[str]:
         """Compare a table with `expected_rows`, in which None stands for any value.
 
-        The `optional_keys` may exist too. Only rows keyed by a block number (8 bytes) or a hash are compared.
+        The `optional_keys` may exist too. Only rows keyed by a block number (8 bytes) or a hash are compared, since the
+        address index shares the table of transaction hashes.
         """
         rows = {key: value for key, value in self._node.store.scan(table) if len(key) in (8, HASH_BYTES)}
         wrong = [key for key, value in expected_rows.items() if key not in rows or value not in (None, rows[key])]
@@ -210,6 +226,7 @@ class StoredRows:
         view, number = self._node.view, block.number
         is_pruned = 0 < number < self.marks.first
         receipts = [receipt.encode() for receipt in self._archive.receipts[block.hash]]
+        # By the read's name in a report: a function that says whether the read gives this block's data.
         reads: dict[str, Callable[[], bool]] = {
             "number": lambda: view.canonical(number) == block.header,
             "range": lambda: view.headers_with(number, 1, lambda _: True) == [block.header],
@@ -239,13 +256,14 @@ class StoredRows:
             yield f"the search for a transaction of block {number} is wrong; the first block is {self.marks.first}"
 
     def _check_states(self) -> Iterator[str]:
-        """Check the oldest state that `history` promises, and the oldest that the node offers."""
+        """Check the oldest state that the node must keep (`config.history` blocks back), and the oldest it offers."""
         view = self._node.view
         promised = max(self.marks.head - self._node.config.history, self._installed.top, 0)
         for number in sorted({promised, view.oldest_state}):
             header = self._branch[number].header
             state = view.state(header.hash)
             replayed = self._replayer.state(self._archive.view(self._node), header).entries
+            # Include the keys on disk, to notice entries of later blocks that show through in this older state.
             keys = {*replayed, *(key for key, _ in self._node.store.scan(Table.STATE))}
             if state is None:
                 yield f"the state of block {number} is not kept; the head is {self.marks.head}"

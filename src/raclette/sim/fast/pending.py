@@ -1,17 +1,26 @@
 """Compiled timers and nonce searches, equivalent to `sim.timers`, and the choice of a run's next event.
 
-The loops of `model` and `reactions` share this code. A *search* is a node's mining of one block: its duration is drawn,
-and at its end the block is *sealed*. Times are in ns. A queue entry is (time, code), where the *code* packs the event's
-kind, timer and node. Compiled code cannot allocate, so a loop returns to Python for that (`make_room`).
+The event loops in `model.py` and `reactions.py` simulate many miners in machine code, so all state is in integer
+arrays. A loop asks `peek_next_event` which of three sources is due first, and consumes that event:
 
-`net` holds the network's arrays (`block_relay`). `miners` is any named tuple with these arrays:
+- `handle_message`: a message of the block relay.
+- `take_timer`: a timer. Timers are numbered by purpose, and every node has one of each number.
+- `end_search`: the success of a *search*, a node's mining of one block. Its duration is drawn; nothing is hashed.
+
+Compiled code cannot allocate, so when `room_needed` says so, the loop returns to Python, which calls `make_room`.
+Times are in ns, and NEVER is later than all. An event is (time, code): the *code* packs kind (TIMER, or SEAL for a
+search), timer and node in the layout of a message's code, with the timer as block slot and the node as receiver.
+
+`net` holds the relay's arrays (`block_relay`): `heap` has the messages in flight, `const` its settings, and `meta` its
+variables, whose indices are imported. `miners` is any named tuple with these arrays:
 
 - `meta`: the run's scalars, the first `SHARED_META` of them defined here;
 - `seed`: the seed of the draws;
-- `nodes`: a row per node attribute, of which the first five are defined here;
-- `timers[t, DUE_AT, node]`: when timer t is due; `timers[t, QUEUED_AT, node]`: the time of its queue entry (0: none);
-- `queues[t]`, `sizes[t]`: the entries of timer t, and how many;
-- `trace`: fired events that are not hashed yet.
+- `nodes[attribute, node]`: the first `SHARED_ROWS` attributes are defined here;
+- `timers[t, DUE_AT, node]`: when timer t is due (0: not set; a loop cancels a timer by writing 0);
+- `timers[t, QUEUED_AT, node]`: the time of its valid queue entry (0: none), earlier than DUE_AT if it was postponed;
+- `queues[t]`, `sizes[t]`: a min-heap of all nodes' events of timer t (columns WHEN and PAYLOAD), and its length;
+- `trace`: fired events that `FiredDigest` has not hashed yet.
 """
 
 from hashlib import blake2b
@@ -59,20 +68,23 @@ Arrays = TypeVar("Arrays", bound=Any)
 # - BLOCKS_WANTED, BLOCKS_MINED: how many to mine, and how many are mined.
 # - LAST_BLOCK_AT: when a block was last delivered or sealed.
 # - FIRED: the number of fired timers and ended searches. TRACE_USED: the rows in use of `trace`.
-# - FIRST_END, FIRST_NODE: the search that ends first. TIMER_COUNT: the number of timers in use.
+# - FIRST_END, FIRST_NODE: the search that ends first (NEVER: none runs). TIMER_COUNT: the timer numbers in use.
 BLOCKS_WANTED, BLOCKS_MINED, LAST_BLOCK_AT, FIRED, TRACE_USED, FIRST_END, FIRST_NODE, TIMER_COUNT, SHARED_META = range(
     9
 )
-# Rows of `nodes`: the mean search time, the number of searches drawn, the current search's end, the head block, and the
-# search's start. SEARCH_END is only a lower bound until it is computed; SEARCH_START is then set to END_IS_EXACT.
+# Attributes in `nodes`.
+# - MEAN_SEARCH: the mean duration of a search. HEAD: the node's head block, which only the loops use.
+# - SEARCHES_DRAWN: how many searches it has started. This selects the current one's random number.
+# - SEARCH_END: when the current search ends (NEVER: none runs). At first it is only a lower bound.
+# - SEARCH_START: when that search began, or END_IS_EXACT once SEARCH_END is no longer a bound.
 MEAN_SEARCH, SEARCHES_DRAWN, SEARCH_END, HEAD, SEARCH_START, SHARED_ROWS = range(6)
 END_IS_EXACT = -1
 # Second index of `timers`.
 DUE_AT, QUEUED_AT = range(2)
 # Room in a queue of timers for what one event may add.
 QUEUE_RESERVE = 32
-# Why a loop returned to Python: the run is over; the message heap or a trace is full; a block has reached all nodes, so
-# its row can be freed; a timer queue is full. A loop's own reasons begin at SHARED_REASONS.
+# Why a loop returned to Python. FINISHED: the run is over. *_FULL: the message heap, a trace or a timer queue is full.
+# ROW_DONE: all nodes have a block, so the relay can reuse its row of state. Further reasons begin at SHARED_REASONS.
 FINISHED, HEAP_FULL, TRACE_FULL, ROW_DONE, QUEUE_FULL, SHARED_REASONS = range(6)
 
 
@@ -98,7 +110,11 @@ def allocate_shared(
 
 
 def set_timer(miners: MinerArrays, timer: Number, node: Number, time: Number) -> None:
-    """Set a timer. If it has an earlier queue entry, that stays, and `take_timer` queues the timer again then."""
+    """Set or move a node's timer.
+
+    Queue entries are never removed early. A timer moved from 5 to 8 keeps its entry at 5, where `take_timer` queues it
+    again. One moved from 5 to 3 gets a second entry, and `take_timer` skips that at 5.
+    """
     miners.timers[timer, DUE_AT, node] = time
     queued = miners.timers[timer, QUEUED_AT, node]
     if queued == 0 or time < queued:
@@ -128,7 +144,7 @@ def take_timer(miners: MinerArrays, timer: Number) -> Number:
 
 
 def first_timer(miners: MinerArrays) -> Number:
-    """Return the timer with the earliest queue entry. In a tie the lowest timer number wins."""
+    """Return the timer with the earliest queue entry: the lowest in a tie, and 0 if all queues are empty."""
     first, soonest = 0, NEVER
     for timer in range(miners.meta[TIMER_COUNT]):
         if miners.sizes[timer] > 0 and miners.queues[timer, 0, WHEN] < soonest:
@@ -141,7 +157,7 @@ def first_timer(miners: MinerArrays) -> Number:
 
 
 def _end(miners: MinerArrays, node: Number, began: Number, length: Number) -> Number:
-    """Return the end of a search of `length` (in units of 2**-48 of the node's mean)."""
+    """Return the end of a search that takes `length` / 2**FRACTION times the node's mean, plus 1 ns."""
     # The mean is in ns or, if negative, in units of 2**LONG_SEARCH_BITS ns (`hash_rates.packed_search`).
     # `product3(a, b, c, shift)` is a * b * c >> shift without overflow.
     mean = miners.nodes[MEAN_SEARCH, node]
@@ -223,12 +239,14 @@ def _trace_fired(miners: MinerArrays, time: Number, code: Number) -> None:
 def end_of_run(net: RelayArrays, miners: MinerArrays) -> Number:
     """Return the time after which no timer fires, or NEVER while blocks are mined or relayed (`sim.relay.Relay`).
 
-    A run goes on for `LOOKAHEAD_MAX_NS` after its last delivery, so that all kernels stop at the same event.
+    A run goes on for `LOOKAHEAD_MAX_NS` after its last delivery. No implementation of the simulation works further
+    ahead than that, so all of them stop at the same event.
     """
     if miners.meta[BLOCKS_MINED] < miners.meta[BLOCKS_WANTED]:
         return NEVER
     if net.meta[INCOMPLETE] == 0:  # every block has reached every node
         return miners.meta[LAST_BLOCK_AT] + LOOKAHEAD_MAX_NS
+    # Some node lacks a block. Wait for it only while messages are in flight.
     return NEVER if net.meta[HEAP_SIZE] > 0 else net.meta[NOW] + LOOKAHEAD_MAX_NS
 
 
@@ -239,7 +257,8 @@ NOTHING, MESSAGE, TIMER_DUE, SEARCH_ENDS = range(4)
 def peek_next_event(net: RelayArrays, miners: MinerArrays) -> tuple[Number, Number, Number]:
     """Return (kind, timer, time) of the next event; the kind is NOTHING if the run is over.
 
-    At equal times messages come first, then timers. A message's time is in its queue, not in the result.
+    At equal times messages come first, then timers, then searches. The result's timer is meaningful only for TIMER_DUE,
+    and its time only for TIMER_DUE and SEARCH_ENDS: a message's time is in `net.heap`.
     """
     timer = first_timer(miners)
     due = miners.queues[timer, 0, WHEN] if miners.sizes[timer] > 0 else NEVER
@@ -268,7 +287,8 @@ def handle_message(net: RelayArrays, miners: MinerArrays) -> Number:
 
 def room_needed(net: RelayArrays, miners: MinerArrays) -> Number:
     """Return what `make_room` must do before the next event. Here FINISHED means that nothing is needed."""
-    # A restored link can add two announcements for each block (`SLOT_COUNT` counts the blocks).
+    # Keep room for the messages of one event: HEAP_RESERVE, and for a link that comes back after an outage, two
+    # announcements of each block (`SLOT_COUNT` counts the blocks).
     if net.meta[HEAP_SIZE] + net.const[HEAP_RESERVE] + 2 * net.meta[SLOT_COUNT] > len(net.heap):
         return HEAP_FULL
     if net.meta[TRACED] == TRACE_ROWS or miners.meta[TRACE_USED] == TRACE_ROWS:
@@ -296,7 +316,7 @@ class FiredDigest:
 
 
 def make_room(reason: int, storage: RelayStorage, miners: Arrays, fired: FiredDigest) -> Arrays:
-    """Handle a loop's reason for returning; return the arrays to continue with."""
+    """Handle a result of `room_needed`; return the `miners` to continue with. `storage` owns the relay's arrays."""
     if reason == HEAP_FULL:
         storage.grow_heap()
     elif reason == TRACE_FULL:

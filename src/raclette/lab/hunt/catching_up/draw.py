@@ -1,9 +1,15 @@
-"""Random schedules (test plans) of the hunt's tactics `catching-up` and `meetings`, which test block sync.
+"""Random test plans (schedules) for block sync, in two kinds of randomised test: `catching-up` and `meetings`.
 
-In `catching-up`, one node falls behind many times. Each absence with the sync after it is a *return*, in which a peer
-sends a faulty response. Consecutive returns, also across runs, step through `TABLE`. After the first pass through the
-table, half of the returns get a second fault. The kind of absence rotates independently.
-The node that falls behind is the *late* node, and the load is made of *bursts* of transactions.
+In `catching-up`, one *late* node falls behind many times, and must catch up although a peer answers wrongly.
+
+- A *return* is one absence with the sync after it. The node was stopped (DOWN) or partitioned (ALONE); after the other
+  `ABSENCES` it starts from an empty or outdated disk.
+- A *fault* corrupts a *frame*, a message between peers. `FaultyResponse("headers", "cut", 1)` halves the second frame
+  of headers in a return: "headers" is its `answer` (the kind of frame), and "cut" its `way`.
+- A *burst* is a few transactions, which make two blocks. `missed` bursts fall into the absence, `live` ones into sync.
+
+So that no fault is missed by chance, consecutive returns step through `TABLE`, also across runs. After the first pass,
+half of the returns get a second, random fault.
 
 A *meeting* is a much cheaper test of the sync state machine alone, against scripted peers.
 """
@@ -26,9 +32,9 @@ _STREAM = 115  # selects this module's sequence of random numbers
 RETURNS = 16
 # Meetings in one run: four for each entry of `meetings.draw.THEMES`.
 MEETINGS = 44
-# The (minimum, maximum) length of an initial partition: in seconds if both sides mine, together one block a second;
-# otherwise in bursts of transactions, each of which makes two blocks.
-PARTITION_S, PARTITION_BURSTS = (30, 70), (8, 20)
+# The (minimum, maximum) length of an initial partition: in seconds if both sides mine, together one block a second,
+PARTITION_S = (30, 70)
+PARTITION_BURSTS = (8, 20)  # and otherwise in bursts
 # The table begins with the responses that sync requests, and with the other frames that sync depends on.
 _SYNC_RESPONSES = ("headers", "bodies")
 _PRIORITY_KINDS = (*_SYNC_RESPONSES, STATUS, "block_transactions")
@@ -36,19 +42,20 @@ _OTHER_KINDS = tuple(kind for kind in KINDS if kind not in _PRIORITY_KINDS)
 
 
 def _faults_at(kinds: Sequence[str], position: int, *, lasting: bool = False) -> Iterator[FaultyResponse]:
-    """Yield every fault (`way`) of each of these kinds of frame, for the frame number `position` of a return."""
+    """Yield every fault of these kinds of frame, grouped by way. `position` counts the frames of a kind from 0."""
     ways = dict.fromkeys(way for kind in kinds for way in ways_of(kind))
     return (FaultyResponse(kind, way, position, lasting) for way, kind in product(ways, kinds) if way in ways_of(kind))
 
 
-# The faults in the order of testing. A `lasting` fault also affects the peer's further frames of that kind.
+# The faults in the order of testing. They hit the first frame of a kind, the second, and the fifth as a sample of later
+# ones. A `lasting` fault also affects the peer's further frames of that kind.
 TABLE = (
-    *_faults_at(_PRIORITY_KINDS, 0),
-    *_faults_at(_PRIORITY_KINDS, 0, lasting=True),
-    *_faults_at(_OTHER_KINDS, 0),
-    *_faults_at(KINDS, 1),
-    *_faults_at(KINDS, 1, lasting=True),
-    *_faults_at(KINDS, 4),
+    *_faults_at(_PRIORITY_KINDS, position=0),
+    *_faults_at(_PRIORITY_KINDS, position=0, lasting=True),
+    *_faults_at(_OTHER_KINDS, position=0),
+    *_faults_at(KINDS, position=1),
+    *_faults_at(KINDS, position=1, lasting=True),
+    *_faults_at(KINDS, position=4),
 )
 # Frames that occur only under load.
 _KINDS_NEEDING_LOAD = (*CONSENSUS_KINDS, "transactions", "announcement", "block_transactions")
@@ -63,24 +70,26 @@ def draw_meetings(protocol: str, seed: int) -> LateSchedule:
 def draw_late(protocol: str, seed: int) -> LateSchedule:
     """Draw the `catching-up` schedule of this seed."""
     random = Random(seed, _STREAM)
-    run_number = turn_of("catching-up", seed)  # the serial number of this run within the tactic
+    run_number = turn_of("catching-up", seed)  # this seed's serial number among the runs of `catching-up`
     # The late node is a validator in only one run of four: a validator also catches up through consensus messages,
-    # which hides bugs of sync. The other nodes must be a quorum without it.
+    # which hides bugs of sync. The others must be a quorum without it, which takes `fewest_nodes` in all.
     is_validator = run_number % 4 == 3 and find_protocol(protocol).fewest_nodes <= NODES
     # A validator must keep its stored votes, so it is only stopped (DOWN) or partitioned (ALONE), and keeps its disk.
     absences = (DOWN, ALONE) if is_validator else ABSENCES
     partition = _draw_partition(random, protocol) if is_validator else ()
-    # One return has no faulty response but growing link delays (`slow`, in ms), which start within a request's
+    # The last return has no fault, but each live burst adds `slow` ms to link delays, which start within a request's
     # deadline. A validator skips it, since the retransmissions to it take long and do not test sync.
     slow_return = Return(DOWN, missed=random.between(1, 4), live=3, slow=random.between(1_000, 4_000))
-    slow = () if is_validator else (slow_return,)
-    # Omit the ledger `data`: a corrupted entry is a valid entry of another author there, so it cannot be detected.
+    last_returns = () if is_validator else (slow_return,)
+    # The ledger is the application that executes transactions. Omit those that only store entries, such as `data`:
+    # a corrupted entry is a valid entry of another author there, so it cannot be detected.
     ledgers = [name for name in weighted_ledgers(seed) if traits_of(name).model != "entries"]
     ledger = random.choice(ledgers or [DEFAULT_LEDGER])
     return LateSchedule(
         protocol=protocol,
         seed=seed,
-        grown=0 if partition else LateSchedule.grown,  # bursts before the first return
+        # Bursts before the first return: the class's default, or none if a partition must begin at genesis.
+        grown=0 if partition else LateSchedule.grown,
         ledger=ledger,
         votes=is_validator,
         # `plain` leaves most parameters at their defaults.
@@ -88,7 +97,7 @@ def draw_late(protocol: str, seed: int) -> LateSchedule:
         returns=(
             *partition,
             *(_draw_return(random, run_number * RETURNS + number, absences) for number in range(RETURNS)),
-            *slow,
+            *last_returns,
         ),
     )
 
@@ -112,16 +121,23 @@ def _draw_return(random: Random, number: int, absences: Sequence[str]) -> Return
     # Shift the absences by one in each pass through the table, so that a fault is combined with different ones.
     absence = absences[(number + number // len(TABLE)) % len(absences)]
     keeps_disk = absence in (DOWN, ALONE)
-    affects_sync_response = fault.answer in _SYNC_RESPONSES  # `answer` is the kind of the faulty frame
+    affects_sync_response = fault.answer in _SYNC_RESPONSES
+    # A node that keeps its disk must miss bursts to have anything to sync. The way OLDER replays an earlier answer,
+    # which differs from the true one only if blocks were made since.
+    if keeps_disk and affects_sync_response:
+        missed_bursts = 2
+    elif keeps_disk or fault.way == OLDER:
+        missed_bursts = 1
+    else:
+        missed_bursts = 0
+    # That the node penalises a false answer is checked only in returns without live bursts. So false headers or bodies
+    # get such a burst only if their fault is lasting.
+    needs_live_burst = fault.answer in _KINDS_NEEDING_LOAD or (fault.lasting and affects_sync_response)
     return Return(
         absence,
-        # A node that keeps its disk must miss bursts to have anything to sync. The fault OLDER replays an earlier
-        # answer, which differs from the true one only if blocks were made since.
-        missed=2 if keeps_disk and affects_sync_response else int(keeps_disk or fault.way == OLDER),
-        # `live` bursts arrive during sync. The penalty for a false answer is checked only without them, so a return
-        # with false headers or bodies gets such a burst only if its fault is lasting.
-        live=int(fault.answer in _KINDS_NEEDING_LOAD or (fault.lasting and affects_sync_response)),
+        missed=missed_bursts,
+        live=1 if needs_live_burst else 0,
         # A `deaf` node gets no gossiped transactions, and so must request those of a block.
-        deaf=any(fault.answer == "block_transactions" for fault in faults),
+        deaf=any(injected.answer == "block_transactions" for injected in faults),
         wrongs=faults,
     )

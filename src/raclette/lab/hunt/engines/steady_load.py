@@ -1,18 +1,20 @@
-"""The tactic `calm`: under steady load, on a fast network and with an honest leader, lies must have no effect.
+"""The randomised test `calm`: under steady load, on a fast network and with an honest leader, lies must have no effect.
 
-Each schedule first runs as a control without Byzantine behaviour. In the second run:
+`draw_calm` draws a test plan (*schedule*). `play_calm` runs it twice, first as a *control* in which all replicas are
+honest, then with Byzantine ones (*liars*). In the second run:
 
 - no honest replica sends a message kind that the control lacks, such as a view change or a complaint;
 - each transaction is executed everywhere about as soon;
 - a replica that receives an equivocation accuses its author at once, with evidence.
 
-In most larger worlds the first leader crashes, and the others must recover promptly. Delays during a Byzantine leader's
-turn are excused. Lies come from the adapter and from `unasked_messages`. Some Byzantine replicas run twice, with a
-second instance that receives nothing and therefore keeps reporting timeouts.
+A liar's *lies* replace its outgoing messages, and its *retorts* answer received ones; the protocol's `Adapter` lists
+both. It also sends replayed or altered messages unasked. It may have a *twin*, a second engine with the same key that
+receives nothing and therefore keeps reporting timeouts. Delays during a liar's turn as leader are excused. Where two
+faults are tolerated, replica 0 usually crashes in both runs; if it leads, the others must replace it promptly.
 
-A *liar* is a Byzantine replica; its *lies* replace outgoing messages, and its *retorts* answer received ones. A *world*
-is the simulated network, and a *place* is the index of an engine in it. The *adapter* describes the protocol. A
-checker's `said` sees each message that an honest replica sends, and `after` each event that a replica has handled.
+The `world` is the simulated network. A *place* is the index of an engine in it, with the twins last. `world.replicas`
+are the honest replicas, and `world.alive` those of them that are up. The world calls a checker's `said` for each
+message that an honest replica sends, and `after` for each handled event. Schedules count in ms, `world.now` in ns.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -41,12 +43,12 @@ from raclette.sim.harness.slots import UNITS_OF_LATENCY, slots_of
 from raclette.sim.harness.world import EPOCH_S
 
 _STREAM = 107  # number of this module's own stream of random numbers
-COMMITTEE_SIZES = (4, 4, 5, 7, 7)
+COMMITTEE_SIZES = (4, 4, 5, 7, 7)  # a repeated size is drawn more often
 # Length of a run in units of time (`_unit_ms`), and transactions per unit.
 RUN_UNITS, SUBMITS_PER_UNIT = 3, 3
 # Units allowed for replacing a crashed leader; such a crash extends the run by as many.
 LEADER_CHANGE_UNITS = 4
-LIES_MAX = 5
+LIES_MAX = 5  # different lies per liar
 # Unsolicited messages per Byzantine replica and unit: enough to keep resetting a timer that wrongly reacts to them.
 UNSOLICITED_COUNT = 3
 # For this many units after a liar's turn as leader, delays and new message kinds are not violations.
@@ -62,34 +64,35 @@ def draw_calm(adapter: Adapter, seed: int) -> EngineSchedule:
     parameters = adapter.draw_parameters(random)
     while not adapter.suits_calm(parameters):
         parameters = adapter.draw_parameters(random)
-    unit = _unit_ms(adapter, parameters)
+    unit_ms = _unit_ms(adapter, parameters)
     liars_max = adapter.liars_max(nodes)
     # The crashed leader counts as one of the faulty replicas that the protocol tolerates.
     leader_crashes = liars_max > 1 and random.chance(2, 3)
-    units = RUN_UNITS + LEADER_CHANGE_UNITS * leader_crashes
-    liars = (
-        tuple(sorted(random.sample(range(HONEST_LEADERS, nodes), random.between(1, liars_max - leader_crashes))))
-        if liars_max
-        else ()
-    )
+    units = RUN_UNITS
+    if leader_crashes:
+        units += LEADER_CHANGE_UNITS
+        liars_max -= 1
+    liars: tuple[int, ...] = ()
+    if liars_max:
+        liars = tuple(sorted(random.sample(range(HONEST_LEADERS, nodes), random.between(1, liars_max))))
     twins = tuple(liar for liar in liars if random.chance(1, 2))
     places = tuple(range(nodes + len(twins)))
     steps: list[Step] = [
-        Submit(unit * number // SUBMITS_PER_UNIT, number, places) for number in range(SUBMITS_PER_UNIT * units)
+        Submit(unit_ms * number // SUBMITS_PER_UNIT, number, places) for number in range(SUBMITS_PER_UNIT * units)
     ]
     if twins:
-        # The liars' second instances (twins) receive nothing. `lasting=0` means for the whole schedule.
+        # Drop every kind of message to the twins. In all steps, `lasting=0` means until the schedule ends.
         steps.append(KindLoss(at=0, lasting=0, kinds=tuple(adapter.kinds), deaf=places[nodes:]))
     if leader_crashes:
-        steps.append(Crash((RUN_UNITS - 1) * unit, lasting=0, place=0))
+        steps.append(Crash((RUN_UNITS - 1) * unit_ms, lasting=0, place=0))
     for liar in liars:
         steps += _draw_lies(adapter, random, liar, places)
-        steps += _draw_unsolicited(random, liar, units * unit, UNSOLICITED_COUNT * units, places)
+        steps += _draw_unsolicited(random, liar, units * unit_ms, count=UNSOLICITED_COUNT * units, places=places)
     return EngineSchedule(
         protocol=adapter.protocol,
         seed=seed,
         nodes=nodes,
-        duration=units * unit,
+        duration=units * unit_ms,
         parameters=parameters,
         liars=liars,
         twins=twins,
@@ -107,6 +110,7 @@ def _unit_ms(adapter: Adapter, parameters: Mapping[str, Any]) -> int:
 def _draw_lies(adapter: Adapter, random: Random, liar: int, places: tuple[int, ...]) -> Iterator[Step]:
     """Yield lies and retorts to all `places`. A `dutiful` lie leaves a leader's required messages (duties) intact."""
     duties = set(adapter.duties)
+    # Skip the lies that name no kinds of message but duties.
     lies = [name for name, kinds in adapter.lies.items() if not duties.issuperset(kinds)]
     for name in random.sample(lies, min(len(lies), random.between(0, LIES_MAX))):
         yield Lie(at=0, lasting=0, place=liar, lie=name, fooled=places, dutiful=True)
@@ -116,7 +120,7 @@ def _draw_lies(adapter: Adapter, random: Random, liar: int, places: tuple[int, .
 
 
 def _draw_unsolicited(random: Random, liar: int, duration: int, count: int, places: tuple[int, ...]) -> Iterator[Step]:
-    """Yield `count` steps of unsolicited messages at roughly equal intervals."""
+    """Yield one step of unsolicited messages at a random time in each of `count` equal parts of `duration` ms."""
     for number in range(count):
         to = places if random.chance(1, 2) else tuple(random.sample(places, 1))
         at = (duration * number + random.below(duration)) // count
@@ -130,7 +134,7 @@ class ControlRecorder(Checker):
         self.messages: list[Message] = []
         # The kinds of the messages sent while all replicas were up.
         self.kinds: set[str] = set()
-        self.executed: dict[bytes, int] = {}  # by transaction: the time (ns)
+        self.executed: dict[bytes, int] = {}  # transaction -> when a replica last adopted a block with it (ns)
 
     def said(self, replica: Replica, message: Message) -> None:
         self.messages.append(message)
@@ -160,14 +164,14 @@ class HarmlessLies(Checker):
             for step in schedule.steps
             if isinstance(step, Submit)
         }
-        # (when it must be executed everywhere, transaction), the last one first.
+        # (when it must be executed everywhere, transaction) of those not checked yet. The next one due is at the end.
         self._deadlines = [(self._deadline(at, control.executed.get(tx)), tx) for tx, at in sent.items()]
         self._deadlines.sort(reverse=True)
 
     def _deadline(self, sent: int, executed: int | None) -> int:
         """Allow twice the control run's latency plus half a unit, but at most the time for a leader change."""
         latest = sent + LEADER_CHANGE_UNITS * self._unit_ns
-        return latest if executed is None else min(latest, 2 * executed - sent + self._unit_ns // 2)
+        return latest if executed is None else min(latest, sent + 2 * (executed - sent) + self._unit_ns // 2)
 
     def said(self, replica: Replica, message: Message) -> None:
         world = replica.world
@@ -177,6 +181,7 @@ class HarmlessLies(Checker):
         if _follows_liar(replica):
             self._allow_delays(replica)
         elif not self._leader_crashes and world.now > self._excused_until:
+            # Runs with a crash are exempt, since replacing the leader takes further kinds of message.
             detail = f"{replica.name} sends {message.kind}, which no replica sends in the control run"
             raise Violation("calm", detail, replica.number)
 
@@ -226,10 +231,12 @@ class Accountability(Checker):
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
-        place, height = replica.place, self._final_heights.get(replica.place, 0)
+        place = replica.place
+        height = self._final_heights.get(place, 0)  # final before this event, so `height + 1` was being decided
         self._final_heights[place] = replica.height
         message = event.message if isinstance(event, Received) else None
-        height_or_round = None if message is None else height_of(message) or self._adapter.round_of(message)
+        # For a message that names no height, its round stands in.
+        height_or_round = None if message is None else (height_of(message) or self._adapter.round_of(message))
         for effect in effects:
             if isinstance(effect, Accuse) and effect.evidence:
                 # The accusation counts both for the height being decided and for that of the received message.
@@ -243,11 +250,12 @@ class Accountability(Checker):
         if signed is None or signed.author == replica.node_id:
             return
         key = (replica.place, signed.author, signed.kind)
-        last_height, received = self._received.get(key, (-1, {}))
-        received = (received if last_height == height else {}) | {signed: block_of(message)}
+        last_height, earlier = self._received.get(key, (-1, {}))  # -1 matches no height
+        received = (earlier if last_height == height else {}) | {signed: block_of(message)}
         self._received[key] = (height, received)
-        # A replica may drop an author's votes once that author votes in another round, or once their round has decided.
-        # A statement's `place` is the position that it was signed for, not a replica's index.
+        # Demand an accusation only if all statements are for one position in the protocol (a statement's `place`), and
+        # none of their blocks is final: a replica may drop an author's votes once that author votes in another round,
+        # or once their round has decided.
         contradicts = len(received) > 1 and len({other.place for other in received}) == 1
         is_decided = any(_is_final(replica, block_hash) for block_hash in received.values())
         if contradicts and not is_decided and (replica.place, signed.author, height + 1) not in self._accused:
@@ -271,6 +279,8 @@ def play_calm(schedule: EngineSchedule, tactic: str, sink: Sink | None = None) -
     world.start()
     world.run_for(schedule.duration)
     chains = [replica.chain for replica in world.replicas]
+    # The reader tells what a message signs, and for which position. It learns from honest messages which fields name a
+    # block, and so are no part of the position.
     reader = StatementReader(world[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
     reader.learn(control.messages)
     # `convicts` lists the message kinds whose equivocation the protocol must prove.
@@ -278,6 +288,6 @@ def play_calm(schedule: EngineSchedule, tactic: str, sink: Sink | None = None) -
     if not adapter.power(world.parameters, schedule.nodes):  # no replica has hash power
         checks.append(HarmlessLies(schedule, control, _unit_ms(adapter, schedule.parameters)))
         return play(schedule, tactic, sink, checks)
-    # Block times are random under proof of work, so the two runs cannot be compared.
+    # Block times are random under proof of work, so the runs cannot be compared. The outcome counts the skipped check.
     outcome = play(schedule, tactic, sink, checks)
     return replace(outcome, happened={**outcome.happened, EXCUSED + "calm: no pace where work makes blocks": 1})

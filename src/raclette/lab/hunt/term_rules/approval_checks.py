@@ -1,14 +1,23 @@
 """Comparison of a node's approvals, and of what it does with them, with the model's (TERM-12 to TERM-21).
 
-The rules are in spec/terms.md. The node runs alone on a `Bench`, whose `require(condition, complaint)` and
-`expect(actual, expected, subject)` report violations. `ApprovalModel` predicts the node's state from those rules.
+The validator set changes only if enough validators sign the change (spec/terms.md). To test how a node collects those
+signatures, the caller runs it alone on a `Bench`, and passes each event's effects to an `after_*` method. That method
+updates `ApprovalModel`, a separate implementation of the rules, and compares the node with it. The bench's
+`require(condition, complaint)` and `expect(actual, expected, subject)` report violations.
 
 - A *term* is the period of one validator set, in which one *instance* of the consensus protocol runs. A *record*
   describes the next set, and the *border* is the block that switches to it. *Newcomers* are only in the next set.
 - An *approval* is a signature of a record, as (signer, issued, expires, signature). With `expires` 0 it is a
-  *withdrawal*. Approvals are *complete* with quorums of both sets and all newcomers.
-- A node's *held* approvals are its complete ones, and its *offers* all that it passes on to peers. An open proposal is
-  *listed*. *Signs of life* are signed heartbeats, which show that the next set runs.
+  *withdrawal*. An `Approvals` message has several for one record, in `signed`.
+- Approvals are *complete* with quorums of both sets and all newcomers.
+- *Signs of life* are signed heartbeats, which show that the next set runs.
+
+What a node knows is seen in four ways:
+
+- *Stored*: each signer's latest approval, in memory. The disk is `bench.records`, a dict of encoded values.
+- *Held*: at most one complete set per record. The node may choose it, so the model copies the choice after a check.
+- *Listed*: the open proposals, which are the records with a valid approval of a current validator.
+- *Offers*: the `Approvals` that the node passes on to peers. They reveal what it holds.
 """
 
 from collections.abc import Collection, Sequence
@@ -28,7 +37,7 @@ from raclette.sim.harness.seats import faults_under, weigh
 
 
 class ApprovalChecks:
-    """Checks of the bench's node in term 0. Of the `records`, only the `usable` ones can count."""
+    """Checks of the bench's node in term 0. It must ignore approvals of those `records` that are not `usable`."""
 
     def __init__(self, bench: Bench, records: Sequence[TermRecord], usable: Collection[TermRecord]) -> None:
         self._bench, self._term, self._usable = bench, bench.first_term, usable
@@ -38,7 +47,7 @@ class ApprovalChecks:
 
     @property
     def now(self) -> int:
-        """The node's time in seconds."""
+        """The node's time in seconds, as approvals and the model count it. The engine takes `bench.now`, in ns."""
         return self._bench.now // SECOND
 
     def _is_linked(self, node_id: bytes) -> bool:
@@ -50,15 +59,15 @@ class ApprovalChecks:
         """Start or restart the node; check it against a new model that knows only its database (`bench.records`)."""
         bench, held_before = self._bench, self.model.held
         self.model = ApprovalModel(self._term, self._usable, self._is_linked)
-        stored = [Approvals.decode(value) for key, value in sorted(bench.records.items()) if key.startswith(APPROVED)]
-        for approvals in stored:
+        on_disk = [Approvals.decode(value) for key, value in sorted(bench.records.items()) if key.startswith(APPROVED)]
+        for approvals in on_disk:
             self.model.store(approvals, now=0)  # the node reads its database before it has a clock
         effects = bench.start()
-        # The stored approvals may combine into another complete set than the node held before, so adopt its choice.
+        # The approvals on disk may combine into another complete set than the node held before, so adopt its choice.
         self.model.held = self._complete_by_record(bench.engine.offers(bench.now))
         bench.require(self.model.held.keys() >= held_before.keys(), "complete approvals are forgotten")
         for record, approvals in self.model.held.items():
-            known = {approval for message in stored if message.record == record for approval in message.signed}
+            known = {approval for message in on_disk if message.record == record for approval in message.signed}
             bench.require(known.issuperset(approvals.signed), "approvals that were not on disk are complete")
             bench.require(approvals.encode() in bench.records.values(), "complete approvals are not on disk")
         self.after_other_event(effects)
@@ -90,17 +99,16 @@ class ApprovalChecks:
         sent = [effect.message for effect in effects if isinstance(effect, Broadcast)]
         if bench.own_id in self._term.seats:  # it is a current validator
             bench.require(all(held in sent for held in model.held.values()), "complete approvals are not repeated")
-        # A held approval that was dated ahead may by now supersede its signer's stored one.
+        # Approvals dated too far ahead rank lowest. A held one whose date has come near may now replace a stored one.
         model.reapply_held(self.now)
         just_approved = self._check_newcomer(effects, incoming=None)
-        listed = model.listed(self.now)
         # For each open proposal, the available approvals are those that have neither expired nor been withdrawn.
-        kept = [(record, model.stored_approvals(record)) for record in listed]
-        counting = [
-            (record, (approval for approval in signed if model.valid_signers([approval], self.now)))
-            for record, signed in kept
-        ]
-        self._check_held(effects, [Approvals(record, tuple(signed)) for record, signed in counting])
+        available = []
+        for record in model.listed(self.now):
+            stored = model.stored_approvals(record)
+            valid = tuple(approval for approval in stored if model.valid_signers([approval], self.now))
+            available.append(Approvals(record, valid))
+        self._check_held(effects, available)
         for record, signers in model.listed(self.now).items():
             is_due = bench.own_id not in signers and self._must_approve_as_newcomer(record, signers)
             bench.require(not is_due, "the newcomer does not approve")
@@ -140,8 +148,8 @@ class ApprovalChecks:
         bench, model, now = self._bench, self.model, self.now
         sent = dict.fromkeys(effect.message for effect in effects if isinstance(effect, Send))
         # Apart from the event's `incoming` message, any `Approvals` sent to single peers must be the node's own work.
-        signed = [message for message in sent if type(message) is Approvals and message is not incoming]
-        for approvals in signed:
+        own_messages = [message for message in sent if type(message) is Approvals and message is not incoming]
+        for approvals in own_messages:
             signers = model.valid_signers(model.stored_approvals(approvals.record), now)
             is_due = bench.own_id not in signers and self._must_approve_as_newcomer(approvals.record, signers)
             bench.require(is_due, "the node approves by itself, which is not due")
@@ -149,12 +157,13 @@ class ApprovalChecks:
             bench.expect(dates, [(bench.own_id, now, now + NEWCOMER_S)], "a newcomer's approval")
             self._check_own_approval(effects, approvals)
             model.store(approvals, now)
-        return [approvals.record for approvals in signed]
+        return [approvals.record for approvals in own_messages]
 
     def _check_held(self, effects: Sequence[Effect], available: Sequence[Approvals]) -> None:
         """Check the node's complete approvals (TERM-14), and copy them into the model.
 
-        The node must forget none, replace them only by better ones, and hold ones at least as good as `available`.
+        The node must forget none, and replace them only by better ones. `available` are the sets that it could have
+        formed in this event: for each that is complete, it must hold one at least as good.
         """
         bench, model, now = self._bench, self.model, self.now
         offers = bench.engine.offers(bench.now)
@@ -171,7 +180,7 @@ class ApprovalChecks:
                 )
                 is_known = {*candidates, *self._unexpired(record).signed}.issuperset(approvals.signed)
                 bench.require(is_known and record in self._usable, "approvals that do not count are complete")
-                # `worth` ranks approvals by how many of voting, listing and proposing they allow.
+                # `worth` counts what a set still allows: voting for the border, listing the change, proposing it.
                 is_better = previous is None or model.worth(approvals, now) > model.worth(previous, now)
                 bench.require(is_better, "complete approvals are replaced by others that are no better")
                 self._check_announced(effects, approvals)
@@ -186,9 +195,9 @@ class ApprovalChecks:
     def _check_announced(self, effects: Sequence[Effect], approvals: Approvals) -> None:
         """Check that new complete approvals are written to disk before they are broadcast."""
         encoded = approvals.encode()
-        stored = [isinstance(effect, Persist) and effect.value == encoded for effect in effects]
+        written = [isinstance(effect, Persist) and effect.value == encoded for effect in effects]
         sent = [isinstance(effect, Broadcast) and effect.message == approvals for effect in effects]
-        is_in_order = any(stored) and any(sent) and stored.index(True) < sent.index(True)
+        is_in_order = any(written) and any(sent) and written.index(True) < sent.index(True)
         self._bench.require(is_in_order, "complete approvals are not written and then sent")
         self._check_woken()
 
@@ -213,6 +222,7 @@ class ApprovalChecks:
             bench.require(is_stored, "a withdrawal is not on disk")
         offered = {(offer.record, offer.signers) for offer in offers}
         for record, signers in model.listed(now).items():
+            # Only incomplete proposals are checked here; `_check_held` covers complete sets.
             is_offered = (record, frozenset(signers)) in offered or self._term.are_complete(record, signers)
             bench.require(is_offered, "the approvals of an open proposal are not passed on")
         bench.require(not offers or bench.timers.get(TICK) == SECOND, "no repetition is due in a second")
@@ -223,13 +233,15 @@ class ApprovalChecks:
         messages = (effect.message for effect in effects if isinstance(effect, Send))
         sent = {message.record: message for message in messages if isinstance(message, SignsOfLife)}
         for record, held in model.held.items():
-            signs, members = sent.pop(record, None), self._term.members(record)
-            # The change is open while its approvals are complete without the expired and withdrawn ones.
-            is_open = model.are_still_complete(held, now) and (signs is not None or record not in just_approved)
-            if is_open:
+            signs = sent.pop(record, None)
+            members = self._term.members(record)  # of both sets
+            starts_later = signs is None and record in just_approved
+            # The node exchanges signs while the held set is complete without its expired and withdrawn approvals.
+            exchanges_signs = model.are_still_complete(held, now) and not starts_later
+            if exchanges_signs:
                 # A link to a validator counts as its sign of life (TERM-17).
                 model.seen.update(dict.fromkeys(filter(self._is_linked, record.validators), now))
-            is_due = is_open and bench.setup.active and bench.own_id in members
+            is_due = exchanges_signs and bench.setup.active and bench.own_id in members
             expected = set(members) - {bench.own_id} if is_due else set()
             bench.expect(receivers(effects, signs), expected, "receivers of signs of life")
             if signs is not None:
@@ -258,7 +270,7 @@ class ApprovalChecks:
             timely = model.timely(proposal.approvals, now).signers
             waits = not (term.are_complete(record, timely) and model.has_live_quorum(record, now - RECENT_S))
             bench.expect(bool(proposal.shortfall), waits, "whether a proposal is said to wait")
-        # The node links to newcomers only if more seats approve their record than can be Byzantine.
+        # The node links to newcomers only if more seats (voting weight) approve their record than can be Byzantine.
         byzantine_seats = faults_under(term.model, sum(term.seats.values()))
         backed = (record for record, signers in listed.items() if weigh(term.seats, signers) > byzantine_seats)
         bench.expect(set(bench.engine.newcomers()), set().union(*map(term.newcomers, backed)), "newcomers with links")
@@ -271,6 +283,7 @@ class ApprovalChecks:
         # Tell the model of the blocks built in this event. A border's mix hash is the hash of its record.
         for header in bench.built:
             model.built.setdefault(header.mix_hash, []).append(now)
+        # Of several borders that it may propose, the node must choose the one with the lowest record hash.
         proposable = sorted(record.hash for record in model.held if model.may_propose(record, now))
         bench.expect(
             frame.mark(GENESIS, bench.now),

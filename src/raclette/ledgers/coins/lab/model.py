@@ -1,12 +1,14 @@
 """Independent reference model of the UTXO ledger `coins`, with a generator of random input for it.
 
-Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). `read` predicts decoding, `admit` the
-mempool's check and `perform` execution; each returns None for a refusal. `answers` predicts queries. The `draw_*`
-methods make the input: a *setting* (genesis) and *orders* (unencoded transactions). `near` draws one of its arguments,
-sometimes off by one. Owners and signers are numbers of test accounts; `address` and `text_of` give their addresses.
+Randomised tests give the same input to the ledger and to this simple second implementation, and compare the results
+(`lab.hunt.ledgers.model`). The `draw_*` methods make that input: a *setting* (genesis) and *orders* (unencoded
+transactions). They aim at the edges of the rules: `near` draws one of its arguments, sometimes off by one.
 
-A *coin* is an unspent output, and its *lock* the script that demands each owner's signature. The *registers* are the
-name directory and the validator registry, with the addresses DIRECTORY and ROLL.
+- A *coin* is an unspent output. Its *lock* is a script that demands the signature of each of its *owners*.
+- An input's *signers* are those who do sign it; in a valid input they equal the owners. Both are tuples of test
+  accounts' numbers, whose addresses `address` gives as bytes and `text_of` as text.
+- The *registers* are the name directory (at the address DIRECTORY) and the validator registry (at ROLL). A transaction
+  may ask one of them to enter its sender, the account of its first input.
 
 Source: the rules in `coins.transaction`, `script` and `limits`.
 """
@@ -46,7 +48,7 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import CURVE_ORDER, checksum_address
 from raclette.primitives.randomness import Random
 
-INPUTS_MAX, SIGNATURES_MAX, OUTPUTS_MAX, OWNERS_MAX = 64, 64, 256, 16
+INPUTS_MAX, SIGNATURES_MAX, OUTPUTS_MAX, OWNERS_MAX = 64, 64, 256, 16  # owners per coin, the others per transaction
 _SIZE_BYTES_MAX = 2**16
 GAS_BYTE, GAS_SIGNATURE, GAS_OUTPUT = 16, 3_000, 5_000
 # Malformations that the ledger must refuse: a signature with a high s, a byte after the encoding, and r = 0.
@@ -56,12 +58,12 @@ BAD_LOCKS = ("0x", "0x0114" + "11" * 20, "0x02", "0x03", "0x0114" + "11" * 10, "
 
 
 def push(item: bytes) -> bytes:
-    """Encode DATA n <n bytes>."""
+    """Encode the script instruction DATA (0x01), which pushes `item` on the stack."""
     return b"\x01" + bytes([len(item)]) + item
 
 
 def lock_script(owners: Any) -> bytes:
-    """Encode DATA <address> CHECK_SIG for each owner, or decode a script given as hex text."""
+    """Encode DATA <address> CHECK_SIG (0x02) for each owner. `owners` may instead be one of the `BAD_LOCKS`."""
     if isinstance(owners, str):
         return bytes.fromhex(owners[2:])
     return b"".join(push(address(owner)) + b"\x02" for owner in owners)
@@ -108,7 +110,8 @@ class Payment:
             # The lock pops signatures off a stack, so the first owner's is pushed last.
             inputs.append([*fields, b"".join(map(push, reversed(signatures)))])
         # 0x55 is the type byte of this ledger's transactions.
-        return b"\x55" + rlp([self.chain, inputs, output_fields]) + b"\x00" * (self.twist == "trailing")
+        encoded = b"\x55" + rlp([self.chain, inputs, output_fields])
+        return encoded + b"\x00" if self.twist == "trailing" else encoded
 
     def _sign(self, signer: int, digest: bytes) -> bytes:
         parity, r, s = sign(signer, digest)
@@ -154,7 +157,12 @@ class _Coin(NamedTuple):
 
 
 class CoinsModel(Model):
-    """Reference model of `coins`."""
+    """Reference model of `coins`.
+
+    `read` predicts decoding, `admit` the mempool's check and `perform` execution; each returns None for a refusal.
+    `answers` predicts queries. The base class supplies the `setting` with its `base_fee` (wei per gas) and `gas_limit`,
+    the current `block`, and `supply`, the total of all money.
+    """
 
     order_type = Payment
 
@@ -181,23 +189,27 @@ class CoinsModel(Model):
         inputs, outputs = order.inputs, order.outputs
         outpoints = [bytes.fromhex(parent) + index.to_bytes(4) for parent, index, *_ in inputs]
         input_owners = [owners for *_, owners, _ in inputs]
-        valid = order.chain == self.setting.chain and not order.twist and len(raw) <= _SIZE_BYTES_MAX
-        valid = valid and 1 <= len(inputs) <= INPUTS_MAX and 1 <= len(order.output_fields) <= OUTPUTS_MAX
-        valid = valid and len(set(outpoints)) == len(outpoints) and sum(map(len, input_owners)) <= SIGNATURES_MAX
-        valid = valid and all(
-            required == signers and 1 <= len(required) <= OWNERS_MAX for *_, required, signers in inputs
-        )
-        valid = valid and all(amount > 0 for _, _, amount, _, _ in inputs) and order.input_sum <= SUPPLY_MAX
+        if order.chain != self.setting.chain or order.twist or len(raw) > _SIZE_BYTES_MAX:
+            return None
+        if not (1 <= len(inputs) <= INPUTS_MAX and 1 <= len(order.output_fields) <= OUTPUTS_MAX):
+            return None
+        spends_twice = len(set(outpoints)) != len(outpoints)
+        if spends_twice or sum(map(len, input_owners)) > SIGNATURES_MAX:
+            return None
+        is_signed = all(owners == signers and 1 <= len(owners) <= OWNERS_MAX for *_, owners, signers in inputs)
+        if not is_signed or any(amount <= 0 for _, _, amount, _, _ in inputs) or order.input_sum > SUPPLY_MAX:
+            return None
         # Payees that are text stand for one of the `BAD_LOCKS`.
-        valid = valid and all(
+        are_spendable = all(
             amount > 0 and not isinstance(payees, str) and 1 <= len(payees) <= OWNERS_MAX for amount, payees in outputs
         )
-        if not valid or order.fee < 0 or not self._has_valid_requests(order, listing_address(input_owners[0])):
+        if not are_spendable or order.fee < 0 or not self._has_valid_requests(order, listing_address(input_owners[0])):
             return None
         gas = order.gas(len(raw))
         if gas > self.gas_limit:
             return None
         sender = listing_address(input_owners[0])
+        # This `fee` is per gas. Transactions that share one of their `conflicts` exclude each other.
         return Reading(sender, nonce=None, fee=order.fee // gas, gas=gas, conflicts=tuple(outpoints))
 
     def _has_valid_requests(self, order: Payment, owner: bytes) -> bool:
@@ -234,7 +246,7 @@ class CoinsModel(Model):
         for index, (amount, owners) in enumerate(order.outputs, len(order.asks)):
             self._add_coin(keccak256(sent.raw), index, amount, owners)
         self.fees += order.fee
-        succeeded = True
+        succeeded = True  # if a register turns the request down, the payment still stands
         for register, text in order.asks:
             data, owner = bytes.fromhex(text), sent.reading.sender
             if bytes.fromhex(register) == DIRECTORY:
@@ -253,7 +265,9 @@ class CoinsModel(Model):
 
     def pay(self, account: bytes, amount: int) -> None:
         """Give the account `amount` and the collected fees as one new coin."""
-        amount, self.fees = amount + self.fees, 0
+        amount += self.fees
+        self.fees = 0
+        # No transaction creates this coin, so a hash of the height and the account stands in as its parent.
         parent = keccak256(b"raclette/coins/block" + self.block.number.to_bytes(8) + account)
         matching = [index for index in range(ACCOUNTS) if address(index) == account]
         if matching:
@@ -296,6 +310,7 @@ class CoinsModel(Model):
                 amount = near(random, 1, 20_000 * (fee + 1), 10**6 * (fee + 1), 10**24, 10**30)
                 alloc[text_of(account)] = {"balance": amount}
         if random.chance(1, 12):
+            # The last account brings the supply to its limit, give or take one.
             allocated = sum(entry["balance"] for entry in alloc.values())
             alloc[text_of(ACCOUNTS - 1)] = {"balance": hex(near(random, SUPPLY_MAX - allocated))}
         draw_entries(random, alloc)  # gives some accounts a name or a validator node
@@ -335,16 +350,19 @@ class CoinsModel(Model):
             fee = self.base_fee * order.gas(len(order.encode(signed=False)))
             amounts = [first_amount, *[1] * (len(payees) - 2)] if len(payees) > 1 else []
             rest = order.input_sum - sum(amounts)
-            rest = max(1, rest - fee if rest > fee else rest)
+            if rest > fee:  # otherwise the order cannot afford the fee, and pays none
+                rest -= fee
+            rest = max(1, rest)
             if payees:
                 order = replace(order, outputs=tuple(zip([*amounts, rest], payees, strict=True)))
         if payees and random.chance(1, 4):
+            # Perhaps pay one wei more or less in fees.
             *others, (rest, last) = order.outputs
             order = replace(order, outputs=(*others, (near(random, rest), last)))
         return order
 
     def _mutate(self, random: Random, order: Payment) -> Payment:
-        """Change one field by the smallest amount that affects validity."""
+        """Return a variant of the order that probes one rule. Most variants are invalid, but not all."""
         (parent, index, amount, owners, signers), *others = order.inputs
         altered_inputs = (
             (parent, index, amount + 1, owners, signers),
@@ -359,6 +377,7 @@ class CoinsModel(Model):
         bad_output = random.choice(
             ((0, (0,)), (SUPPLY_MAX + 1, (0,)), (2**256 - 1, (0,)), (1, random.choice(BAD_LOCKS)))
         )
+        # One of these is drawn. Altered inputs are listed twice, which doubles their chance.
         changes: list[dict[str, Any]] = [
             {"inputs": (random.choice(altered_inputs), *others)},
             {"inputs": (random.choice(altered_inputs), *others)},

@@ -1,19 +1,23 @@
 """Byzantine behaviours of a `hybrid` engine as committee member, log follower and miner.
 
-As a member it uses the inner protocol's own adversary on the inner engine, proposes blocks that name another
-election or day, never ends its day, signs conflicting or false entries, and complains without cause. As a follower it
-sends proofs of one signer, of non-members, or of a repeated signer. As a miner it withholds blocks, or records invalid
-or old entries, false complaints, and stale or repeated fruits; the world seals its blocks at no cost.
+Tests run an unmodified engine, and let this class falsify its messages. In `hybrid` (spec/hybrid.md):
 
-In `hybrid` (spec/hybrid.md), miners of the proof-of-work *snail chain*, or of easier *fruits*, form a committee for one
-*day*. An *election* is the hash of the snail block that chose it. The committee orders the *log* with an *inner* BFT
-engine, whose messages travel in `Daily` and `DailyBlock`. Members sign an *entry* for each log block (`Signed`), and
-signatures of a third of the votes are its *proof* (`Logged`). Snail blocks *record* proofs, complaints and fruits.
-A *complaint* says that a committee orders nothing although transactions wait. A *stranger* is a non-member.
+1. Miners extend the proof-of-work *snail chain* (`SnailBlock`), and may mine easier *fruits* for it to include.
+2. Those miners form a committee for one *day*. Its *election* is the hash of the snail block that chose it.
+3. The committee orders a second chain, the *log*, with an *inner* BFT engine. That engine's messages travel as
+   `message.inner` in the envelopes `Daily` and `DailyBlock`. The inner protocol's own adversary falsifies them.
+4. For each log block, members sign an *entry* (`Signed`): day, height (`number`), hash, election, and whether the block
+   `ends` the day. Signatures of a third of the votes are its `Proof`, with which it is announced (`Logged`).
+5. Snail blocks *record* proofs, fruits, and *complaints* that a committee orders nothing although transactions wait.
 
-The base class documents the hooks. A *lie* replaces an own message, a *retort* answers a received one, a *forgery* is
-made on request, and a *rival* conflicts with an own message. To *seal* is to add a proof of work, which the simulated
-network (`world`) does.
+Callers select a behaviour by name. To add one, list its name and handle it in the matching method:
+
+- `LIES`, `lies`: replace an outgoing message. `[message]` leaves it as it is, and `[]` withholds it.
+- `RETORTS`, `retorts`: answer a received message.
+- `REFUSED` or `ACCEPTED`, `forge`: make a message on request, or None if that is not possible now.
+
+A *stranger* is a non-member. A *claim* is a signature with its author and digest; a message's field `proof` lists
+claims to verify, and is no `Proof`. To *seal* is to add a proof of work, which the simulated `world` does at no cost.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -58,6 +62,7 @@ from raclette.sim.harness.mutation import step
 
 # The adversary classes of the protocols that a committee can run.
 _INNER = [find_adversary(find_protocol(name)) for name in inner_protocols()]
+# Kinds of messages: the inner protocols' proposals, then `Signed`, `Logged` and `SnailBlock`.
 _PROPOSALS = ("pre-prepare", "proposal")
 _ENTRY, _LOGGED, _SNAIL = ("entry",), ("logged",), ("snail-block",)
 
@@ -106,12 +111,16 @@ RETORTS: Sequence[str] = (
     "stale-fruit",
     "fruit-again",
 )
-# Records that are invalid on every branch.
+# The lies from which `_invalid_child` draws: their records are meant to be invalid on every branch.
 _NEVER_VALID = ("records-a-stranger", "records-below-threshold", "records-a-repeated-signer", "records-itself-twice")
 
 
 class HybridAdversary(Adversary[Core]):
-    """Adversary of a `hybrid` node."""
+    """Adversary of a `hybrid` node.
+
+    It inherits `replica` (the node), `core` (its engine's state, which signs), `random`, and `remember`, which stores
+    into a dict and evicts the oldest beyond `capacity`. The base class's constructor calls `prepare`.
+    """
 
     LIES = LIES
     RETORTS = RETORTS
@@ -120,6 +129,7 @@ class HybridAdversary(Adversary[Core]):
     # Forgeries that a node's signature check refuses, and those that pass it and reach the engine.
     REFUSED = ("entry-in-anothers-name",)
     ACCEPTED = ("entry-out-of-thin-air", "complaint-without-cause")
+    # The type that proposes a block, the kinds of votes in the order of casting, and the kinds that carry mined blocks.
     PROPOSALS = (DailyBlock,)
     votes = ("prepare", "vote", "commit", "finalize", "entry")
     mined = ("snail-block", "snail-blocks")
@@ -147,6 +157,7 @@ class HybridAdversary(Adversary[Core]):
         if run is None:
             return None
         day = run.day.number
+        # Only envelopes have `inner`, and it is None if their day did not run here when they were decoded.
         if message is not None and (getattr(message, "inner", None) is None or getattr(message, "day", 0) != day):
             return None
         inner_replica = BareReplica(run.engine, run.engine.core.chain, replica.node_id, replica.world)
@@ -180,7 +191,7 @@ class HybridAdversary(Adversary[Core]):
             inner.overhear(message.inner)
 
     def intercept(self, message: Message) -> bool:
-        """Return whether a liar may replace the message: only signed entries, and inner messages that are decoded."""
+        """Return whether an outgoing message may be replaced: only signed entries, and decoded inner messages."""
         return isinstance(message, Daily | DailyBlock | Signed) and not is_closed(message)
 
     def position_of(self, message: Any) -> Position:
@@ -191,7 +202,7 @@ class HybridAdversary(Adversary[Core]):
         if inner is None:
             return Position(message.kind, view=0, height=0)
         kind, view, height = inner.position_of(message.inner)
-        return Position(kind, view + (message.day << 32), height)  # views restart each day
+        return Position(kind, view + (message.day << 32), height)  # views restart each day, so the day goes above them
 
     # --- as a member --------------------------------------------------------------------------------------------------
 
@@ -232,6 +243,7 @@ class HybridAdversary(Adversary[Core]):
         return replace(header, mix_hash=random.choice(marks))
 
     def mutate(self, message: Any) -> Message | None:
+        """Return the message with one field slightly changed, and signed anew; None if that fails."""
         random = self.random
         if isinstance(message, Signed):
             name = random.choice(("day", "number", "block_hash", "ends"))
@@ -245,6 +257,7 @@ class HybridAdversary(Adversary[Core]):
         return self._falsify_inner(message, lambda inner, unwrapped: inner.mutate(unwrapped))
 
     def rival(self, message: Any, rivals: dict[bytes, Any]) -> Message | None:
+        """Equivocate on an own message. Accomplices share `rivals`: a block's hash -> a conflicting block's header."""
         if isinstance(message, Signed):
             return self._sign_entry(message.entry._replace(block_hash=rival_hash(rivals, message.entry.block_hash)))
         if self.is_proposal(message) and self._inner_adversary(message) is not None:
@@ -253,6 +266,7 @@ class HybridAdversary(Adversary[Core]):
         return self._falsify_inner(message, lambda inner, unwrapped: inner.rival(unwrapped, rivals))
 
     def with_other_proof(self, message: Message) -> Message | None:
+        """Return a variant of an inner message with older or fewer of the inner protocol's certificates."""
         return self._falsify_inner(message, lambda inner, unwrapped: inner.with_other_proof(unwrapped))
 
     def _false_entries(self, name: str, message: Signed) -> Sequence[Message]:
@@ -319,7 +333,7 @@ class HybridAdversary(Adversary[Core]):
         day = self.replica.engine.snail.chain.schedule().day
         match name:
             case "records-a-stranger":
-                # An invented log block with the number 1,000.
+                # An invented log block at an arbitrary height, signed by this node whether or not it is a member.
                 proof = self._own_proof(day.entry(1_000, self.random.bytes(32), ends=False))
             case "records-below-threshold" if newest_proof is not None:
                 proof = Proof(newest_proof.entry, newest_proof.signers[:1])
@@ -343,8 +357,9 @@ class HybridAdversary(Adversary[Core]):
     def _invalid_child(self) -> Sequence[Message]:
         """Forge a sealed child of the head with invalid records."""
         snail = self.replica.engine.snail
-        parent, rule = snail.chain.head, snail._engine._rule  # `rule.after` gives a child's difficulty
-        draft = Draft(parent.timestamp + 1, self.replica.node_id[:20], rule.after(parent, snail.chain.header), b"liar")
+        parent = snail.chain.head
+        difficulty = snail._engine._rule.after(parent, snail.chain.header)
+        draft = Draft(parent.timestamp + 1, self.replica.node_id[:20], difficulty, extra_data=b"liar")
         block = snail.chain.build(parent, draft)
         forged = self._with_false_records(self.random.choice(_NEVER_VALID), block)
         # Without a known proof, some of the lies change nothing, and the block would be valid.
@@ -353,7 +368,8 @@ class HybridAdversary(Adversary[Core]):
     def _stale_fruits(self) -> list[Fruit]:
         """Forge a sealed fruit that points to a block too old for its inclusion (HYB-42), if there is one."""
         engine = self.replica.engine
-        snail, window = engine.snail.chain, engine.core.parameters.freshness
+        snail = engine.snail.chain
+        window = engine.core.parameters.freshness  # how many blocks back a fruit may point
         old = snail.canonical(snail.head.number - window - self.random.below(3))
         if not engine.core.parameters.fruits or old is None:
             return []
@@ -362,7 +378,7 @@ class HybridAdversary(Adversary[Core]):
         return [Fruit.of(self.replica.world.seal.seal(header), records)]
 
     def _included_fruits(self) -> list[Fruit]:
-        """Return a fruit that the branch already includes, if any."""
+        """Draw one of the last eight snail blocks, and return one of its fruits, if it has any."""
         snail = self.replica.engine.snail.chain
         header = snail.canonical(max(1, snail.head.number - self.random.below(8)))
         block = snail.block(header.hash) if header is not None else None
@@ -381,11 +397,10 @@ class HybridAdversary(Adversary[Core]):
                 return [self._sign_complaint(snail.schedule().day.snail_hash)]
             case "complain-about-nobody":
                 return [self._sign_complaint(snail.head.hash)]  # an arbitrary block in place of an election
-            case "stale-fruit" | "fruit-again":
-                return [
-                    FreshFruit(fruit)
-                    for fruit in (self._stale_fruits() if name == "stale-fruit" else self._included_fruits())
-                ]
+            case "stale-fruit":
+                return [FreshFruit(fruit) for fruit in self._stale_fruits()]
+            case "fruit-again":
+                return [FreshFruit(fruit) for fruit in self._included_fruits()]
             case "false-successor":
                 return self._invalid_child()
             case "unasked-blocks":
@@ -404,7 +419,8 @@ class HybridAdversary(Adversary[Core]):
     def forgeries(self, *, refused: bool) -> Sequence[str]:
         """Return at random the names of this class's forgeries, or those of the inner adversary.
 
-        Inner forgeries are never offered as `refused`: a node that does not run that day leaves them undecoded.
+        `refused` asks for forgeries that every receiver refuses. No inner one qualifies, since a node that does not run
+        that day leaves it undecoded. So both sorts of inner forgeries are offered only without `refused`.
         """
         inner = None if refused else self._inner_adversary()
         if inner is not None and self.random.chance(1, 2):

@@ -5,15 +5,17 @@ omitted, outdated or false certificates in a VIEW-CHANGE, a NEW-VIEW from chosen
 small changes of single fields (Winter et al., "Randomized Testing of Byzantine Fault Tolerant Algorithms", OOPSLA 2023:
 bounded mutations find what arbitrary ones miss).
 
-The replica's engine runs unmodified. A *lie* replaces a message that it sends, a *retort* answers a received message,
-and a *forgery* is made on request. The base class supplies `changed` (copy a message with other fields and sign it),
-`remember` (store in a bounded dictionary), `hashes` (the block hashes seen so far) and the generic lies.
+The replica's engine runs unmodified, and tests select a behaviour by name. To add one, list its name and handle it:
 
-`core` is the engine's state, and its `own_*` methods sign a message. A *claim* is a signature with its author and
-digest. A certificate's *rank* is (view, height). A view's *base* is the block from which it starts.
+- A *lie* replaces a message that the engine sends: `LIES` and `lies`, which leaves generic ones to the base class.
+- A *retort* answers a received message: `RETORTS` and `retorts`.
+- A *forgery* is made on request: `REFUSED` or `ACCEPTED`, and `forge`.
 
-`me` is this replica's number, and its *seats* are its voting weight. `core.final` is the last final header, `core.low`
-the low watermark, and `window` the distance to the high one. `FAR` is a number beyond any honest view or height.
+This PBFT orders a chain of blocks, so sequence numbers are heights. A VIEW-CHANGE shows only its sender's prepared
+certificate of highest *rank*, (view, height). The highest in a NEW-VIEW names the view's *base*, its starting block.
+
+A *claim* is a signature with its author and digest, and a message's `proof` lists the claims to verify. *Seats* are
+voting weight. `FAR` is a number beyond any honest view or height.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -72,7 +74,15 @@ LIES: Mapping[str, Sequence[str]] = {
 
 
 class PbftAdversary(CommitteeAdversary[Core]):
-    """Adversary of a PBFT replica."""
+    """Adversary of a PBFT replica. Besides `random`, it inherits:
+
+    - `me`: this replica's number in the committee.
+    - `core`: the engine's state. `final` is its last final header, `low` the low watermark, and `parameters.window` the
+      distance to the high one. Its `own_*` methods sign with our key, whichever sender their argument `me` names.
+    - `changed`: copy a message with other fields, and pass it through `signed`.
+    - `remember`: store into a dict, and evict the oldest beyond `capacity`. `hashes`: the block hashes seen recently.
+    - `smallest_quorum`: the numbers of the fewest replicas that are a quorum.
+    """
 
     LIES = LIES
     RETORTS = ("eager-commit", "echo-vote", "lonely-commit", "second-new-view")
@@ -104,7 +114,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
     votes = (*_VOTES, "checkpoint", "view-change")
 
     def prepare(self) -> None:
-        """Initialise the adversary's memory of earlier messages."""
+        """Create the memory of earlier messages. The constructor calls this; it is unrelated to PBFT's PREPARE."""
         super().prepare()
         # View -> sender -> VIEW-CHANGE, including those that the engine has dropped.
         self.changes: dict[int, dict[int, ViewChange]] = {}
@@ -115,6 +125,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
     # --- memory -------------------------------------------------------------------------------------------------------
 
     def overhear(self, message: Message) -> None:
+        """Keep a message's block hash, VIEW-CHANGEs and certificates as material for later lies."""
         if isinstance(message, Vote | PrePrepare):
             self.note_block(message)  # for `hashes`
         elif isinstance(message, ViewChange):
@@ -142,7 +153,8 @@ class PbftAdversary(CommitteeAdversary[Core]):
     def _prepared_by_rank(self) -> list[Certificate]:
         """Return the first prepared certificate of each rank, the engine's own included, in ascending order."""
         self._note_certificates(self.core)
-        return sorted({known.rank: known for known in reversed(self.certificates)}.values(), key=_rank_of)
+        oldest_by_rank = {known.rank: known for known in reversed(self.certificates)}  # older ones overwrite newer ones
+        return sorted(oldest_by_rank.values(), key=_rank_of)
 
     def _changes_for(self, message: NewView) -> dict[int, ViewChange]:
         """Return all known VIEW-CHANGEs for the view of a NEW-VIEW, by sender."""
@@ -168,6 +180,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         return message
 
     def _proposal(self, view: int, header: Header, block: Block | None) -> PrePrepare:
+        """Sign a PRE-PREPARE, which consists of the primary's PREPARE and the block."""
         return PrePrepare.of(self.core.own_prepare(view, header.number, header.hash, self.me), header, block)
 
     def _new_view(self, view: int, changes: Iterable[ViewChange]) -> NewView:
@@ -180,7 +193,10 @@ class PbftAdversary(CommitteeAdversary[Core]):
         return Committed(header, certificate, proof=(commit.claim,), block=block)
 
     def _forge_prepared(self, name: str, view: int, height: int) -> Certificate:
-        """Forge a certificate for an invented block; `name` selects the signers, which all get our own signature."""
+        """Forge a certificate for an invented block, with our own signature in place of every signer's.
+
+        It names a quorum, unless `name` is "own-signature-alone", "too-few-signers" or "foreign-signer" (a non-member).
+        """
         vote = self.core.own_prepare(view, height, self.random.bytes(32), self.me)
         return Certificate(vote.statement, self.false_votes(name, vote.claim.signature))
 
@@ -227,7 +243,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         return self.with_header(proposal, moved(proposal.header, parent, block.transactions))
 
     def _forge_view_change(self, name: str, change: ViewChange) -> Message:
-        """Return the VIEW-CHANGE as the lie `name` alters it."""
+        """Return the VIEW-CHANGE as the lie `name` alters it; with the same content if no case applies."""
         view, prepared, random = change.view, change.prepared, self.random
         match name:
             case "forgotten-prepared":
@@ -248,8 +264,10 @@ class PbftAdversary(CommitteeAdversary[Core]):
     def _forge_new_view(self, name: str, message: NewView) -> NewView:
         """Return a NEW-VIEW whose own VIEW-CHANGE hides all certificates: alone, repeated, or in a random quorum."""
         own = self.core.own_view_change(message.view, checkpoint=None, prepared=None, me=self.me)
-        if name != "chosen-quorum":
-            return self._new_view(message.view, [own] * (1 if name == "small-quorum" else len(self.smallest_quorum())))
+        if name == "small-quorum":
+            return self._new_view(message.view, [own])
+        if name != "chosen-quorum":  # "repeated-quorum"
+            return self._new_view(message.view, [own] * len(self.smallest_quorum()))
         others = [change for change in self._changes_for(message).values() if change.sender != self.me]
         return self._new_view(message.view, self._until_quorum([own, *self.random.sample(others, len(others))]))
 
@@ -263,9 +281,11 @@ class PbftAdversary(CommitteeAdversary[Core]):
         return changes
 
     def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
-        """Return the fields to mutate; a PRE-PREPARE or NEW-VIEW moves only to views that this replica leads.
+        """Return the fields of which the base class's `mutate` changes one; it ignores those that the message lacks.
 
-        A number moves by its listed step (default 1), and a hash or certificate becomes one of the listed values.
+        With `()`, a number moves by 1, a bool flips, and a tuple loses or repeats an entry. Otherwise a number moves by
+        the listed step, and a hash or certificate becomes a listed value. A primary's message moves by a whole rotation
+        of views, so that this replica still leads (if each has one seat).
         """
         core = self.core
         return {
@@ -319,7 +339,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         others = [change for change in self._changes_for(first).values() if change.sender != self.me]
         others.sort(key=lambda change: _rank_of(change.prepared))
         best = max((known for known in self._prepared_by_rank() if known.view < view), key=_rank_of, default=None)
-        genesis = core.chain.genesis
+        genesis = core.chain.genesis  # given to `choose_base` as the final block, so that only the certificates decide
         first_base = choose_base(first.view_changes, genesis)[:2]  # its height and hash
         quorums = [
             self._until_quorum([core.own_view_change(view, checkpoint=None, prepared=prepared, me=self.me), *chosen])
@@ -333,7 +353,8 @@ class PbftAdversary(CommitteeAdversary[Core]):
         """Make the forgery `name`; return None if the material for it has not been seen yet."""
         core, me, random = self.core, self.me, self.random
         view, final, quorum, window = core.view, core.final, self.smallest_quorum(), core.parameters.window
-        own_view = view + 1 + (me - view - 1) % core.committee.size  # our next view as primary, if each has one seat
+        # Our next view as primary. If each replica has one seat, the primary of view v is v % size.
+        own_view = view + 1 + (me - view - 1) % core.committee.size
         match name:
             case "too-few-signers" | "own-signature-alone" | "foreign-signer":
                 return self._view_change_with(self._forge_prepared(name, view, final.number + 1))
@@ -356,7 +377,8 @@ class PbftAdversary(CommitteeAdversary[Core]):
                 return Committed(final, certificate, proof=())
             case "new-view-in-others-names":
                 # Each VIEW-CHANGE names a member of the quorum as its sender, but has our signature.
-                return self._new_view(own_view, (core.own_view_change(own_view, None, None, other) for other in quorum))
+                forged = (core.own_view_change(own_view, checkpoint=None, prepared=None, me=other) for other in quorum)
+                return self._new_view(own_view, forged)
             case "hides-what-it-prepared":
                 return core.own_view_change(view + 1, core.checkpoint, prepared=None, me=me)
             case "stale-certificate" if old := [known for known in self._recent_prepared() if known != core.prepared]:
@@ -378,7 +400,8 @@ class PbftAdversary(CommitteeAdversary[Core]):
                 return core.own_checkpoint(height, random.bytes(32), me)
             case "boast":  # a STATUS that overstates this replica's progress
                 lead = random.choice((1, 10, FAR))
-                active, height = random.chance(1, 2), final.number + lead
+                active = random.chance(1, 2)  # whether it claims to have entered that view
+                height = final.number + lead
                 return Status(view + lead, active, final=height, tip=height, low=core.low)
             case "vote-of-a-far-view":
                 height = final.number + 1 + random.below(window)
@@ -415,7 +438,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         view = random.choice((core.view, core.view + 1 + random.below(100), random.below(FAR)))
         height = random.choice((core.final.number + 1 + random.below(core.parameters.window), random.below(FAR)))
         block_hash = random.bytes(32)
-        match random.below(6) if self.has_vote else 3:  # without a vote, only the unsigned STATUS
+        match random.below(6) if self.has_vote else 3:  # a non-member can send only case 3, the unsigned STATUS
             case 0:
                 return core.own_commit(view, height, block_hash, self.me)
             case 1:
@@ -434,7 +457,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
 
 
 def _rank_of(certificate: Certificate | None) -> tuple[int, int]:
-    return (-1, -1) if certificate is None else certificate.rank
+    return (-1, -1) if certificate is None else certificate.rank  # a missing certificate ranks lowest
 
 
 ADVERSARY = PbftAdversary
