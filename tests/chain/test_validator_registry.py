@@ -97,7 +97,7 @@ def test_roll_refuses_a_taken_node_and_the_exit_of_a_non_member() -> None:
     ],
 )
 def test_an_entry_without_the_nodes_consent_is_refused(data: bytes) -> None:
-    with pytest.raises(Refused, match="roll:"):
+    with pytest.raises(Refused, match="validator registry:"):
         BANK.decode(entry(0, data))
 
 

@@ -30,7 +30,7 @@ def test_coins_are_sent_with_change_and_a_fee(shell: Shell, till: World) -> None
     held = {name: int(wei) for name, wei in shell("balance", "alice", "bob", "--json").json.items()}
     assert held["bob"] == BALANCE + 5 * ETHER // 2
     assert 0 < BALANCE - 7 * ETHER // 2 - held["alice"] < 10**6
-    assert "insufficient funds: 102.5 at hand" in shell.refusal(5, "send", "alice", "103", "--from", "bob")
+    assert "insufficient funds: 102.5 available" in shell.refusal(5, "send", "alice", "103", "--from", "bob")
     assert shell("send", "alice", "102.4", "--from", "bob").code == 0, "from two coins together"
 
 
@@ -39,7 +39,7 @@ def test_a_newcomer_gets_coins_and_a_name(shell: Shell, till: World) -> None:
     backend = till.backend
     till.do(lambda: setattr(backend, "faucet", Faucet(backend, sample_key(4), GrantBook(backend.store))))
     shell("wallet", "new", "erin")
-    assert "insufficient funds: 0 at hand" in shell.refusal(5, "register", "erin", "--from", "erin")
+    assert "insufficient funds: 0 available" in shell.refusal(5, "register", "erin", "--from", "erin")
     assert shell("register", "erin", "--from", "erin", "--fund", "25", "--json").json["succeeded"]
     assert "erin is 0x" in shell("register", "erin", "--from", "erin", "--fund", "25").out
     assert shell("send", "erin", "1", "--from", "bob").code == 0

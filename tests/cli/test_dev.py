@@ -147,7 +147,9 @@ def test_dev_saves_state_on_exit_and_loads_it_on_start(shell: Shell, tmp_path: P
     assert '"0x9"' in other.read_text()
     assert (tmp_path / "genesis.json").read_text() == genesis
     file.write_text('{"format": 9, "accounts": {}}')
-    assert shell.refusal(2, *START, "--state", str(file)).startswith(f"{file}: this state has format 9; this program")
+    assert shell.refusal(2, *START, "--state", str(file)).startswith(
+        f"{file}: this state file has format 9; this program"
+    )
 
 
 def test_dev_names_the_option_of_an_unknown_hardfork(shell: Shell) -> None:

@@ -336,7 +336,7 @@ def test_mail_merge_file_loses_its_apostrophes_and_may_not_repeat_a_link(tmp_pat
     (path := tmp_path / "list.csv").write_text(f"name,email,weight,link\n't Hart;'=1,'+a@example.org,1,{link}\n")
     assert read_source(path)[0].member == Member("'t Hart;=1", "+a@example.org")
     path.write_text(f"{path.read_text()}Bo,bo@example.org,1,{link}\n")
-    with pytest.raises(ConfigError, match="the same link"):
+    with pytest.raises(ConfigError, match="the same invitation link"):
         read_source(path)
 
 

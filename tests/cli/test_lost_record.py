@@ -81,8 +81,8 @@ def test_first_renewal_needs_a_quorum_that_is_known_to_understand_it(tmp_path, s
         net.stop(1, 2)
         net.linked(0, 0)
         absent = net.run(0, "renew", CODE, "--yes")
-        assert (absent.code, f"no link to {net.id(1)}" in absent.err) == (5, True)
-        assert "needs 2 of the 3 seats to sign" in absent.err
+        assert (absent.code, f"no connection to {net.id(1)}" in absent.err) == (5, True)
+        assert "needs 2 of the 3 seats (validators' votes) to sign" in absent.err
         assert not re.search("release 0|validators replace", absent.err)
         with patch.object(tls_transport, "software", lambda: "0.13.1+00000000"):
             net.start(2)
@@ -106,7 +106,7 @@ def test_renewal_refuses_a_mistyped_foreign_second_or_outdated_code(tmp_path, sh
             (["renew", "r0" + first[2:]], "mistyped"),
             (["change", "--set", "renewal=r0" + first[2:]], "mistyped"),
             (["renew", Code.of(CODE, bytes(32)).text], "not a validator"),
-            (["renew", first, second], "two codes"),
+            (["renew", first, second], "two renewal codes"),
         ):
             refused = net.run(0, *words, "--yes")
             assert (refused.code, cause in refused.err) == (2, True), words

@@ -70,7 +70,7 @@ def test_a_name_is_taken_once(shell: Shell, people: Wallet, node: World) -> None
 
 def test_send_prints_the_nodes_refusal(shell: Shell, people: Wallet, node: World) -> None:
     said = shell.refusal(5, "send", "bob", "10000000000")
-    assert re.fullmatch(r"insufficient funds: 100 at hand, 10000000000[.\d]* needed", said)
+    assert re.fullmatch(r"insufficient funds: 100 available, 10000000000[.\d]* needed", said)
 
 
 @pytest.mark.parametrize("amount", ["-1", "1e3", "nan", "1,5", "0x10", "1.0000000000000000001", "1_000", "٣", "9" * 61])
@@ -153,5 +153,5 @@ def test_refusal_gives_the_cost_of_pending_payments_in_coins() -> None:
     async def overspend(client):
         raise RpcError(-32000, f"insufficient funds for gas * price + value: {amounts}")
 
-    with pytest.raises(RpcError, match=r"50 at hand, of which pending transactions take 30, 24 needed$"):
+    with pytest.raises(RpcError, match=r"50 available, of which pending transactions take 30, 24 needed$"):
         at_node("http://127.0.0.1:1", overspend)

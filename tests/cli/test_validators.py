@@ -297,7 +297,7 @@ def test_commands_sign_nothing_that_a_node_makes_up(pair, monkeypatch):
         (forge_block, "is false"),
         (forge_border, "is false"),
         (forge_reset, "began with a reset"),
-        (lambda net, said: said.update(term=2), "is false: no border leads to term 2"),
+        (lambda net, said: said.update(term=2), "is false: no proven validator change leads to term 2"),
         (lambda net, said: said.pop("nodes") and None, "is false: it is malformed"),
         (lambda net, said: said["nodes"][0].update(rules=float("inf")), "is false: it is malformed"),
         (lambda net, said: said["proof"].update(genesis=GHOST), "is on another chain"),
@@ -413,7 +413,7 @@ def test_reset_gives_all_nodes_the_same_term(tmp_path, shell):
         net.stop(0, 1, 2, 3)
         wanted = [net.id(0), net.id(1), net.id(laggard)]
         declined = net.run(0, "reset", *wanted, typed="n\n")
-        assert (declined.code, "the chain splits for good" in declined.out) == (1, True)
+        assert (declined.code, "the chain splits permanently" in declined.out) == (1, True)
         assert not (net.settings(0).node.data_dir / "resets").exists()
         made, again, same = (
             net.agree([at], "reset", *ids, "--json")[0].json
@@ -490,7 +490,7 @@ def test_reset_is_a_repetition_only_while_its_block_is_the_last_final_one(tmp_pa
             net.pay()
         net.stop(0, 1)  # a running node would log into the commands' standard error
         assert net.agree([0], "reset", "--file", made[0]["file"], "--json")[0].json["status"] == "already"
-        assert "to reset again, omit --yes" in refusal(net, 0, 5, "reset", *ids, "--yes")
+        assert "to reset the validators again, omit --yes" in refusal(net, 0, 5, "reset", *ids, "--yes")
         assert not (folders[0] / "resets" / "term-3.json").exists()
         confirmed = net.run(0, "reset", *ids, typed="y\n").out
         assert f"warning: reset {made[0]['id']} named the same validators" in confirmed

@@ -234,7 +234,7 @@ def test_page_merges_a_voter_that_an_earlier_release_stored_twice(tmp_path):
 def test_command_refuses_swapped_and_repeated_links_and_a_later_format(tmp_path):
     files = LinkFiles(tmp_path, "board", VOTER)
     more = (("link (4)", files.add([Member("Ann"), Member("Bo")], "https://x.org")[0].url),)
-    for names, said in ((["Bo"], "has the link of Ann"), (["Ann", "Cy"], "the same voter")):
+    for names, said in ((["Bo"], "has the invitation link of Ann"), (["Ann", "Cy"], "the same voter")):
         with pytest.raises(ConfigError, match=said):
             match_rows(files, [Member(name, more=more) for name in names])
     (tmp_path / FORMER_FILE).write_text('{"format": 2, "former": []}')

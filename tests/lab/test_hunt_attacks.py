@@ -162,7 +162,12 @@ def test_the_manuals_attack_forks_only_the_protocol_with_the_bug():
         ('"say", "round": 2', '"say", "round": 9', 0, "the run did not enter this round"),
         ('"phase": "commit"', '"phase": "reproposal"', 0, "no such message was on its way"),
         ('"changes"', '"change"', 2, "a proposal needs header, changes"),
-        ('"liar": 2', '"liar": -1', 2, "sends a message from the liar, but the schedule has no liar"),
+        (
+            '"liar": 2',
+            '"liar": -1',
+            2,
+            "sends a message from the liar (the Byzantine replica), but the schedule has no liar",
+        ),
     ],
 )
 def test_a_mistake_in_an_attack_does_not_look_like_safety(old, new, code, cause):
@@ -293,7 +298,7 @@ def test_correct_examples_survive_a_silent_liar(example):
 @pytest.mark.parametrize(
     ("liar", "keys", "code", "cause"),
     [
-        (-1, {}, 2, "only a liar can be silenced"),
+        (-1, {}, 2, "only a liar (a Byzantine replica) can be silenced"),
         (3, {"phase": "prepar"}, 2, "'prepar' is unknown"),
         (3, {"rounds": 0}, 2, "steps.0.rounds: 0; accepted are 1 and more"),
         (3, {"round": -1}, 2, "steps.0.round: -1; accepted are 1 and more"),

@@ -240,13 +240,13 @@ def test_miners_keep_to_the_interval_by_the_rule_that_the_protocol_has() -> None
     "key", ["reward = 5", "halving_interval = 7", "finality_depth = 3", "mine_empty = false", "refresh_ms = 500"]
 )
 def test_engine_fidelity_refuses_parameters_without_effect(key: str) -> None:
-    with pytest.raises(ScenarioError, match=rf"protocol\.{key.split()[0]}: does not apply at engine fidelity"):
+    with pytest.raises(ScenarioError, match=rf'protocol\.{key.split()[0]}: does not apply with fidelity = "engine"'):
         run(MINERS.format(key))
 
 
 def test_engine_fidelity_refuses_idle_interval() -> None:
     text = 'fidelity = "engine"\nprotocol = { name = "pbft", idle_interval_ms = 500 }\n'
-    with pytest.raises(ScenarioError, match=r"protocol\.idle_interval_ms: does not apply at engine fidelity"):
+    with pytest.raises(ScenarioError, match=r'protocol\.idle_interval_ms: does not apply with fidelity = "engine"'):
         run(text)
 
 

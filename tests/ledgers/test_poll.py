@@ -407,7 +407,7 @@ def test_account_key_is_not_mistaken_for_an_election(parameters: Any) -> None:
         ({**DINNER, "choices": "both"}, r"elections\[0\]\.choices is 'both'"),
         ({**DINNER, "voters": ["0x12"]}, r"elections\[0\]\.voters\[0\]"),
         ({**DINNER, "voters": "all"}, r'elections\[0\]\.voters is \'all\'; accepted: "alloc" or a list'),
-        ({**DINNER, "closes": 0}, r"elections\[0\]: it opens at height 0 and closes at 0"),
+        ({**DINNER, "closes": 0}, r"elections\[0\]: the election opens at height 0 and closes at 0"),
         ({**DINNER, "organiser": "me"}, r"elections\[0\]\.organiser"),
         (5, r"elections\[0\] is 5"),
     ],

@@ -74,7 +74,7 @@ def test_election_limit_counts_both_kinds_until_they_close(monkeypatch: pytest.M
 @pytest.mark.parametrize("rules", [1, 2])
 def test_older_rules_refuse_timed_elections_and_store_no_time(rules: int) -> None:
     world = World(rules=rules)
-    with pytest.raises(Refused, match="needs rules 3"):
+    with pytest.raises(Refused, match="needs version 3 of the ledger's rules"):
         world.ask(ALICE, opening(is_timed=True))
     before = set(world.state.entries)
     world.block(timestamp=1_000)

@@ -248,7 +248,10 @@ def test_mining_everywhere_gains_nothing() -> None:
         ({"liars": {0: LiarSpec.of("eclipse", victim=9)}}, "victim: 9 is not an honest node"),
         ({"liars": {0: LiarSpec.of("eclipse", victim=0)}}, "victim: 0 is not an honest node"),
         ({"liars": {0: LiarSpec.of("private-chain", confirmations=0)}}, "confirmations: 0; accepted"),
-        ({"liars": {0: LiarSpec("selfish")}, "protocol": "pbft", "parameters": {}}, "makes no sense for pbft"),
+        (
+            {"liars": {0: LiarSpec("selfish")}, "protocol": "pbft", "parameters": {}},
+            "is a kind of Byzantine node that does not work with pbft",
+        ),
     ],
 )
 def test_invalid_attack_config_is_refused(changes: dict[str, Any], message: str) -> None:

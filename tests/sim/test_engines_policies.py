@@ -136,7 +136,10 @@ def test_gossip_reaches_each_engine_exactly_once() -> None:
         ({"kernel": "quick"}, "kernel: 'quick' is unknown"),
         ({"loss_ppm": -1}, "loss_ppm: -1; accepted are 0 to 1000000"),
         ({"faults": (Crash(0, 9),)}, "faults.0: there is no node 9; accepted are 0 to 3"),
-        ({"faults": (Pause(0, 1, SECOND),)}, "faults.0: engine fidelity has no Pause"),
+        (
+            {"faults": (Pause(0, 1, SECOND),)},
+            'faults.0: a run with fidelity = "engine" cannot simulate the fault Pause',
+        ),
         ({"faults": (Crash(5, 1), Crash(9, 1))}, "faults: node 1 crashes at 9 ns while it is still down"),
         ({"parameters": {"windw": 3}}, "config.protocol.windw"),
     ],

@@ -181,7 +181,9 @@ def test_votes_are_withheld_all_or_of_one_phase() -> None:
 
 
 def test_forge_is_refused_for_protocol_without_adapter() -> None:
-    with pytest.raises(ConfigError, match=r"liars: 'forge' makes no sense for nakamoto"):
+    with pytest.raises(
+        ConfigError, match=r"liars: 'forge' is a kind of Byzantine node that does not work with nakamoto"
+    ):
         find_liar("forge", "nakamoto")
 
 

@@ -66,7 +66,7 @@ def read(text, **values):
         (SIX + "reset = true\nlost = [0]", "node 0 is lost but still a validator"),
         (SIX + 'add = [4]\n[[changes]]\nat = "1s"\nadd = [5]', r"changes\[1\].at: is earlier than"),
         ('protocol = "nakamoto"\n[[changes]]\nat = "1s"\nremove = [0]', "validators of nakamoto cannot be changed"),
-        ('fidelity = "engine"\n' + SIX + "add = [4]", "do not apply at engine fidelity"),
+        ('fidelity = "engine"\n' + SIX + "add = [4]", 'do not apply with fidelity = "engine"'),
         (SIX + 'remove = [0]\n[[liars]]\nkind = "silent"\nnodes = [1]', "1 of the 3 seats of term 1; pbft tolerates 0"),
         (SIX + 'weights = { 1 = 2 }\n[[liars]]\nkind = "silent"\nnodes = [1]', "2 of the 5 seats of term 1"),
     ],

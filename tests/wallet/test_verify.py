@@ -195,7 +195,7 @@ def test_commands_refuse_a_lie_at_each_link(tmp_path, shell, monkeypatch):
             ("raclette_genesis", having(size=1 << 40), 5, "over the limit of"),
             ("raclette_borders", borders(lambda one: flipped(one, -10)), 1, "bad-signature"),
             ("raclette_borders", borders(lambda one: changed_border(one, certificate=b"")), 5, "with a reset"),
-            ("raclette_borders", having(borders=[]), 1, "no border leads"),
+            ("raclette_borders", having(borders=[]), 1, "no proven validator change leads"),
             ("raclette_terms", having(term=0), 1, "certificate-term"),
             (
                 "raclette_terms",

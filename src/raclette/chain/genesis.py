@@ -265,14 +265,14 @@ def _load(source: str | bytes) -> Mapping[str, Any]:
     if data is None:
         data = parse_json(text, _no_duplicates, JSON_DEPTH_MAX)
     if not isinstance(data, dict):
-        raise ConfigError("genesis is not a JSON object")
+        raise ConfigError("genesis is not a JSON object; the genesis file must begin with { and end with }")
     return data
 
 
 def _no_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     mapping = dict(pairs)
     if len(mapping) < len(pairs):
-        raise ConfigError(f"{_short_repr(repeated_key(pairs))} appears twice in one object")
+        raise ConfigError(f"{_short_repr(repeated_key(pairs))} appears twice in one object of the genesis file")
     return mapping
 
 
@@ -306,7 +306,7 @@ def _protocol_and_ledger(config: Mapping[str, Any], mistakes: ErrorCollector) ->
 
 def _chain_id(config: Mapping[str, Any]) -> int:
     if "chainId" not in config:
-        raise ConfigError(f"config.chainId is missing; set it to a number from 1 to {CHAIN_ID_MAX}")
+        raise ConfigError(f"config.chainId is missing; set it in the genesis file, from 1 to {CHAIN_ID_MAX}")
     return quantity(config["chainId"], "config.chainId", low=1, high=CHAIN_ID_MAX)
 
 

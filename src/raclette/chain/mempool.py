@@ -533,7 +533,11 @@ class Mempool:
             if rival is not None:
                 rivals[rival.arrival] = rival
         if len(rivals) > 1:
-            raise Refused("conflict", f"conflicts with {len(rivals)} waiting transactions")
+            raise Refused(
+                "conflict",
+                f"conflicts with {len(rivals)} waiting transactions, and a new transaction can replace only one; wait "
+                "until they are in a block",
+            )
         old = next(iter(rivals.values()), None)
         count, sender_bytes = self._waiting.loose.get(transaction.sender, (0, 0))
         if old is not None:

@@ -402,7 +402,7 @@ class ChainReads:
     def _need_header(self, block_hash: bytes) -> Header:
         header = self.header(block_hash)
         if header is None:
-            raise Misuse(f"block {block_hash.hex()} is not in the tree")
+            raise Misuse(f"block {block_hash.hex()} is not in the tree of known blocks; import it first")
         return header
 
     def _built_outside_tree(self, header: Header) -> Outcome | None:

@@ -145,7 +145,9 @@ SECTIONS: Mapping[str, Sequence[Entry]] = {
         Entry("validators approve", "Approve an open proposal", "nodes.validators.commands:approve"),
         Entry("validators withdraw", "Withdraw your approval of a proposal", "nodes.validators.commands:withdraw"),
         Entry(
-            "validators reset", "Impose validators after a quorum is lost for good", "nodes.validators.commands:reset"
+            "validators reset",
+            "Impose validators after a quorum is permanently lost",
+            "nodes.validators.commands:reset",
         ),
         Entry("new", "Create a network, a protocol or a ledger"),
         Entry("new network", "Write a genesis file and a folder for each machine", "nodes.new:network"),

@@ -82,4 +82,4 @@ def _in_coins(error: RpcError) -> RpcError:
         return error
     balance, queued, needed = (format_amount(int(wei or 0)) for wei in match.groups())
     pending = f", of which pending transactions take {queued}" if int(match[2] or 0) else ""
-    return RpcError(error.code, f"insufficient funds: {balance} at hand{pending}, {needed} needed", error.data)
+    return RpcError(error.code, f"insufficient funds: {balance} available{pending}, {needed} needed", error.data)

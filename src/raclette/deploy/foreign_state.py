@@ -46,7 +46,7 @@ def _gunzip(packed: bytes) -> bytes:
         with gzip.open(io.BytesIO(packed)) as file:
             text = file.read(BYTES_MAX + 1)
     except (OSError, EOFError, zlib.error) as error:
-        raise ConfigError(f"this is not a saved state: {error}") from None
+        raise ConfigError(f"this is not a saved state: its gzip data cannot be unpacked: {error}") from None
     if len(text) > BYTES_MAX:
         raise ConfigError(f"this state is larger than {BYTES_MAX} bytes")
     return text

@@ -248,9 +248,10 @@ def _check_resets(source: GenesisSource, accepted: Sequence[Border], remedy: str
         if reset not in accepted:
             term = reset.record.number
             raise ConfigError(
-                f"this node's term {term} began with reset {reset_id(reset)}, which any node can make and no "
-                f"fingerprint or trusted block proves; get term-{term}.json from an operator that you trust, and "
-                f"{remedy}; if the operators have made no such reset, join through another node"
+                f"the node that you join through says that term {term} began with reset {reset_id(reset)} (the "
+                "validators were replaced by hand). Any node can make such a reset, and no fingerprint or trusted "
+                f"block proves it; get term-{term}.json from an operator that you trust, and {remedy}; if the "
+                "operators have made no such reset, join through another node"
             )
 
 

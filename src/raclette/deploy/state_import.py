@@ -137,8 +137,8 @@ def _kind_and_root(document: Mapping[str, Any]) -> tuple[str, bytes | None]:
         return "a state dump", _parse_hash(document["root"], "the dump's root")
     if document.get("format", 1) != 1:  # `raclette dev` writes 1 for a complete state; Anvil has no such key
         raise ConfigError(
-            f"this state has format {quoted(str(document['format']))}; only format 1 can be imported, "
-            "since the state of a fork has only its changes"
+            f"this state file has format {quoted(str(document['format']))}; only format 1 can be imported, since the "
+            "state of a fork has only its changes"
         )
     if "format" in document:
         return "a state of `raclette dev`", None
@@ -158,7 +158,9 @@ def _kind_and_root(document: Mapping[str, Any]) -> tuple[str, bytes | None]:
         root = _parse_hash(headers[-1]["stateRoot"], "stateRoot") if len(headers) > 1 else None
         return "a state of Anvil", root
     except (TypeError, KeyError):
-        raise ConfigError("'blocks' is malformed; accepted: Anvil's list of blocks with headers") from None
+        raise ConfigError(
+            "'blocks' is malformed in this state file; accepted: Anvil's list of blocks with headers"
+        ) from None
 
 
 def _parse_hash(value: Any, name: str) -> bytes:
@@ -214,18 +216,24 @@ def _verify_root(accounts: Accounts, root: bytes, document: Mapping[str, Any]) -
     # The roots differ. Look for the most specific cause to report.
     differs = f"the accounts have the state root 0x{actual.hex()}, but the file states 0x{root.hex()}"
     if "root" not in document:  # the root came from Anvil's last block, which does not cover later edits
-        raise ConfigError(f"{differs}; after anvil_setBalance or another edit, call anvil_mine and dump again")
+        raise ConfigError(
+            f"{differs}; after anvil_setBalance or another edit, call anvil_mine and then save Anvil's state to the "
+            "file again (anvil_dumpState)"
+        )
     for address, entry in accounts.items():
         stated = document["accounts"][address]  # geth's own entry, whose "root" is that of the account's storage
         code = parse_hex(entry.get("code", ""))
         if "codeHash" in stated and _parse_hash(stated["codeHash"], "codeHash") != keccak256(code):
-            raise ConfigError(f"the code of {address} differs from its codeHash; dump again without --nocode")
+            raise ConfigError(
+                f"the code of {address} differs from its codeHash; create the file again: run `geth dump` without "
+                "--nocode"
+            )
         words = {int(slot, 16).to_bytes(HASH_BYTES): int(word, 16) for slot, word in entry.get("storage", {}).items()}
         storage = {slot: encode_integer(word) for slot, word in words.items() if word}
         if "root" in stated and _parse_hash(stated["root"], "root") != root_of_mapping(storage):
             raise ConfigError(
-                f"the storage of {address} differs from its root (the hash that the dump states for it); dump without "
-                f"--nostorage, or {PREIMAGES}"
+                f"the storage of {address} differs from its root (the hash that the dump states for it); create the "
+                f"file again with `geth dump` without --nostorage, or {PREIMAGES}"
             )
     raise ConfigError(f"{differs}: the dump is truncated or edited, or geth left accounts out; if so, {PREIMAGES}")
 

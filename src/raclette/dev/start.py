@@ -116,7 +116,10 @@ async def _in_folder(options: StartOptions, folder: Path, warn: Warn) -> DevChai
                 f"{folder} has a {genesis.protocol} network, not a development chain; choose another --folder"
             )
         if options.is_chosen and not _plan_matches(options.plan, genesis):
-            raise ConfigError(f"{folder} has another chain; repeat the options of its first start, or omit them")
+            raise ConfigError(
+                f"{folder} has another chain; give `raclette dev` the same options as when that chain was created, or "
+                "only --folder"
+            )
         origin = await _reopen_origin(options, genesis, cache_file, warn)
     else:
         if other := next((name for name in _OTHER_DATABASES if (folder / name).exists()), ""):

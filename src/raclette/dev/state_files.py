@@ -121,10 +121,12 @@ def read(text: str) -> Saved:
     document = parse_state(text)
     accounts = accounts_in(document)
     if accounts is None:
-        raise ConfigError("this is not a saved state: it has no accounts")
+        raise ConfigError(
+            "this is not a saved state: it has no accounts; use a file written by `raclette dev --state` or by Anvil"
+        )
     version = document.get("format", FORMAT)
     if version not in (FORMAT, FORKED_FORMAT):
-        raise ConfigError(f"this state has format {version!r}; this program reads {FORMAT} and {FORKED_FORMAT}")
+        raise ConfigError(f"this state file has format {version!r}; this program reads {FORMAT} and {FORKED_FORMAT}")
     genesis = Genesis.from_json(document.get("genesis", {})) if version == FORKED_FORMAT else None
     # Anvil's dumps have the time in "block", and genesis files have the chain id in "config".
     block = document.get("block")
@@ -163,8 +165,8 @@ def restore(saved: Saved, dev: DevChain) -> None:
         fork_block = fork_block_of(saved.genesis)
         if fork_block is None or dev.origin is None or fork_block.hash != dev.origin.fork_block.hash:
             raise ConfigError(
-                f"this state was saved from a fork of {fork_block and fork_block.description}; "
-                "load it into a fork of the same block"
+                f"this state was saved from a fork of {fork_block and fork_block.description}; load it into a fork of "
+                "the same block (--fork URL --fork-block NUMBER)"
             )
         # A contract may have storage on the remote chain even if the file lists none.
         for address, record in [(key, value) for key, value in entries.items() if is_account_key(key) and value]:

@@ -36,7 +36,7 @@ def read_form(body: bytes) -> Form:
     # The first boundary has no line break before it.
     parts = (b"\r\n" + body).split(b"\r\n" + delimiter, PARTS_MAX + 2)[1:]
     if len(parts) > PARTS_MAX + 1:
-        raise ConfigError(f"the form has more than {PARTS_MAX} parts")
+        raise ConfigError(f"the upload form has more than {PARTS_MAX} parts; upload fewer files")
     form = Form({}, [])
     for part in parts:
         if part.startswith(b"--"):  # the closing boundary ends with "--"
@@ -49,7 +49,9 @@ def _read_part(part: bytes, form: Form) -> None:
     """Add one field or file. The part begins with the rest of its boundary's line."""
     headers_end = part.find(b"\r\n\r\n", 0, PART_HEADER_BYTES_MAX)
     if headers_end < 0:
-        raise ConfigError(f"a part of the form has no headers, or more than {PART_HEADER_BYTES_MAX} bytes of them")
+        raise ConfigError(
+            f"a part of the upload form has no headers, or more than {PART_HEADER_BYTES_MAX} bytes of them"
+        )
     disposition = _DISPOSITION.search(part[:headers_end])
     parameters = (
         {key.lower(): quoted or bare for key, quoted, bare in _PARAMETER.findall(disposition[1])} if disposition else {}

@@ -47,7 +47,10 @@ def read_reset(file: Path, genesis_hash: bytes) -> Border:
     if not is_valid or not reset.is_reset:
         raise ConfigError(f"{file} is not a reset file; use {FOLDER}/term-N.json from `raclette validators reset`")
     if file_genesis != "0x" + genesis_hash.hex():
-        raise ConfigError(f"{file} is a reset of another chain, whose block 0 is {file_genesis!s:.66}")
+        raise ConfigError(
+            f"{file} is a reset of another chain, whose block 0 is {file_genesis!s:.66}; ask an operator of your chain "
+            "for the file that `raclette validators reset` wrote there"
+        )
     return reset
 
 

@@ -95,9 +95,9 @@ class Committee(Immutable):
             # The node relies on the standard values as bounds: a protocol may only lower `faults` or raise `quorum`.
             if not (0 <= faults <= self.faults and self.quorum <= quorum <= self.seats - faults):
                 raise ConfigError(
-                    f"`faults_and_quorum` gives {faults} faults and a quorum of {quorum} for {self.seats} seats; "
-                    f"accepted are 0 to {self.faults} faults, and a quorum from {self.quorum} to the seats minus the "
-                    "faults"
+                    f"`faults_and_quorum` gives {faults} faults and a quorum of {quorum} for {self.seats} seats (the "
+                    f"total voting weight); accepted are 0 to {self.faults} faults, and a quorum from {self.quorum} to "
+                    "the seats minus the faults"
                 )
             self.faults, self.quorum = thresholds
 

@@ -249,7 +249,10 @@ class SimConfig:
             )
         for restore in self.restores:
             if not 0 <= restore.source < self.nodes:
-                raise ConfigError(f"faults: a restore has source {restore.source}; accepted are 0 to {self.nodes - 1}")
+                raise ConfigError(
+                    f"faults: a restore has source {restore.source}, which is not a node of this run; accepted are 0 "
+                    f"to {self.nodes - 1}"
+                )
         for fault in self.returns_without_loss:
             accepted = "machine 0 after its first `restore` or `move`, 1 after its second, and so on"
             raise ConfigError(

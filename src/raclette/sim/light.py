@@ -44,7 +44,8 @@ class BlockRegistry:
         slot = len(self.blocks)
         if slot > SLOT_MASK:
             raise Misuse(
-                f"the run has reached block {slot:,}, but engine fidelity accepts at most {SLOT_MASK:,} blocks"
+                f'the run has reached block {slot:,}, but a run with fidelity = "engine" accepts at most {SLOT_MASK:,} '
+                "blocks"
             )
         self.blocks.append(block)
         self.slots[block.hash] = slot

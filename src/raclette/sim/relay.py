@@ -66,8 +66,8 @@ def reject_unsupported(effect: Effect) -> None:
     """Raise Misuse for an unsupported effect. `Fetch` is ignored, since the relay delivers every block."""
     if not isinstance(effect, Fetch):
         raise Misuse(
-            f"the engine returned the effect {type(effect).__name__}, which engine fidelity cannot simulate; run it "
-            "at full fidelity, which simulates complete nodes"
+            f'the engine returned the effect {type(effect).__name__}, which a run with fidelity = "engine" cannot '
+            'simulate; run it with fidelity = "full", which simulates complete nodes'
         )
 
 

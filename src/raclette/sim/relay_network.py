@@ -148,7 +148,7 @@ class RelayNetwork:
         nodes = len(self.graph)
         if not 1 <= nodes <= NODE_MASK or len(self.places) != nodes:
             raise ConfigError(
-                f"nodes: the graph has {nodes} nodes and `places` has {len(self.places)} entries; "
+                f"nodes: the graph has {nodes} nodes and `places` (each node's region) has {len(self.places)} entries; "
                 f"both must be the same number, from 1 to {NODE_MASK}"
             )
         for name in ("loss_ppm", "duplicate_ppm"):

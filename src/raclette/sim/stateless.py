@@ -52,8 +52,8 @@ class Stateless(NoAccounts):
 
     def state(self, block_hash: bytes) -> StateReader:
         raise Misuse(
-            "the engine reads the ledger's state, but this simplified chain has no state; run the engine at full "
-            "fidelity, which simulates complete nodes"
+            "the engine reads the ledger's state, but this simplified chain has no state; run the engine with "
+            'fidelity = "full", which simulates complete nodes'
         )
 
     def has_pending(self, parent: Header) -> bool:

@@ -87,7 +87,10 @@ def read_identity(reader: Reader, path: str | Path) -> Identity | None:
         return None
     stored_format = int.from_bytes(version, "big")
     if stored_format > FORMAT_VERSION:
-        raise StoreRefused(f"{path}: format {stored_format} is newer than this version reads ({FORMAT_VERSION})")
+        raise StoreRefused(
+            f"{path}: format {stored_format} is newer than this version reads ({FORMAT_VERSION}); upgrade Raclette to "
+            "open this database"
+        )
     if chain_id is None or genesis_hash is None or len(genesis_hash) != 32:
         raise StoreDamaged(f"{path}, table meta: format version without chain id and genesis hash")
     return Identity(stored_format, int.from_bytes(chain_id, "big"), genesis_hash)

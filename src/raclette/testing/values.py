@@ -98,7 +98,7 @@ def account_changes(changes: Mapping[str, Any]) -> dict[str, Any]:
         elif name == "storage" and isinstance(value, Mapping):
             checked[name] = {checked_int("slot", slot): checked_int("word", word) for slot, word in value.items()}
         else:
-            raise Misuse(f"{name} is {value!r:.90}; accepted: balance, nonce, code, and storage as {{slot: word}}")
+            raise Misuse(f"{name} is {value!r:.90}; accepted: balance, nonce, code, and storage as {{slot: value}}")
     return checked
 
 

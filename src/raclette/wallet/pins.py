@@ -267,7 +267,10 @@ class Pins:
                 borders, resets = (tuple(map(bytes.fromhex, content[key])) for key in ("borders", "resets"))
                 return Pin(bytes.fromhex(file.stem), rules, tuple(map(node_of, content["nodes"])), borders, resets)
         except (RacletteError, LookupError, TypeError, ValueError, AttributeError):
-            raise ConfigError(f"{file} is damaged: delete it, then `raclette wallet pin 0x{file.stem}`") from None
+            raise ConfigError(
+                f"{file} is damaged: delete it, then save the chain as trusted again with `raclette wallet pin "
+                f"0x{file.stem}`"
+            ) from None
         raise ConfigError(f"{file} has format {version!r:.20}, this release reads {FORMAT}: upgrade Raclette")
 
 

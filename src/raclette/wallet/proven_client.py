@@ -138,13 +138,14 @@ class ProvenClient(RpcClient):
                 raise Refused(
                     "node-behind",
                     f"{behind}: let the node catch up, or use another (--rpc). If the operators have restored an "
-                    f"earlier backup, delete {self._pins.file(genesis_header.hash)}, and pin the chain again",
+                    f"earlier backup, delete {self._pins.file(genesis_header.hash)}, and save the chain as trusted "
+                    "again with `raclette wallet pin`",
                 )
             while (known_term := chain.terms.current.number) < answer["term"]:
                 page = (await self.unverified("raclette_borders", known_term))["borders"]
                 chain.follow(Border.decode(read_hex(one)) for one in page)  # verifies them, and advances the term
                 if chain.terms.current.number == known_term:
-                    raise DecodeError("border-missing", f"no border leads to term {answer['term']}")
+                    raise DecodeError("border-missing", f"no proven validator change leads to term {answer['term']}")
         # A block above the term's base needs a certificate. Otherwise use the base, which is already verified.
         with _checking_answer("raclette_terms"):
             header = Header.decode(read_hex(answer["proof"]["recentHeader"]))  # the node's last certified block
@@ -201,14 +202,20 @@ class ProvenClient(RpcClient):
                 if _reason_of(error) != "no-genesis":
                     raise
                 raise Refused(
-                    "no-genesis", f"{error}; get the file and run `raclette wallet pin --genesis FILE`"
+                    "no-genesis",
+                    f"{error}; get the genesis file from the chain's operator, and run `raclette wallet pin --genesis "
+                    "FILE`",
                 ) from None
             except Unreachable as error:
                 raise Unreachable(f"{error}; `raclette wallet pin --genesis FILE` avoids this download") from None
             with _checking_answer("raclette_genesis"):
                 if answer["size"] > GENESIS_BYTES_MAX:
                     large = f"the genesis file has {answer['size']:,} bytes, over the limit of {GENESIS_BYTES_MAX:,}"
-                    raise Refused("no-genesis", f"{large}; get the file and run `raclette wallet pin --genesis FILE`")
+                    raise Refused(
+                        "no-genesis",
+                        f"{large}; get the genesis file from the chain's operator, and run `raclette wallet pin "
+                        "--genesis FILE`",
+                    )
                 parts.append(read_hex(answer["data"]))
                 if len(parts[-1]) != min(GENESIS_PART_BYTES, answer["size"] - offset):
                     raise DecodeError("genesis", f"{len(parts[-1])} bytes from byte {offset} on")

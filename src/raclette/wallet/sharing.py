@@ -113,7 +113,9 @@ async def find(client: RpcClient, entry: str) -> SignedRecord:
     if ENTRIES in capabilities and _NUMBER.fullmatch(text):
         entries = await client.call("raclette_query", "entries", [int(text), 1])  # first number, count
         if not entries:
-            raise Refused("no-entry", f"there is no entry {text} on this chain")
+            raise Refused(
+                "no-entry", f"there is no entry {text} on this chain; give the hash that `raclette file share` printed"
+            )
         author, data = parse_address(entries[0]["author"]), bytes.fromhex(entries[0]["data"][2:])
         return SignedRecord(author, chain_id, SharedFile.decode(data), is_verified=False)  # the state has no signatures
     digits = _HASH.fullmatch(text)

@@ -110,8 +110,8 @@ class TermReader:
             if fault.reason == "border-reset":  # a term began with a reset that is not stored here
                 raise Refused(
                     "reset-unknown",
-                    f"{fault.detail}; get the reset's file from another operator, and give it to "
-                    "`raclette validators reset --file`",
+                    f"{fault.detail}; get the file of this reset of the validators (term-N.json) from another "
+                    "operator, and give it to `raclette validators reset --file`",
                 ) from None
             raise FalseAnswer("raclette_terms", str(fault)) from None
 
@@ -127,7 +127,7 @@ class TermReader:
         while self._terms.current.number < answer["term"]:
             page = (await client.call("raclette_borders", self._terms.current.number))["borders"]
             if not page:
-                raise FalseAnswer("raclette_terms", f"no border leads to term {answer['term']}")
+                raise FalseAnswer("raclette_terms", f"no proven validator change leads to term {answer['term']}")
             borders = [Border.decode(read_bytes(one)) for one in page]
             self._terms = self._terms.verified(borders, self._verifier, self._resets)  # appends a term for each border
         for reset in self._resets:
@@ -135,8 +135,8 @@ class TermReader:
                 lacks = f"has not followed your reset of term {reset.record.number}"
                 raise Refused(
                     "reset-missing",
-                    f"the node at {client.url} {lacks}: it is behind, or its operator has not yet applied the reset "
-                    "with `raclette validators reset --file`",
+                    f"the node at {client.url} {lacks}: it is behind, or its operator has not yet applied the reset of "
+                    "the validators with `raclette validators reset --file`",
                 )
         # The node offers a final block. Above the term's base it needs a quorum's signatures, its certificate.
         # Otherwise take the base, which genesis or the last border vouches for.

@@ -47,7 +47,8 @@ def etcd_table(document: dict[str, Any]) -> str:
     live: dict[str, Any] = next((row["output"] for row in document["rows"] if "output" in row), {})
     if "etcd" not in live:
         raise ConfigError(
-            "the run has no figures of etcd; expected etcd on the PATH, so that one run fills both tables"
+            "the benchmark run has no figures of etcd; put etcd on the PATH and repeat the benchmarks, so that one "
+            "run fills both tables"
         )
     lines = [
         "These figures are from the same runs as the four validators above. A ratio is the median of the runs' ratios.",

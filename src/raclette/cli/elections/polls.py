@@ -132,7 +132,8 @@ async def _fetch_election(client: RpcClient, name: str, path: str = "election") 
     if details is None:
         if name in (secret_names := await _secret_names(client)):
             raise Refused(
-                "secret-ballots", f"{name} has secret ballots; vote with your link: raclette election vote LINK"
+                "secret-ballots",
+                f"{name} has secret ballots; vote with your invitation link: raclette election vote LINK",
             )
         known = [*await _query(client, "elections"), *secret_names]
         there_are = f"{did_you_mean(name, known)}there are: {', '.join(known) or 'none'}"
@@ -227,7 +228,9 @@ def vote(
         return
     refuse(given(context) & {"credential"}, "needs a link in place of the election's name")
     if choice is None or len(choice) != 1:
-        raise ConfigError(f"{len(choice or ())} choices were given; give an election and one choice, or a link")
+        raise ConfigError(
+            f"{len(choice or ())} choices were given; give an election and one choice, or your invitation link"
+        )
     typed_choice = choice[0]
     sending = Sender("vote", wallet, wait, again, payment_id)
     sealed, choice_label = False, typed_choice  # placeholders until `work` has read the election

@@ -339,9 +339,11 @@ def replay_run(config: "HuntConfig", replay: str, playback: PlaybackFile | None,
     elif parse_path(replay).is_file():
         replayed = read_replay(parse_path(replay), config.protocol)
         if config.mutant and config.mutant != replayed.mutant:
-            raise ConfigError(f"mutant: the file was recorded with {replayed.mutant or 'no mutant'}; remove --mutant")
+            raise ConfigError(
+                f"mutant: the replay file was recorded with {replayed.mutant or 'no mutant'}; remove --mutant"
+            )
         if config.tactics and replayed.tactic.name not in config.tactics:
-            raise ConfigError(f"--tactic: the file is a run of {replayed.tactic.name!r}; leave the option out")
+            raise ConfigError(f"--tactic: the replay file is a run of {replayed.tactic.name!r}; leave the option out")
         replayed = replace(replayed, without=distinct((*replayed.without, *config.without)))
     else:
         raise ConfigError(f"--replay {replay}: no such file; give a seed or the path of a replay file")

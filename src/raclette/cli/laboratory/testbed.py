@@ -278,7 +278,7 @@ def _check_fidelity(scenario: "Scenario") -> None:
         instead = "run it with `raclette sim`, or change a running network with `raclette validators`"
         raise ConfigError(f"changes: a testbed cannot change validators; {instead}")
     if scenario.fidelity != "full":
-        why = "has no nodes that could be processes" if scenario.fidelity == "instant" else "has no whole nodes"
+        why = "has no nodes that could be processes" if scenario.fidelity == "instant" else "runs only consensus code"
         raise ConfigError(f'fidelity: "{scenario.fidelity}" {why}; a testbed needs fidelity "full"')
 
 

@@ -252,7 +252,7 @@ def _refuse_later_rules(file: Path, restored: CheckedChain) -> None:
     for term, last in zip(terms, last_blocks, strict=False):  # the lengths differ only if there are no terms
         if term.problem and last.number > term.base.number:
             raise StoreRefused(
-                f"{file}: this release cannot verify its blocks above {term.base.number:,}: {term.problem}"
+                f"{file}: this release cannot verify this file's blocks above {term.base.number:,}: {term.problem}"
             )
 
 

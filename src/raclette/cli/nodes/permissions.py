@@ -176,7 +176,7 @@ async def _resolve_subject(client: RpcClient, wallet: Wallet, who: str, *, is_no
     try:
         return parse_node_id(who)
     except ValueError as error:
-        raise ConfigError(f"{error}; `raclette node --id` prints it on the node's machine") from None
+        raise ConfigError(f"{error}; `raclette node --id` prints a node's id on the node's machine") from None
 
 
 @examples(

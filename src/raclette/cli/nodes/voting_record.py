@@ -53,7 +53,7 @@ from raclette.system.locks import lock_holder, process_called
 # `sign-again` prints RISK, then RENEWAL or NO_SEAT if the protocol has terms, and asks QUESTION.
 RISK = (
     "This node has lost its voting record. Its last final block is {block}.",
-    "If its key has voted on a later block, it can now vote against that one. The chain can then fork for good, and "
+    "If its key has voted on a later block, it can now vote against that one. The chain can then fork forever, and "
     "peers can ban this node. Compare this block with `raclette status` at every other node, also those that are down.",
 )
 RENEWAL = "If the other validators are a quorum, `raclette validators renew` avoids this risk: see the node's status."
@@ -63,7 +63,7 @@ NO_SEAT = (
 )
 QUESTION = "Are you sure that no node has a later block, and that no other machine runs this key?"
 REPLACED = (
-    "a renewal has given this node's seat to another database, so this one must not sign; to use this machine "
+    "a renewal has given this node's right to vote to another database, so this one must not sign; to use this machine "
     "again, or if that database no longer exists, run `raclette db mark-lost` on this one first: see "
     "`raclette docs backup-and-upgrade#keep-a-standby-machine`"
 )

@@ -80,7 +80,7 @@ def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapsh
     `snapshots` are oldest first. `decide_restore` must confirm an automatic choice. Raises ConfigError, StoreRefused.
     """
     if not snapshots:
-        raise StoreRefused("the repository has no backup of `raclette node backup`; check its address")
+        raise StoreRefused("the backup repository has no backup of `raclette node backup`; check its address")
     if wanted is not None:
         if chosen := [one for one in snapshots if wanted.startswith(one.id)]:  # `id` is short; `wanted` may be full
             return chosen[0]
@@ -127,7 +127,9 @@ def decide_restore(
 
 def needs_choice(doubt: str) -> ConfigError:
     """Return the error that asks the operator to choose a snapshot."""
-    return ConfigError(f"the repository has {doubt}; show the backups with --list, and choose one with --snapshot")
+    return ConfigError(
+        f"the backup repository has {doubt}; show the backups with --list, and choose one with --snapshot"
+    )
 
 
 @contextmanager
@@ -151,8 +153,8 @@ def check_complete(copy: Path) -> None:
     """Raise StoreRefused unless the folder has all files of a server's backup, none of them empty."""
     if missing := [name for name in _REQUIRED_FILES if not (copy / name).is_file() or not (copy / name).stat().st_size]:
         raise StoreRefused(
-            f"the copy lacks {', '.join(missing)}: it is incomplete, or is not a node's `backup` folder; "
-            "use another copy"
+            f"the backup copy lacks {', '.join(missing)}: it is incomplete, or is not a node's `backup` folder; use "
+            "another copy"
         )
 
 

@@ -48,7 +48,11 @@ class ForkBlock(NamedTuple):
     def from_json(cls, fields: Any) -> "ForkBlock":
         """Parse the JSON form. Raises ConfigError."""
         if not isinstance(fields, Mapping):
-            raise ConfigError(f"{KEY} is {fields!r:.80}; expected an object with chainId, number and hash")
+            raise ConfigError(
+                f"config.protocol.{KEY} is {fields!r:.80} in the genesis of the saved chain (--folder or a state "
+                "file); expected an object with chainId, number and hash, which identify the block at which the chain "
+                "was forked"
+            )
         return cls(
             quantity(fields.get("chainId"), f"{KEY}.chainId", high=UINT64_MAX),
             quantity(fields.get("number"), f"{KEY}.number", high=UINT64_MAX),
@@ -64,7 +68,10 @@ def _read_hash(fields: Mapping[str, Any], name: str) -> bytes:
     except ValueError:
         value = b""
     if len(value) != HASH_BYTES:
-        raise ConfigError(f"{KEY}.{name} is invalid; expected a hash of {HASH_BYTES} bytes")
+        raise ConfigError(
+            f"config.protocol.{KEY}.{name} is invalid in the genesis of the saved chain (--folder or a state file); "
+            f"expected a hash of {HASH_BYTES} bytes"
+        )
     return value
 
 

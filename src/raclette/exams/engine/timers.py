@@ -197,7 +197,7 @@ def _check_views(replica: RecordedReplica) -> None:
         ):
             fail(
                 f"timer {min(restarted)!r} is restarted by one replica's {event.message.kind}, without progress, so "
-                "one faulty replica could delay the timeout for ever; restart the timer only for a new block, "
+                "one faulty replica could delay the timeout forever; restart the timer only for a new block, "
                 "certificate or view"
             )
         for effect in effects:

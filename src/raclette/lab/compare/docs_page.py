@@ -43,7 +43,7 @@ def replace_block(page: str, name: str, text: str) -> str:
     begin, end = f"<!-- {name} -->\n", f"<!-- /{name} -->"
     before, _, rest = page.partition(begin)
     if end not in rest:
-        raise ConfigError(f"the page has no block {name!r}; expected the lines {begin.strip()} and {end}")
+        raise ConfigError(f"the manual's page has no block {name!r}; expected the lines {begin.strip()} and {end}")
     return f"{before}{begin}{text}\n\n{rest[rest.index(end) :]}"
 
 

@@ -90,7 +90,7 @@ class Plan(Schedule):
             if not 0 <= deviation.place < self.nodes or deviation.round < 0:
                 raise ConfigError(
                     f"{path}.deviations.{number}: place {deviation.place} or round {deviation.round} is out of range; "
-                    f"the place must be 0 to {self.nodes - 1}, and the round must not be negative"
+                    f"the place (a replica's number) must be 0 to {self.nodes - 1}, and the round must not be negative"
                 )
 
 

@@ -69,11 +69,13 @@ def check_engine_scenario(resolved: Resolved) -> None:
     uses_mining = find_protocol(scenario.protocol.name).seals
     if resolved.liars:
         raise ScenarioError(
-            "liars", 'engine fidelity cannot simulate liars; set fidelity = "full", or remove [[liars]]'
+            "liars",
+            'a run with fidelity = "engine" cannot simulate liars (Byzantine nodes); set fidelity = "full", or remove '
+            "[[liars]]",
         )
     for key in ("stake", "machine", "ledger"):
         if key in scenario.model_fields_set:  # the keys that the scenario sets explicitly
-            raise ScenarioError(key, 'does not apply at engine fidelity; remove it, or set fidelity = "full"')
+            raise ScenarioError(key, 'does not apply with fidelity = "engine"; remove it, or set fidelity = "full"')
     _check_keys(scenario.stop, "stop", ("blocks", "warm_up") if uses_mining else ("blocks", "limit", "warm_up"))
     if not scenario.stop.blocks and scenario.warm_up.blocks >= BLOCKS_DEFAULT:
         message = f"{scenario.warm_up.blocks} blocks; it must be less than the run's {BLOCKS_DEFAULT} (stop.blocks)"
@@ -82,17 +84,19 @@ def check_engine_scenario(resolved: Resolved) -> None:
     for index, name in enumerate(scenario.checkers):
         if name not in CHECKERS:
             raise ScenarioError(
-                f"checkers[{index}]", f"{name!r} does not apply at engine fidelity; {accepted_are(name, CHECKERS)}"
+                f"checkers[{index}]",
+                f'{name!r} does not apply with fidelity = "engine"; {accepted_are(name, CHECKERS)}',
             )
     if uses_mining:
         _check_miners(resolved)
     elif "idle_interval_ms" in scenario.protocol.parameters:
-        message = 'does not apply at engine fidelity, which makes no idle blocks; remove it, or set fidelity = "full"'
+        message = 'does not apply with fidelity = "engine", which makes no idle blocks; remove it, or use "full"'
         raise ScenarioError("protocol.idle_interval_ms", message)
     if uses_mining and scenario.observers:
         raise ScenarioError(
             "observers",
-            "with proof of work, engine fidelity cannot simulate observers (nodes that do not mine); set observers = 0",
+            'with proof of work, a run with fidelity = "engine" cannot simulate observers (nodes that do not mine); '
+            "set observers = 0",
         )
     if not uses_mining and scenario.nodes > VOTERS_MAX:
         raise ScenarioError("nodes", f"{scenario.nodes}; a voting protocol supports 1 to {VOTERS_MAX} nodes")
@@ -106,14 +110,15 @@ def _check_miners(resolved: Resolved) -> None:
     # A mining rule is a variant of `nakamoto`, with another fork choice or other rewards, for example.
     if protocol.name != NAKAMOTO and not has_mining_rule(protocol.name):
         *others, last = (name for name in PROTOCOLS if name == NAKAMOTO or not find_protocol(name).seals)
-        message = f"{protocol.name!r}; engine fidelity supports {', '.join(others)} and {last}"
+        message = f'{protocol.name!r}; a run with fidelity = "engine" supports {", ".join(others)} and {last}'
         raise ScenarioError("protocol.name", message)
     for key in protocol.parameters:
         # Only the parameters of `nakamoto` are restricted, and not those that a mining rule adds.
         if key in Parameters.model_fields and key not in PARAMETERS:
             raise ScenarioError(
                 f"protocol.{key}",
-                f"does not apply at engine fidelity, where blocks are empty; accepted: name, {', '.join(PARAMETERS)}",
+                'does not apply with fidelity = "engine", where blocks are empty; accepted: name, '
+                f"{', '.join(PARAMETERS)}",
             )
     check_difficulty_parameters(protocol.parameters, default_difficulty_rule(protocol.parameters))
 
@@ -132,7 +137,7 @@ def _check_keys(section: Section, path: str, accepted: Sequence[str]) -> None:
     for key in type(section).model_fields:
         if key in section.model_fields_set and key not in accepted:
             raise ScenarioError(
-                f"{path}.{key}", f"does not apply at engine fidelity; accepted are {', '.join(accepted)}"
+                f"{path}.{key}", f'does not apply with fidelity = "engine"; accepted are {", ".join(accepted)}'
             )
 
 
@@ -229,7 +234,7 @@ def _make_relay_network(resolved: Resolved, config: SimConfig) -> RelayNetwork:
         return uniform(graph, model.latency, config.seed, transmit=transmit_ns, **options)
     raise ScenarioError(
         "network",
-        "engine fidelity cannot relay blocks over this network; use the model lan, internet-2019, "
+        'a run with fidelity = "engine" cannot relay blocks over this network; use the model lan, internet-2019, '
         'constant without jitter, or regions with spread = "pareto"',
     )
 
@@ -251,8 +256,9 @@ def _fault_options(resolved: Resolved, graph: Graph) -> dict[str, Any]:
         else:
             raise ScenarioError(
                 plan.path,
-                f"engine fidelity cannot do this {plan.kind}; it supports two-way partition and cut-link faults, and "
-                'one impair fault that starts at "0s" and only loses or duplicates messages, on all links',
+                f'a run with fidelity = "engine" cannot simulate this {plan.kind} fault; it supports two-way partition '
+                'and cut-link faults, and one impair fault that starts at "0s" and only loses or duplicates messages, '
+                "on all links",
             )
     return {"cuts": tuple(cuts), **options}
 
@@ -265,12 +271,13 @@ def _hash_rates(resolved: Resolved) -> list[Rate]:
     if blocks > (limit := blocks_max(interval_s)):
         raise ScenarioError(
             "stop.blocks",
-            f"{blocks:,}; engine fidelity supports at most {limit:,} with a block every {interval_s:,} s",
+            f'{blocks:,}; a run with fidelity = "engine" supports at most {limit:,} with a block every '
+            f"{interval_s:,} s",
         )
     hashes_per_block = int(parameters.get("initial_difficulty", TOTAL_HASHES_PER_S * interval_s))
     rates = split_power(hashes_per_block, interval_s, resolved.power)
     if not min(rates):
-        raise ScenarioError("hash-power", "a node has no hash power; at engine fidelity, every node needs some")
+        raise ScenarioError("hash-power", 'a node has no hash power; with fidelity = "engine", every node needs some')
     return rates
 
 

@@ -98,7 +98,7 @@ def check_instant(scenario: Scenario) -> None:
     if protocol is None or not (protocol.name == PROTOCOL or protocol.has_mining_rule):
         raise ScenarioError(
             "protocol.name",
-            f"{scenario.protocol.name!r} cannot run at instant fidelity; use {PROTOCOL!r} or a mining rule "
+            f'{scenario.protocol.name!r} cannot run with fidelity = "instant"; use {PROTOCOL!r} or a mining rule '
             "(raclette docs write-a-mining-rule)",
         )
     for name, field in Scenario.model_fields.items():
@@ -107,14 +107,14 @@ def check_instant(scenario: Scenario) -> None:
             hint = "; the number of blocks is attacker.blocks" if key == "stop" else ""
             raise ScenarioError(
                 key,
-                "does not apply at instant fidelity, where miners race without a network; accepted are "
+                'does not apply with fidelity = "instant", where miners race without a network; accepted are '
                 f"{', '.join(ACCEPTED_KEYS)} and attacker{hint}",
             )
     # A mining rule's own parameters are all accepted, but of those of `nakamoto` only `PARAMETERS`.
     accepted = [*(key for key in protocol.parameters.names() if key not in Parameters.model_fields), *PARAMETERS]
     for key in scenario.protocol.parameters:
         if key not in accepted:
-            message = "does not apply at instant fidelity" if key in Parameters.model_fields else "unknown key"
+            message = 'does not apply with fidelity = "instant"' if key in Parameters.model_fields else "unknown key"
             raise ScenarioError(f"protocol.{key}", f"{message}; accepted are name, {', '.join(accepted)}")
     try:
         parse_parameters(protocol.parameters, scenario.protocol.parameters)
@@ -128,7 +128,8 @@ def check_instant(scenario: Scenario) -> None:
     for index, name in enumerate(scenario.checkers):
         if name not in CHECKERS:
             raise ScenarioError(
-                f"checkers[{index}]", f"{name!r} does not apply at instant fidelity; {accepted_are(name, CHECKERS)}"
+                f"checkers[{index}]",
+                f'{name!r} does not apply with fidelity = "instant"; {accepted_are(name, CHECKERS)}',
             )
         if name == DOUBLE_SPEND and scenario.attacker.strategy != "private-chain":
             raise ScenarioError(

@@ -364,7 +364,7 @@ def check_metrics(names: Sequence[str], *, race: bool = False) -> None:
             hint = did_you_mean(name, known)
             raise ConfigError(f"metrics[{index}]: {name!r} is unknown; {hint}accepted are {', '.join(known)}")
         if name not in known:
-            where = "at instant fidelity" if race else 'without fidelity = "instant"'
+            where = 'with fidelity = "instant"' if race else 'without fidelity = "instant"'
             raise ConfigError(f"metrics[{index}]: {name!r} does not apply {where}; accepted are {', '.join(known)}")
 
 

@@ -180,7 +180,8 @@ def check_run(resolved: Resolved, folder: Path = Path()) -> None:
     if scenario.fidelity == "full" and scenario.nodes > NODES_MAX:
         raise ScenarioError(
             "nodes",
-            f'{scenario.nodes}; accepted are 1 to {NODES_MAX} nodes at full fidelity (more with fidelity = "engine")',
+            f'{scenario.nodes}; accepted are 1 to {NODES_MAX} nodes with fidelity = "full" (more with '
+            'fidelity = "engine")',
         )
     check_parameters(config)
     if scenario.fidelity == "engine":
@@ -190,7 +191,7 @@ def check_run(resolved: Resolved, folder: Path = Path()) -> None:
         raise ScenarioError("kernel", '"fast" works only with fidelity = "engine"; use "auto" or "reference"')
     if "block_bytes" in scenario.workload.model_fields_set:
         raise ScenarioError(
-            "workload.block_bytes", 'does not apply at full fidelity; remove it, or set fidelity = "engine"'
+            "workload.block_bytes", 'does not apply with fidelity = "full"; remove it, or set fidelity = "engine"'
         )
     config.validate()
     # The peer graph and the network model are built only for the errors that they may raise.

@@ -76,7 +76,7 @@ def _select_coins(coins: Iterable[Coin], amount: int, price: int, extra_gas: int
             raise Refused("coins-too-small", message)
     # Even a free request must spend one coin, and a coin holds at least 1 wei.
     needed = max(1, amount + price * (payment_gas(max(1, len(selected))) + extra_gas))
-    message = f"insufficient funds: {format_amount(total)} at hand, {format_amount(needed)} needed"
+    message = f"insufficient funds: {format_amount(total)} available, {format_amount(needed)} needed"
     raise Refused("insufficient-funds", message)
 
 

@@ -93,7 +93,9 @@ def check_election(election: Election, *, allows_lookalikes: bool = False) -> El
     unit, end_max = ("time", TIME_MAX) if election.is_timed else ("height", NEVER)
     if not 0 <= election.opens < election.closes <= end_max:
         rule = f"an election must close after it opens, and by {unit} {end_max}"
-        raise Refused("bad-election", f"it opens at {unit} {election.opens} and closes at {election.closes}; {rule}")
+        raise Refused(
+            "bad-election", f"the election opens at {unit} {election.opens} and closes at {election.closes}; {rule}"
+        )
     if election.reveals and not election.closes < election.reveals <= end_max:
         problem = f"it closes at {unit} {election.closes} and reveals end at {election.reveals}"
         raise Refused("bad-election", f"{problem}; revealing must end after voting, and by {unit} {end_max}")

@@ -213,8 +213,8 @@ class Poll(Accounts):
         if isinstance(action, Open) and action.election.is_timed and self._rules < 3:
             raise Refused(
                 "bad-action",
-                "poll: an election that closes at a time, not at a block, needs rules 3, but config.ledger.rules in "
-                f"this chain's genesis is {self._rules}",
+                "poll: an election that closes at a time, not at a block, needs version 3 of the ledger's rules, but "
+                f"config.ledger.rules in this chain's genesis is {self._rules}",
             )
         if isinstance(action, Open) and not self._every_script:
             check_printable(action.election)

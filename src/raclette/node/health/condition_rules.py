@@ -668,7 +668,8 @@ RULES = (
     Rule(
         "no-stake",
         _no_stake,
-        "The chain stops for good once the empty stakes take effect, and adding stake now is too late. Move the "
+        "The chain will stop permanently. Adding stake now is too late: each block's voters are chosen by the stakes "
+        "of an earlier block, so the chain reaches a block without voters before new stake would count. Move the "
         "balances to a new chain: see `raclette docs create-a-network#move-balances-to-a-new-chain`.",
     ),
     Rule(

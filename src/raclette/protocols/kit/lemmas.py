@@ -51,13 +51,16 @@ def lemma(*kinds: type[Word | FinalBlock]) -> Callable[[Check], Lemma]:
     if not are_words and kinds != (FinalBlock,):
         given = ", ".join(getattr(kind, "__name__", repr(kind)) for kind in kinds) or "nothing"
         raise Misuse(
-            f"@lemma got {given}; expected the classes of the signed words to check, as in @lemma(Vote), "
-            "or FinalBlock alone"
+            f"@lemma got {given}; expected the classes of the signed messages to check, as in @lemma(Vote), or "
+            "FinalBlock alone"
         )
 
     def declare(holds: Check) -> Lemma:
         if not holds.__qualname__.isidentifier() or len(inspect.signature(holds).parameters) != 2:
-            raise Misuse(f"lemma {holds.__qualname__}: expected a function of (word, history) at the file's top level")
+            raise Misuse(
+                f"lemma {holds.__qualname__}: expected a function of (word, history) at the file's top level; `word` "
+                "is the signed message to check"
+            )
         return Lemma(kinds, holds)
 
     return declare

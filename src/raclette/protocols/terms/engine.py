@@ -558,7 +558,8 @@ class TermsEngine:
         final, term, header, record = self._chain.finalized, self.terms.current, border.header, border.record
         if not border.is_reset:
             raise Refused(
-                "reset-certified", f"no reset is needed: validators signed the change at block {header.number}"
+                "reset-certified",
+                f"no reset is needed: validators signed this change of the validator set at block {header.number}",
             )
         if border in self.terms.borders:  # already followed
             return
@@ -574,7 +575,8 @@ class TermsEngine:
         if header.hash == final.hash and record.number > term.number + 1:
             raise Refused(
                 "reset-skips",
-                f"the reset begins term {record.number}, but this node lacks the reset of term {term.number + 1}",
+                f"the reset begins term {record.number} (a new set of validators), but this node lacks the reset of "
+                f"term {term.number + 1}",
             )
         if record.number <= term.number or (header.hash == final.hash and not term.precedes(record)):
             raise Refused(

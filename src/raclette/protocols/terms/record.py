@@ -51,16 +51,16 @@ def encode_parameters(parameters: Mapping[str, Any]) -> bytes:
 def _check_settings(settings: bytes) -> None:
     """Raise ConfigError unless `settings` is within the size limits and in the exact form of `encode_parameters`."""
     if len(settings) > PARAMETERS_BYTES_MAX:
-        raise ConfigError(f"{len(settings)} bytes of parameters; accepted: at most {PARAMETERS_BYTES_MAX}")
+        raise ConfigError(f"{len(settings)} bytes of protocol parameters; accepted: at most {PARAMETERS_BYTES_MAX}")
     if settings.count(b"[") + settings.count(b"{") > BRACKETS_MAX:
-        raise ConfigError(f"the parameters have more than {BRACKETS_MAX} lists and tables")
+        raise ConfigError(f"the protocol's parameters have more than {BRACKETS_MAX} lists and tables")
     try:
         # NaN and Infinity are not JSON: `int` rejects them.
         parameters = json.loads(settings, parse_constant=int)
     except ValueError:
         parameters = None
     if not isinstance(parameters, dict) or encode_parameters(parameters) != settings:
-        raise ConfigError("the parameters are not a JSON object with sorted keys and without spaces")
+        raise ConfigError("the protocol's parameters are not a JSON object with sorted keys and without spaces")
 
 
 @dataclass(frozen=True)
@@ -89,7 +89,7 @@ class TermRecord:
         if len(self.weights) != count or not all(1 <= weight <= VALIDATORS_MAX for weight in self.weights):
             raise ConfigError(f"weights {list(self.weights)}; give each validator a weight from 1 to {VALIDATORS_MAX}")
         if sum(self.weights) > SEATS_MAX:
-            raise ConfigError(f"the weights add up to {sum(self.weights)} seats; accepted: at most {SEATS_MAX}")
+            raise ConfigError(f"the weights add up to {sum(self.weights)} seats (votes); accepted: at most {SEATS_MAX}")
         if not (0 <= self.number <= TERMS_MAX and 1 <= self.rules <= TERMS_MAX):
             raise ConfigError(f"term {self.number} must be 0 to 2^32 - 1, and rules version {self.rules} 1 to 2^32 - 1")
         if self.number:  # Term 0 takes its parameters from genesis, and its record is never sent.

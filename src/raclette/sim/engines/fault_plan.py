@@ -84,14 +84,15 @@ def make_plan(faults: Sequence[Fault], nodes: int, loss_ppm: int = 0, duplicate_
         elif isinstance(fault, Impair):
             if fault.involved:  # the nodes to which the fault is limited
                 raise ConfigError(
-                    f"faults.{number}: engine fidelity can only impair all links together; "
-                    "do not limit this fault to certain nodes, or use full fidelity"
+                    f'faults.{number}: a run with fidelity = "engine" can apply an Impair fault (lost, duplicated or '
+                    "reordered messages) only to all connections at once; do not limit this fault to certain nodes, "
+                    'or set fidelity = "full"'
                 )
             noise.append(LinkNoise(fault.at, end, fault.loss_ppm, fault.duplicate_ppm, fault.reorder_ppm))
         else:
             raise ConfigError(
-                f"faults.{number}: engine fidelity has no {type(fault).__name__} fault; "
-                "use Crash, Partition, CutLink or Impair, or use full fidelity"
+                f'faults.{number}: a run with fidelity = "engine" cannot simulate the fault {type(fault).__name__}; '
+                'use Crash, Partition, CutLink or Impair, or set fidelity = "full"'
             )
     _check_overlap(down)
     return FaultPlan(tuple(blocked), tuple(noise), tuple(down))

@@ -42,7 +42,7 @@ class OwnKey:
     def tag(self, author: bytes, digest: bytes) -> bytes:
         """Return the liar's signature of `digest`. Raises Misuse for another `author`."""
         if author != self._signer.public_key:
-            raise Misuse(f"a liar cannot sign as node {author.hex()[:12]}; it has only its own key")
+            raise Misuse(f"a liar (Byzantine node) cannot sign as node {author.hex()[:12]}; it has only its own key")
         return self._signer.sign(digest)
 
 

@@ -23,8 +23,8 @@ def claim_sum(wallet: Path, account: bytes, board: Board) -> None:
     except OSError as error:
         raise Refused(
             "sum-not-recorded",
-            f"nothing was decrypted, since the sum cannot be recorded in {path.parent} ({error.strerror}); "
-            "make that folder writable, and repeat the command",
+            f"nothing was decrypted, since the encrypted sum of the ballots cannot be recorded in {path.parent} "
+            f"({error.strerror}); make that folder writable, and repeat the command",
         ) from error
     if recorded != record:
         raise Refused(

@@ -105,7 +105,9 @@ def match_rows(files: LinkFiles, rows: Sequence[Member]) -> tuple[list[Member], 
             latest = row._replace(name=row.name or latest.name, email=row.email or latest.email)
             is_another_voter = latest.identity in people and people[latest.identity][-1] != saved
             if is_another_voter:
-                raise ConfigError(f"{row} has the link of {saved.member}; put each link in its own voter's row")
+                raise ConfigError(
+                    f"{row} has the invitation link of {saved.member}; put each link in its own voter's row"
+                )
             corrections.append(Correction(saved, latest))
         members.append(latest)
     return members, [one for one in corrections if one.is_change]

@@ -41,7 +41,8 @@ def pin_in(text: str) -> str:
     pin: str = ["", *re.findall(r"[?&]pin=([\w-]*)", text)][-1]
     if pin and not _PIN.fullmatch(pin):
         raise Misuse(
-            f"the link's pin {pin!r:.70} is damaged (the part after `pin=`); copy the whole link exactly as it was sent"
+            f"the invitation link's pin {pin!r:.70} is damaged (the part after `pin=`); copy the whole link exactly as "
+            "it was sent"
         )
     return pin
 

@@ -107,7 +107,8 @@ def check_record(
             raise mismatch("its checksum is wrong: the file was changed, or is not from `raclette election export`")
     if fields.get("format") != FORMAT:
         raise ConfigError(
-            f"the record has format {fields.get('format')!r:.20}; this release reads {FORMAT}: upgrade it"
+            f"the election's record file has format {fields.get('format')!r:.20}; this release reads {FORMAT}: upgrade "
+            "Raclette"
         )
     with verifying("the record"):
         custom_modules = _untrusted_modules(fields["proof"], pins, given) if fields["proof"] else []

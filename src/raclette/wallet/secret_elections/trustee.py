@@ -59,8 +59,8 @@ async def advance(session: Session, link: Link, secret: str) -> dict[str, Any]:
     if checksum_address(link.key.address) not in link_accounts:
         raise Refused(
             "no-trustee",
-            f"this link is not a trustee's link in attempt {status['attempt']} to make the key of {session.name}; "
-            "ask the organiser for your current link",
+            f"this invitation link is not a trustee's link in attempt {status['attempt']} to make the key of "
+            f"{session.name}; ask the organiser for your current link",
         )
     trustee = link_accounts.index(checksum_address(link.key.address)) + 1
     # Read and verify the messages so far. `messages` is indexed by round and trustee, and is empty where none was sent.
@@ -74,8 +74,8 @@ async def advance(session: Session, link: Link, secret: str) -> dict[str, Any]:
         remedy = "a restart" if ceremony.round else "a new election"
         raise Refused(
             "link-used",
-            "this link was used with another secret; give the secret that you used first, or, if you never used this "
-            f"link, ask the organiser for {remedy}",
+            "this invitation link was used with another secret; give the secret that you used first, or, if you never "
+            f"used this link, ask the organiser for {remedy}",
         )
     if ceremony.round and status["phase"] != CEREMONY:
         raise Refused(

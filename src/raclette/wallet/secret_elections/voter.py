@@ -70,11 +70,15 @@ async def check_link(session: Session, link: Link, credential: str | None = None
             "not-enrolled", f"this link is not an invitation to vote in {session.name}; check that it is complete"
         )
     if voter.get("removed"):
-        raise Refused("link-removed", "the organiser has removed this link; if you may vote, report it to the trustees")
+        raise Refused(
+            "link-removed",
+            "the organiser has removed this invitation link; if you have the right to vote, report it to the trustees",
+        )
     if voter["replaced"]:
         raise Refused(
             "link-replaced",
-            "the organiser has replaced this link; if you did not ask for that, report it to the trustees",
+            "the organiser has replaced this invitation link; vote with your new link, or, if you did not ask for "
+            "one, report it to the trustees",
         )
     if status["phase"] == CEREMONY:
         raise Refused(

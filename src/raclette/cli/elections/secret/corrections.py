@@ -79,10 +79,13 @@ def remove(
         for history in people:
             if (current := current_link(history, roll)) is None:
                 raise Refused(
-                    "not-enrolled", f"{history[0].member} has no valid link in {election}, or is removed already"
+                    "not-enrolled",
+                    f"{history[0].member} has no valid invitation link in {election}, or is removed already",
                 )
             if roll.pop(account_of(current))["ballots"]:  # `roll` keeps only the voters who remain
-                raise Refused("link-used", f"{current.member} has voted already, so their link cannot be removed")
+                raise Refused(
+                    "link-used", f"{current.member} has voted already, so their invitation link cannot be removed"
+                )
             leaving.append(current)
         lines = [f"remove {one.member}" for one in leaving]
         if len(roll) < minimum:
@@ -143,7 +146,7 @@ def cancel(
         status = await _require_correctable(session, key, CEREMONY, VOTING, CLOSED, CANCELLED)
         if status["phase"] != CANCELLED:
             _confirm(
-                [f"cancel {election} for good: {describe_turnout(status)}, and no ballot will be counted"], yes=yes
+                [f"cancel {election} permanently: {describe_turnout(status)}, and no ballot will be counted"], yes=yes
             )
             await organiser.cancel(session, key)
         return await session.status()

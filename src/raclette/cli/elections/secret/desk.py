@@ -100,8 +100,8 @@ async def read_roll(session: Session, files: LinkFiles) -> dict[str, dict[str, A
     roll = {voter["account"]: voter for voter in await session.pages("voters", block)}
     if roll and not any(account_of(one) in roll for batch in files.batches.values() for one in batch):
         raise ConfigError(
-            f"no link in {files.folder} is enrolled in {session.name} on this chain; give --links the folder with "
-            "this election's voting links"
+            f"no invitation link in {files.folder} is enrolled in {session.name} on this chain; give --links the "
+            "folder with this election's voting links"
         )
     return roll
 
@@ -150,7 +150,7 @@ def earlier_election(source: str, rpc: str) -> EarlierElection:
     name_match = first_batch.exists() and re.search(r"/elections/([a-z0-9-]+)/vote", read_text(first_batch))
     if not name_match:
         raise ConfigError(
-            f"--like {source}: {first_batch} has no links; give an election's name or its folder of links"
+            f"--like {source}: {first_batch} has no invitation links; give an election's name or its folder of links"
         )
     files = LinkFiles(folder, name_match[1], VOTER)
 

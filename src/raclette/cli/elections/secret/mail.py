@@ -81,7 +81,10 @@ def _fetch_unused_links(
         if status["phase"] == CEREMONY:
             raise Refused("election-pending", f"{session.name} has not begun; mail when the trustees have made the key")
         if status["phase"] != VOTING:
-            raise Refused("election-closed", f"{session.name} is {status['phase']}, so its links cannot vote")
+            raise Refused(
+                "election-closed",
+                f"{session.name} is {status['phase']}, so its invitation links can no longer be used to vote",
+            )
         # Fetch all voters. Querying the links one by one, in the list's order, would tell the node who owns each.
         return status, await session.pages("voters", hex(status["height"]))
 
@@ -90,7 +93,7 @@ def _fetch_unused_links(
     status, enrolled = in_session(rpc or first.page, first.link.name, first.link.pin, read)
     links = {account_of(one): one for one in invitations}
     if not any(voter["account"] in links for voter in enrolled):
-        raise ConfigError(f"none of these links is valid in {first.link.name}; give the current invitations")
+        raise ConfigError(f"none of these invitation links is valid in {first.link.name}; give the current invitations")
     unused = {voter["account"] for voter in enrolled if not voter["ballots"]}
     _, _, pinned_chain = first.link.pin.partition("-")
     if not pinned_chain:
@@ -102,8 +105,8 @@ def _fetch_unused_links(
         warn(f"by this computer's clock, voting ended on {local_end(status['closes_at'])}; check clock and node")
     if absent := len(unused - links.keys()):
         warn(
-            f"voters who have not voted and whose current link is missing from this list: {absent:,}; to mail those "
-            "too, give the newest, complete list"
+            f"voters who have not voted and whose current invitation link is missing from this list: {absent:,}; to "
+            "mail those too, give the newest, complete list"
         )
     return status, {account: one for account, one in links.items() if account in unused}
 
@@ -116,7 +119,10 @@ def _links_to_resend(
     for name in names:
         accounts = [account for account in map(account_of, find_among(people, name, source)) if account in unused]
         if not accounts:
-            raise ConfigError(f"--again {name!r}: this link is used, removed or replaced; only unused links are mailed")
+            raise ConfigError(
+                f"--again {name!r}: this voter's invitation link is used, removed or replaced; only unused links are "
+                "mailed"
+            )
         selected[accounts[0]] = unused[accounts[0]]
     return selected
 

@@ -170,7 +170,9 @@ def open_secret(
             raise Refused("election-exists", f"{message} {options.name} …")
         elif any(saved.is_finished(1) or len(saved.batches) > 1 for saved in files.values()):
             message = f"{files[VOTER].folder} has the links of an election {options.name} that this chain does not have"
-            raise ConfigError(f"{message}; use another --links folder for new links, or that election's --rpc")
+            raise ConfigError(
+                f"{message}; use another --links folder for new invitation links, or that election's --rpc"
+            )
         for role, saved in files.items():
             if not saved.batches:
                 saved.add(people[role], page)
@@ -215,7 +217,10 @@ async def _files_to_send(session: Session, files: LinkFiles, invitations: Sequen
         others = [one for one in batch if one not in enrolled] if files.path(number) in paths else []
         voters = [(one.member, await session.ask("voter", account_of(one))) for one in others]
         if invalid := [member for member, voter in voters if voter is None or voter["replaced"]]:
-            warn(f"{files.path(number)} also has links that are not valid; do not send them to {listing(invalid)}")
+            warn(
+                f"{files.path(number)} also has invitation links that are not valid; do not send them to "
+                f"{listing(invalid)}"
+            )
     return paths
 
 
@@ -252,7 +257,10 @@ def _correct_from_list(options: OrganiserOptions, files: LinkFiles, rows: Sequen
     members, corrections = match_rows(files, rows)
     for row, member in zip(rows, members, strict=True):
         if row.identity != member.identity:
-            warn(f"{row} in the list is the same person as the existing voter {member}, and gets no second link")
+            warn(
+                f"{row} in the list is the same person as the existing voter {member}, and gets no second invitation "
+                "link"
+            )
     if corrections:
         print_notes(map(str, corrections))
         if prompts.is_terminal() and not options.yes:
@@ -293,8 +301,8 @@ def add_secret(options: OrganiserOptions, members: Sequence[Member], json: bool)
     for member in members:
         if member.identity in invited and (saved := invited[member.identity][-1].member).weight != member.weight:
             raise ConfigError(
-                f"{member} has a link of weight {saved.weight}; to change the weight to {member.weight}, remove this "
-                "voter and then add them again"
+                f"{member} has an invitation link with the voting weight {saved.weight}; to change the weight to "
+                f"{member.weight}, remove this voter and then add them again"
             )
     _refuse_second_links([links[0].member for links in invited.values()], members)
     if new := [member for member in members if member.identity not in invited]:
@@ -337,8 +345,8 @@ def _make_correction(
     if (current := current_link(history, roll)) is None:
         raise Refused(
             "not-enrolled",
-            f"no saved link of {history[0].member} is enrolled in {files.name}: the voter was removed or never added, "
-            f"or their current voting link is not in {files.folder}",
+            f"no saved invitation link of {history[0].member} is enrolled in {files.name}: the voter was removed or "
+            f"never added, or their current voting link is not in {files.folder}",
         )
     member = current.member
     if name is not None:
@@ -423,7 +431,9 @@ def replace(
             if is_latest_replacement and not (again or correction.is_change):
                 path, _slips = await _files_to_send(session, files, [current])
                 message = f"{current.member} has a new link already, in {path}"
-                raise Refused("replaced-already", f"{message}; to cancel that new link and make another, add --again")
+                raise Refused(
+                    "replaced-already", f"{message}; to cancel that new invitation link and make another, add --again"
+                )
             # Create a new link, unless an interrupted run has saved one that the chain has never seen.
             if correction.is_change or is_newest or await session.ask("voter", account_of(history[-1])):
                 need_new_link.append(correction)
@@ -488,7 +498,7 @@ def restart(
 def close(
     election: Named, sender: From = None, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = Json
 ) -> None:
-    """End the voting with secret ballots now, for good. It needs the election's minimum of ballots."""
+    """End the voting with secret ballots now, permanently. It needs the election's minimum of ballots."""
 
     async def work(session: Session, key: AccountKey) -> dict[str, Any]:
         if (await session.status())["phase"] in (CEREMONY, VOTING):
@@ -522,7 +532,10 @@ def turnout(election: Named, links: Links = None, rpc: Rpc = DEFAULT_RPC, json: 
         has_voted = voter and voter["ballots"] > 0  # None without a valid link
         rows.append((member.name, member.email, member.weight if voter else 0, has_voted))
     if unlinked := sum(voted is None for _, _, _, voted in rows):
-        warn(f"people whose link was removed, replaced elsewhere or never enrolled, listed with weight 0: {unlinked}")
+        warn(
+            "people whose invitation link was removed, replaced elsewhere or never enrolled, listed with weight 0: "
+            f"{unlinked}"
+        )
     if roll:
         warn(
             f"voters whose voting links are not in {files.folder}, and who are therefore listed without a name: "

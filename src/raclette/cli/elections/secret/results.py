@@ -38,7 +38,7 @@ def warn_if_sample(status: dict[str, Any]) -> None:
 def warn_if_local(page: str) -> None:
     """Warn if voters on other machines cannot open links to this address."""
     if urlsplit(page).hostname in ("localhost", "127.0.0.1", "::1"):
-        warn(f"links to {page} work only on this machine")
+        warn(f"links to {page} work only on this machine, so voters on other machines cannot open their invitations")
 
 
 def report(result: dict[str, Any], lines: Iterable[str], json: bool) -> None:

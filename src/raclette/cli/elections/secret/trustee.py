@@ -113,8 +113,8 @@ def ceremony(
         if own_entry is None:
             raise Refused(
                 "no-trustee",
-                f"this link belongs to no trustee in attempt {status['attempt']} of {session.name}; each restart "
-                "of the key ceremony makes new links, so ask the organiser for your current one",
+                f"this invitation link belongs to no trustee in attempt {status['attempt']} of {session.name}; each "
+                "restart of the key ceremony makes new links, so ask the organiser for your current one",
             )
         is_before_first_round = not own_entry["rounds"]
         # A file that names this account is from a run that was interrupted before round 1, and is reused.

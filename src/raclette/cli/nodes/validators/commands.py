@@ -240,7 +240,7 @@ def reset(
         bool, typer.Option("--same", help="Keep this database's validators: after a restore, the backup's.")
     ] = False,
 ) -> None:
-    """Replace the validators without approvals, after a quorum is lost for good. The node must be stopped.
+    """Replace the validators without approvals, after a quorum is permanently lost. The node must be stopped.
 
     Name the new validators on the node with the highest final block. That writes a file, which every other node takes
     with --file. A reset can split the chain: read `raclette docs change-validators` first.

@@ -35,7 +35,7 @@ ID_DIGITS = 32
 INACTIVE = "node.active is false, so this node neither approves by itself nor votes; set it to true and restart it"
 # The module `signing` prints these two when an operator withdraws an approval. A "link" is a connection to a peer.
 UNDER_WAY = (
-    "the approvals were complete, so a border may be under way, and a withdrawal cannot stop it; until they expire, "
+    "the approvals were complete, so the change may have begun, and a withdrawal cannot stop it; until they expire, "
     "a leader that lacks the withdrawal, runs an earlier release or is Byzantine can still complete the change; "
     "check with `raclette validators`"
 )

@@ -60,14 +60,18 @@ def _check_code(terms: Terms, record: TermRecord, code: Code) -> None:
     seat = f"0x{code.seat.hex()}…"
     if not any(map(code.names, record.validators)):
         raise ConfigError(
-            f"the code {code.text} belongs to node {seat}, which is not a validator; see `raclette validators`"
+            f"the renewal code {code.text} belongs to node {seat}, which is not a validator; see `raclette validators`"
         )
     if any(other.seat == code.seat and other != code for other in record.codes):
-        raise ConfigError(f"two codes belong to validator {seat}; give only the code of the machine that should sign")
+        raise ConfigError(
+            f"two renewal codes belong to validator {seat}; give only the code of the machine that should sign"
+        )
     # This validator's codes in all terms so far, oldest first.
     used = [other for term in terms.all for other in term.record.codes if other.seat == code.seat]
     if code in used and code != used[-1]:
-        raise ConfigError(f"a later renewal of validator {seat} has replaced the code {code.text}; {COPY_ADVICE}")
+        raise ConfigError(
+            f"a later renewal of validator {seat} has replaced the renewal code {code.text}; {COPY_ADVICE}"
+        )
 
 
 def _check_first_renewal(standing: Standing, record: TermRecord) -> Iterator[str]:
@@ -83,15 +87,15 @@ def _check_first_renewal(standing: Standing, record: TermRecord) -> Iterator[str
     if seats_of(committee, signing - outdated.keys()) < committee.quorum:
         if blocking := [node for node_id, node in outdated.items() if node_id in record.validators]:
             needs = f"a renewal needs {release} at a quorum of the validators: upgrade {format_nodes(blocking)}"
-            instead = ", or give the seat a new key with `raclette validators replace`"
+            instead = ", or give the validator a new key with `raclette validators replace`"
             raise Refused("too-old", needs + instead if signing_seats >= committee.quorum else needs)
         if unknown := ["0x" + node_id.hex() for node_id in record.validators if node_id not in standing.nodes]:
             raise Refused(
                 "unknown-release",
-                f"a renewal needs {committee.quorum} of the {committee.seats} seats to sign, and this node reaches "
-                f"{signing_seats} that do; it has no link to {', '.join(unknown)}: start them, or ask another node "
-                "with --rpc; if they are lost for good, "
-                "see `raclette docs change-validators#recover-from-a-lost-quorum`",
+                f"a renewal needs {committee.quorum} of the {committee.seats} seats (validators' votes) to sign, and "
+                f"this node reaches {signing_seats} that do; it has no connection to {', '.join(unknown)}: start those "
+                "validators, or ask another node with --rpc; if they are permanently lost, see "
+                "`raclette docs change-validators#recover-from-a-lost-quorum`",
             )
     warning = f"nodes and verifying wallets before {release} stop at this term until they are upgraded"
     yield f"{warning}: {format_nodes([*outdated.values()])}" if outdated else warning

@@ -33,10 +33,10 @@ from raclette.system.locks import lock_holder, process_called
 
 _HALT_MANUAL = "`raclette docs troubleshooting#the-chain-makes-no-blocks`"
 RISK = (
-    "A reset replaces the validators without their approval. Use it only if a quorum is lost for good.",
+    "A reset replaces the validators without their approval. Use it only if a quorum is permanently lost.",
     f"Validators that this node cannot reach may still run the chain: see {_HALT_MANUAL}.",
     "Blocks that the lost validators have finalised above block {number} are abandoned, with their transactions.",
-    "If those validators return, or another node resets differently, the chain splits for good.",
+    "If those validators return, or another node resets differently, the chain splits permanently.",
 )
 ONE_FILE = "Make the reset on one node only: the one whose last final block is highest. The others take its file."
 SAME_AGAIN = (
@@ -45,7 +45,7 @@ SAME_AGAIN = (
 )
 SAME_AS_STORED = (
     "--same keeps the validators that this database has at block {number}: after a restore, those of the backup. "
-    "A key that was removed or replaced since then gets its seat back; in that case, name today's validators by id"
+    "A key that was removed or replaced since then gets its vote back; in that case, name today's validators by id"
 )
 AHEAD = "This node has block {final}. It signs nothing until it has fetched block {number} from another node."
 TERMS_BETWEEN = (
@@ -195,9 +195,9 @@ def _refuse_pending_reset(stored: Mapping[Path, Border], term: Term) -> None:
         if reset.record.number > term.number:
             raise Refused(
                 "reset-ahead",
-                f"this node has not reached block {reset.header.number} of its reset {file}; start it, so that it "
-                "fetches the block, or, if no node has that block any more, delete this file on every node and repeat "
-                "the command",
+                f"this node has not reached block {reset.header.number} of its reset {file} (a replacement of the "
+                "validators by hand); start the node, so that it fetches the block, or, if no node has that block any "
+                "more, delete this file on every node and repeat the command",
             )
 
 
@@ -217,6 +217,7 @@ def _check_repeated_reset(node: Node, term: Term, reset: Border, *, yes: bool) -
     has_votes = instance is not None and bool(instance.keys)
     if yes and has_votes and reset.record.validators != (node.config.signer.public_key,):
         raise Refused(
-            "reset-again", f"{warning_text}. If the chain works, just start this node; to reset again, omit --yes"
+            "reset-again",
+            f"{warning_text}. If the chain works, just start this node; to reset the validators again, omit --yes",
         )
     return [warning_text]

@@ -81,7 +81,9 @@ def rpc_of(settings: NodeConfigFile) -> str:
     """Return the URL of the configured node. Raises ConfigError."""
     host, port = parse_host_port(settings.rpc.listen)
     if not settings.rpc.enabled or not port:
-        raise ConfigError("the configuration has no fixed RPC port; name any node of the chain with --rpc")
+        raise ConfigError(
+            "the node's configuration (--config) has no fixed RPC port; name any node of the chain with --rpc"
+        )
     # A node that listens on all interfaces is reached through loopback.
     return "http://" + host_and_port({"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host), port)
 
@@ -161,7 +163,10 @@ class Signing:
                 "it has no approval to withdraw with this command: a new validator's node approves by itself, unless "
                 "it has active = false in its node.toml"
             )
-            raise Refused("no-validator", f"0x{own_id.hex()} is not a validator of this term; {newcomer}")
+            raise Refused(
+                "no-validator",
+                f"0x{own_id.hex()} is not a validator of this term (the current set of validators); {newcomer}",
+            )
         if not own_approvals:
             why = "it has expired or was withdrawn, its term has begun, or there was none"
             raise Refused(
@@ -315,8 +320,8 @@ class Signing:
         if len(terms) > record.number:  # the proposed term has begun
             if not is_in_effect(record, terms[record.number].record):
                 fail(
-                    f"another proposal has begun term {record.number}, so your change was not made; check "
-                    "`raclette validators`, and repeat the command if it is still needed"
+                    f"another proposal has begun term {record.number} (a new set of validators), so your change was "
+                    "not made; check `raclette validators`, and repeat the command if it is still needed"
                 )
             standing = self._await_renewed(standing, set(terms[record.number - 1].renewed(record)))
             self._report(standing, record, "changed", f"{action_text} The change is in effect.")
@@ -424,11 +429,11 @@ def _check_upgraded(standing: Standing, record: TermRecord) -> None:
     prevent its removal by claiming to run an old release.
     """
     if record.rules > RULES_KNOWN:
-        known = f"release {VERSION} knows rules up to {RULES_KNOWN}"
+        known = f"release {VERSION} knows the rules up to version {RULES_KNOWN}"
         raise Refused(
             "rules-unknown",
-            f"the proposal asks for a newer version of the chain's rules, and rules {record.rules} would stop this "
-            f"node: {known}; upgrade first",
+            f"the proposal asks for version {record.rules} of the chain's rules, which would stop this node: {known}; "
+            "upgrade Raclette on this node first",
         )
     current = standing.terms.current.committee
     # A release without validator changes reports no version of the rules.

@@ -239,7 +239,10 @@ class ForkSchedule(Schedule):
         if not 2 <= self.nodes <= NODES_MAX:
             raise ConfigError(f"{path}.nodes: {self.nodes}; accepted are 2 to {NODES_MAX}")
         if not NO_LIAR <= self.liar < self.nodes:
-            raise ConfigError(f"{path}.liar: {self.liar}; accepted are 0 to {self.nodes - 1}, and {NO_LIAR} for none")
+            raise ConfigError(
+                f"{path}.liar: {self.liar}; accepted are 0 to {self.nodes - 1}, and {NO_LIAR} for none (the key gives "
+                "the number of the Byzantine replica)"
+            )
         committee_of(self.protocol, self.nodes, self.weights)  # raises ConfigError for an invalid committee
         for number, step in enumerate(self.steps):
             self._check_step(step, f"{path}.steps.{number}")
@@ -259,22 +262,22 @@ class ForkSchedule(Schedule):
         if isinstance(step, Silence):
             if not self.lies:
                 raise ConfigError(
-                    f"{path}: only a liar can be silenced, and this schedule has no liar; "
-                    "set the key `liar` to a replica's number"
+                    f"{path}: only a liar (a Byzantine replica) can be silenced, and this schedule has no liar; set "
+                    "the key `liar` to a replica's number"
                 )
             for key, value in (("round", step.round), ("rounds", step.rounds)):
                 if value < 1:
                     raise ConfigError(f"{path}.{key}: {value}; accepted are 1 and more")
             if not set(step.places) - {self.liar}:
                 raise ConfigError(
-                    f"{path}.places: {list(step.places)} names no honest replica; "
-                    "list the replicas that get no copies of messages from the liar"
+                    f"{path}.places: {list(step.places)} names no honest replica; list the replicas that get no copies "
+                    "of messages from the liar (the Byzantine replica)"
                 )
         if isinstance(step, Say):
             if not self.lies:
                 raise ConfigError(
-                    f"{path}: this step sends a message from the liar, but the schedule has no liar; "
-                    "set the key `liar` to a replica's number"
+                    f"{path}: this step sends a message from the liar (the Byzantine replica), but the schedule has no "
+                    "liar; set the key `liar` to a replica's number"
                 )
             optional = {"round"} if issubclass(messages[step.phase], Word) else set()
             fields = [name for name in encoded_field_names(messages[step.phase]) if name not in optional]

@@ -271,5 +271,5 @@ def _read_node_number(key: str, path: str) -> int:
 
 def _read_liar(spec: Any, path: str) -> LiarSpec:
     if not isinstance(spec, Mapping) or not isinstance(spec.get("kind"), str):
-        raise ConfigError(f"{path}.kind: must be the name of a kind of liar, such as 'silent'")
+        raise ConfigError(f"{path}.kind: must be the name of a kind of liar (Byzantine node), such as 'silent'")
     return LiarSpec.of(spec["kind"], **{key: value for key, value in spec.items() if key != "kind"})

@@ -95,15 +95,17 @@ class ProbeSchedule(Schedule):
         committee, places = committee_of(self.protocol, self.nodes, self.weights), set(range(self.nodes))
         if not places.issuperset(self.liars) or committee.weigh(set(self.liars)) > committee.faults:
             rule = f"replica numbers below {self.nodes} that together hold at most {committee.faults} of the seats"
-            raise ConfigError(f"{path}.liars: {list(self.liars)} cannot be the liars; choose {rule}")
+            raise ConfigError(
+                f"{path}.liars: {list(self.liars)} cannot be the liars (Byzantine replicas); choose {rule}"
+            )
         for number, step in enumerate(self.steps):
             where = f"{path}.steps.{number}"
             if step.action not in _TEXTS:
                 raise ConfigError(f"{where}.action: {step.action!r} is unknown; {accepted_are(step.action, _TEXTS)}")
             if step.place not in places.difference(self.liars) or step.sender not in places:
                 raise ConfigError(
-                    f"{where}: {step}; use replica numbers below {self.nodes}; `place` must be an honest replica, "
-                    "and only `sender` may be a liar"
+                    f"{where}: {step}; use replica numbers below {self.nodes}; `place` must be an honest replica, and "
+                    "only `sender` may be a liar (a Byzantine replica)"
                 )
             try:
                 bytes.fromhex(f"{step.data} {step.block}")

@@ -126,7 +126,10 @@ class Rules:
     def _check_reserve(self, amount: int, state: StateReader) -> None:
         balance, show = records.balance_of(RESERVE, state), self._settings.currency.show
         if amount > balance:
-            raise Refused("reserve-empty", f"this needs {show(amount)}, but the reserve holds only {show(balance)}")
+            raise Refused(
+                "reserve-empty",
+                f"this transaction needs {show(amount)}, but the treasury's reserve holds only {show(balance)}",
+            )
 
     def _check_invite(self, amount: int, until: int, tickets: Sequence[bytes], state: StateReader) -> None:
         """Check invitations that pay `amount` each and expire at the time `until`; if that is 0, their withdrawal."""

@@ -288,7 +288,9 @@ def _check_range(what: str, value: int, low: int, high: int) -> None:
 
 def _check_distinct(accounts: Sequence[bytes]) -> None:
     if len(set(accounts)) < len(accounts):
-        raise Refused("bad-action", "poll: the account of a voter's or trustee's link appears twice; list it once")
+        raise Refused(
+            "bad-action", "poll: the account of a voter's or trustee's invitation link appears twice; list it once"
+        )
 
 
 def _utf8(value: str) -> bytes:

@@ -50,7 +50,7 @@ def trustee_fingerprint(message: str) -> str:
 def _page(start: Any, total: int, page_size: int, entry_at: Callable[[int], Any]) -> dict[str, Any]:
     """Return the entries from index `start`, and as "next" the start of the next page, or None. Raises Misuse."""
     if type(start) is not int or start < 0:
-        raise Misuse(f"the index of the page's first entry is {start!r:.60}; accepted: a number from 0")
+        raise Misuse(f"in this query, the index of the page's first entry is {start!r:.60}; accepted: a number from 0")
     end = min(total, start + page_size)
     return {"entries": [entry_at(index) for index in range(start, end)], "next": end if end < total else None}
 

@@ -176,7 +176,9 @@ def _require_unused(account: bytes, records: Records) -> None:
     """Raise Refused unless the account is a current voter's link that has cast no ballot."""
     if _ballots_of(account, records):
         raise Refused(
-            "link-used", f"{checksum_address(account)} has voted in {records.name.decode()}, so its link must stay"
+            "link-used",
+            f"{checksum_address(account)} has voted in {records.name.decode()}, so its invitation link cannot be "
+            "removed or replaced",
         )
 
 
@@ -189,7 +191,10 @@ def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend
         case Invite(_, voters):  # SEC-10
             new_links = [account for account, _ in voters]
             if (weight := progress.weight + sum(weight for _, weight in voters)) > WEIGHT_MAX:
-                raise Refused("too-much-weight", f"{name} would have weight {weight}; the limit is {WEIGHT_MAX}")
+                raise Refused(
+                    "too-much-weight",
+                    f"the voters of {name} would have the total weight {weight}; the limit is {WEIGHT_MAX}",
+                )
         case Replace(_, links):  # SEC-11: gives voters new links
             new_links = [new for _, new in links]
             for old, _ in links:
@@ -203,7 +208,10 @@ def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend
                 raise Refused("not-later", message)
         case Restart():  # SEC-9: begins a new attempt at the ceremony
             if records.get("election"):
-                raise Refused("election-open", f"{name} has its key, which cannot change; open another election")
+                raise Refused(
+                    "election-open",
+                    f"{name} already has its key for encrypting ballots, which cannot change; open another election",
+                )
         case Close():  # SEC-17: ends voting early, if the announced minimum of voters have voted
             if progress.voted < (minimum := records.terms().announced.minimum):
                 raise Refused("too-few-ballots", f"{name} has {progress.voted} ballots, but needs {minimum} to close")
@@ -211,7 +219,10 @@ def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend
             assert_never(action)
     for account in new_links:
         if records.voter(account) is not None:
-            raise Refused("already-enrolled", f"{checksum_address(account)} is a link of {name} already")
+            raise Refused(
+                "already-enrolled",
+                f"{checksum_address(account)} is already the account of an invitation link of {name}; make a new link",
+            )
 
 
 def _ballots_of(account: bytes, records: Records) -> int:
@@ -220,9 +231,17 @@ def _ballots_of(account: bytes, records: Records) -> int:
     if voter is None:
         raise Refused("not-enrolled", f"{checksum_address(account)} is not a voter of {name}")
     if voter.removed:
-        raise Refused("link-removed", f"the organiser of {name} has removed the link {checksum_address(account)}")
+        raise Refused(
+            "link-removed",
+            f"the organiser of {name} has removed the invitation link with the account {checksum_address(account)}; if "
+            "you have the right to vote, tell the election's trustees",
+        )
     if not voter.weight:  # replacing a link sets its weight to 0
-        raise Refused("link-replaced", f"the organiser of {name} has replaced the link {checksum_address(account)}")
+        raise Refused(
+            "link-replaced",
+            f"the organiser of {name} has replaced the invitation link with the account {checksum_address(account)}; "
+            "vote with your new link, or tell the election's trustees if you did not ask for one",
+        )
     return voter.ballots
 
 
@@ -245,9 +264,16 @@ def _examine_contribution(action: Contribute, sender: bytes, records: Records) -
     # `messages` has a row for each round, with an entry for each trustee. Rounds count from 1, too.
     round_messages = ceremony.messages[action.round - 1]
     if round_messages[action.trustee - 1]:
-        raise Refused("wrong-round", f"trustee {action.trustee} has already sent its message of round {action.round}")
+        raise Refused(
+            "wrong-round",
+            f"trustee {action.trustee} has already sent its message of round {action.round} of the ceremony that makes "
+            "the election's key",
+        )
     if action.round > 1 and action.account != sender:
-        raise Refused("bad-action", f"only round 1 changes a trustee's account, and this is round {action.round}")
+        raise Refused(
+            "bad-action",
+            f"only round 1 of the key ceremony changes a trustee's account, and this is round {action.round}",
+        )
     if action.message in round_messages:
         raise Refused("duplicate-key", "another trustee has sent the same key setup message; each must make its own")
     # A missing message is "". Only the check of a round's last message can need the others of that round. Blank them
@@ -269,7 +295,11 @@ def _examine_ballot(action: Cast, sender: bytes, records: Records) -> ProofCheck
     # `voter.last` is the link's last `Cast`, encoded. Whoever else has the link lacks its credential, and so cannot
     # overwrite the vote.
     if ballots and decode_stored(voter.last).ballot.credential != ballot.credential:
-        raise Refused("link-used", "this link is already used; voting again needs the credential from its receipt")
+        raise Refused(
+            "link-used",
+            "this invitation link is already used; voting again needs the credential (ballot signing key) from the "
+            "receipt of your first vote",
+        )
     # The records "credential" and "receipt" exist for each credential and ballot that has been used.
     if not ballots and records.get("credential", ballot.credential):
         raise Refused("duplicate-credential", "this credential (ballot signing key) was used by another voting link")

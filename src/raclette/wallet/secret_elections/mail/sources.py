@@ -21,9 +21,11 @@ def read_source(path: Path) -> list[Invitation]:
     if {one.link.role for one in invitations} != {VOTER}:
         raise ConfigError(f"{path} is not a list of voters; give a mail-merge file, or the folder of links")
     if len({one.link.name for one in invitations}) > 1 or len({one.link.pin for one in invitations} - {""}) > 1:
-        raise ConfigError(f"{path} has links of several elections; keep only the links of one election")
+        raise ConfigError(f"{path} has invitation links of several elections; keep only the links of one election")
     owners = {one.link.secret: one.member for one in invitations}
     for one in invitations:
         if (other := owners[one.link.secret]) != one.member:
-            raise ConfigError(f"{path}: {one.member} and {other} have the same link; each voter needs a separate link")
+            raise ConfigError(
+                f"{path}: {one.member} and {other} have the same invitation link; each voter needs a separate link"
+            )
     return [one.as_typed() for one in invitations]

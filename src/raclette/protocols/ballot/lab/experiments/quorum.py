@@ -35,7 +35,10 @@ def run(settings: Settings, progress: Progress) -> Result:
     """Return the rows for every quorum."""
     nodes, liars = settings.whole("nodes"), settings.whole("liars")  # `whole` reads an integer setting
     if 3 * liars > nodes:
-        raise ConfigError(f"liars: {liars} of {nodes} nodes is more than a third; set liars to at most {nodes // 3}")
+        raise ConfigError(
+            f"liars: {liars} of {nodes} nodes is more than a third; set liars (the number of Byzantine nodes) to at "
+            f"most {nodes // 3}"
+        )
     quorums = [Fraction(quorum).limit_denominator(DENOMINATOR_MAX) for quorum in settings.numbers("quorum")]
     rows: list[Row] = []
     below_half: list[RunResult] = []
