@@ -160,8 +160,8 @@ def test_certificate_of_many_signers_with_few_seats_is_found(monkeypatch: pytest
 def test_a_block_of_the_log_that_one_seat_of_four_signed_is_no_entry(monkeypatch: pytest.MonkeyPatch) -> None:
     make = Day.__init__
 
-    def one_is_enough(self: Day, *arguments: Any) -> None:
-        make(self, *arguments)
+    def one_is_enough(self: Day, *arguments: Any, **keywords: Any) -> None:
+        make(self, *arguments, **keywords)
         self.threshold = 1
 
     monkeypatch.setattr(Day, "__init__", one_is_enough)
