@@ -114,7 +114,7 @@ class Workload:
 
 @dataclass(frozen=True)
 class SimConfig:
-    """All inputs of a run: the same config gives the same trace on any machine.
+    """All inputs of a run: the same config gives the same trace within a release.
 
     `network` is "lan", "wan", "internet-2019" or a `NetworkSpec`; `topology` is "full", "fanout", "regular",
     "bitcoin" or a file's path, and `degree` is a node's number of neighbours in "fanout" and "regular".

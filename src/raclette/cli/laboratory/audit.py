@@ -40,7 +40,7 @@ def audit(
     nodes: Annotated[int, typer.Option("--nodes", "-n", help="Number of nodes; initial balances differ.")] = 6,
     spenders: Annotated[int, typer.Option(help="Number of double spenders among them.")] = 2,
     blocks: Annotated[int, typer.Option(help="Send payments up to this block height.")] = 101,
-    seed: Annotated[int, typer.Option(min=0, help="The same seed gives the same run, on any machine.")] = 1,
+    seed: Annotated[int, typer.Option(min=0, help="The same seed gives the same run within a release.")] = 1,
     network: Annotated[str, typer.Option(help="Network model: lan, wan, internet-2019.")] = "wan",
     put: Annotated[
         list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="A parameter of the protocol; repeatable.")

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 
 Quick = Annotated[bool, typer.Option("--quick", help="Fewer points and draws: seconds instead of a minute.")]
-Seed = Annotated[int, typer.Option(min=0, help="The same seed gives the same rows, on any machine.")]
+Seed = Annotated[int, typer.Option(min=0, help="The same seed gives the same rows within a release.")]
 Out = Annotated[Path | None, typer.Option(help="Write each figure into this folder, as HTML, PNG and CSV.")]
 
 _COLUMNS = ("quantity", "at", "simulated", "published", "tolerance", "verdict")

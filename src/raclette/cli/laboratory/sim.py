@@ -131,7 +131,7 @@ def sim(
     protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = DEFAULT_PROTOCOL,
     ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledger list`.")] = "bank",
     nodes: Annotated[int, typer.Option("--nodes", "-n", min=1, help="Number of nodes.")] = 4,
-    seed: Annotated[int, typer.Option(min=0, help="The same seed gives the same run, on any machine.")] = 1,
+    seed: Annotated[int, typer.Option(min=0, help="The same seed gives the same run within a release.")] = 1,
     network: Annotated[str, typer.Option(help="Network model: lan, wan, internet-2019.")] = "lan",
     seconds: Annotated[
         float, typer.Option(min=0.1, max=SECONDS_MAX, help="Minimum duration in virtual seconds.")

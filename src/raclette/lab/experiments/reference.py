@@ -36,7 +36,8 @@ failed. `--out` writes each figure as a page, a picture and a table.
   standard errors if theory gives the variance, else Student's quantile (4.4 for 50 batches, 8.5 for 8 runs, 33 for 4).
   The mean wait in `responsiveness` is skewed, so its tolerance is larger above the formula than below it.
 - **Intervals** are 95 %, by Student's t or batch means. Exact values, maxima and single runs have none.
-- **Seeds** give the same rows on any machine. Each grid point has its own draws, the same in any grid. Rows at one
+- **Seeds** give the same rows on every [tested system](../start/versions.md#where-seeds-are-tested).
+  Each grid point has its own draws, the same in any grid. Rows at one
   point may share a run; `propagation` uses the same networks for all curves.
 
 `make experiments` runs all of them with their defaults and seed {seed}, writes the verdicts below, and a report with
