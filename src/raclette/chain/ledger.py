@@ -3,8 +3,14 @@
 State maps byte keys to byte values. Its root is that of a secure Merkle-Patricia trie, keccak256(key) -> value, so a
 ledger that maps addresses to Ethereum account records has Ethereum's state root and proofs.
 
-`Ledger` has the required methods, and `OptionalMembers` the hooks that a ledger may add. A block's *terms* are its base
-fee and gas limit. An *engine* is a node's consensus protocol. A *live* node is a real process, not a simulated one.
+The node owns the state, and passes it to the ledger. A transaction goes through three of `Ledger`'s required methods:
+
+1. `decode` turns its bytes into a `Transaction`.
+2. `admit` tells the mempool whether the transaction may wait there for a block.
+3. `execute` applies it: when a proposer builds a block, and again when other nodes validate that block.
+
+`OptionalMembers` lists all hooks that a ledger may add; `Adaptive` and `ChecksSlowly` describe four of them as types.
+A block's *terms* are its base fee and gas limit. A *live* node is a real process, not a simulated one.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -30,7 +36,10 @@ class StateReader(Protocol):
         """Return the value, or None."""
 
     def keys(self, prefix: bytes) -> list[bytes]:
-        """Return all keys that start with `prefix` (whose first byte is not 255), sorted. Slow."""
+        """Return all keys that start with `prefix`, sorted. Slow.
+
+        The prefix must not begin with byte 255: the scan ends at the prefix plus one, which must not overflow.
+        """
 
 
 class StateWriter(StateReader, Protocol):
@@ -52,8 +61,8 @@ class Transaction:
 
     `hash` is keccak256(raw). `sender` and `nonce` order an account's transactions; a ledger without accounts leaves
     `nonce` None and lists in `conflicts` the resources that only one transaction can consume. `fee` is the price per
-    unit of `gas`, by which the mempool ranks. `detail` is the ledger's decoded form, `prepared` its precomputed data
-    for execution.
+    unit of `gas`, by which the mempool ranks. The ledger chooses the types of `detail`, the parsed fields, and
+    `prepared`, whatever `decode` computes in advance for `execute`, such as the EVM's call message.
     """
 
     raw: bytes
@@ -75,8 +84,11 @@ class Transaction:
 class Standing(NamedTuple):
     """The sender's position in the current state, as returned by `Ledger.admit`.
 
-    `next_nonce` is the first executable nonce, `funds` the most that all pending transactions may cost, `cost` the most
-    that this one can cost. `futile` is (reason code, message) if the next block could include it but it would fail.
+    `next_nonce` is the first executable nonce, or None without accounts. `cost` is the most that this transaction can
+    cost; the mempool refuses it if the costs of the sender's pooled transactions would then exceed `funds`.
+
+    `futile` is (reason code, message) if the next block could include the transaction, but only as failed. The mempool
+    then refuses it from a local client, but accepts it from a peer, since later transactions may depend on it.
     """
 
     next_nonce: int | None
@@ -88,7 +100,7 @@ class Standing(NamedTuple):
 class Early(Refused):
     """Rejection of a transaction without nonce that depends on the transactions with the hashes `needs`.
 
-    The mempool holds it while those are in the pool.
+    For example, it spends a coin that one of those creates. The mempool holds it back while they are in the pool.
     """
 
     def __init__(self, reason: str, detail: str, needs: tuple[bytes, ...]) -> None:
@@ -115,7 +127,8 @@ class BlockContext:
     parent_hash: bytes = ZERO_HASH
     # Returns the hash of this block's ancestor at a height.
     block_hash: Callable[[int], bytes] = no_hash
-    # Consensus has ordered the candidates and every replica builds this block: no local policy may leave one out.
+    # True if consensus has already ordered the transactions, and every replica builds this block from them. `execute`
+    # may then skip invalid ones, but none by a local policy such as a work budget, or the blocks would differ.
     is_ordered: bool = False
 
     @classmethod
@@ -144,7 +157,7 @@ class BlockContext:
 
 @dataclass(slots=True)
 class Execution:
-    """The result of executing transactions. When proposing, invalid ones go to `refused` with their reason."""
+    """The result of `Ledger.execute`: a receipt for each `included` transaction, a reason code for each skipped one."""
 
     included: list[Transaction] = field(default_factory=list)
     receipts: list[Receipt] = field(default_factory=list)
@@ -175,7 +188,8 @@ class Ledger(Protocol):
         """Run the transactions in order, then pay `context.reward`.
 
         If `strict` (validating), the first invalid one raises InvalidBlock. Otherwise (proposing), invalid ones are
-        skipped and execution stops at the gas limit.
+        skipped and execution stops at the gas limit. A valid transaction may still *fail*, as a reverted call does:
+        it is included, and its receipt records the failure.
         """
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
@@ -207,7 +221,7 @@ class Adaptive(Protocol):
         """Return the terms of a block on `parent`. Every replica computes the same."""
 
     def price_at(self, transaction: Transaction, base_fee: int) -> int:
-        """Return the price in wei per gas at `base_fee`; less than `base_fee` if the transaction must wait.
+        """Return the transaction's price in wei per gas. A result below `base_fee` means that it must wait.
 
         Called for every mempool transaction after each block.
         """
@@ -223,69 +237,78 @@ class ChecksSlowly(Protocol):
     def slow_check(self, transaction: Transaction, state: StateReader) -> Callable[[], object] | None:
         """Return a function that makes `admit` and `execute` quick for this transaction; None if they are.
 
-        The returned function may run on any thread, or never. It must read no state and change no result.
+        The function does the costly work in advance, for the ledger to cache. It may run on any thread, or never, so it
+        must read no state and change no result.
         """
 
 
 class OptionalMembers(NamedTuple):
-    """Attributes and methods that a ledger may omit, with the values that nodes then assume."""
+    """Attributes and methods that a ledger may omit, with the values that nodes then assume.
 
-    # Called with the node's time in nanoseconds before each consensus event or submitted transaction. The ledger can
-    # use it to budget its work on admissions and proposals until the next call. It must not change the validity of
-    # blocks.
+    A ledger defines them under these names on its own class, where `optional_members` finds them. A hook that is None
+    is not called. For a new transaction, the mempool calls these checks in order, and each may raise Refused:
+    `check_next`, `Ledger.admit`, `check_at`, `check_submission`, `check_after`.
+
+    Consensus normally makes blocks only for transactions. A ledger that also needs empty ones, for example to close an
+    election, sets `idle_seconds`, and defines `awaits_block` (a block is needed now) or `next_deadline` (at a time).
+    """
+
+    # The node calls this with its time in nanoseconds before each consensus event or submitted transaction. The ledger
+    # may then renew a budget for its work on admissions and proposals, on which no block's validity may depend.
     on_node_turn: Callable[[int], None] | None = None
     # Takes a new transaction, the mempool transactions that must run before it, and the state. Raises Refused if the
     # new one would be invalid even after those.
     check_after: Callable[[Transaction, Sequence[Transaction], StateReader], None] | None = None
-    # Raises Refused to keep a transaction out of the mempool for now. Its last argument is the node's clock, in seconds
-    # since 1970. `admit` cannot judge by time, since the last block of an idle chain may be old.
+    # Raises Refused to keep any transaction out of the mempool for now, as under a daily quota. The `int` is the node's
+    # clock, in seconds since 1970. `admit` cannot judge by time, since the last block of an idle chain may be old.
     check_at: Callable[[Transaction, StateReader, int], None] | None = None
-    # Returns the accounts other than the sender whose nonces a transaction increments.
+    # Returns the accounts other than the sender whose nonces a transaction increments (as in EIP-7702). After a block,
+    # the mempool rechecks their transactions too.
     counts_up: Callable[[Transaction], Iterable[bytes]] | None = None
     # The method of `ChecksSlowly`.
     slow_check: Callable[[Transaction, StateReader], Callable[[], object] | None] | None = None
-    # The methods of `Adaptive`. The mempool ranks by them only if the ledger has all three.
+    # The methods of `Adaptive`. The chain uses `terms_after` even alone; the mempool uses the others only if all exist.
     terms_after: Callable[[Header], GasTerms] | None = None
     price_at: Callable[[Transaction, int], int] | None = None
     check_next: Callable[[Transaction, BlockContext], None] | None = None
-    # If True, nodes suggest no fee, and senders take turns in blocks.
+    # If True, nodes suggest no fee to clients, and proposers fill a block from each sender in turn.
     free_gas: bool = False
     # Returns how many of the header fields that Ethereum added after London (`header.LATER_FIELDS`) the block with this
     # number and timestamp has.
     later_fields: Callable[[int, int], int] = lambda number, timestamp: 0
-    # Returns the blob gas that a block's transactions use.
+    # Returns the gas for data blobs (EIP-4844) that a block's transactions use. The header must state this amount.
     blob_gas_of: Callable[[Sequence[Transaction]], int] = lambda transactions: 0
-    # Most blobs in a block.
+    # The most blobs that the ledger allows in a block, for RPC to report.
     blobs_per_block: int = 0
-    # Seconds after which the ledger may need an empty block; 0 or None for never.
+    # Seconds between the node's polls of `awaits_block` and `next_deadline`. With 0 or None, the node does not poll.
     idle_seconds: int | None = None
-    # Returns whether the ledger needs a further block after this state. Ignored if `idle_seconds` is None.
+    # Returns whether the ledger needs a block after this state, even an empty one. Ignored if `idle_seconds` is None.
     awaits_block: Callable[[StateReader], bool] | None = None
     # Returns the addresses other than the sender that a transaction involves, for the explorer's address index. Order
     # and duplicates do not matter. It must be pure.
     mentions: Callable[[Transaction, Receipt], Iterable["Mention"]] = lambda transaction, receipt: ()
-    # Returns the gas that a transaction with this recipient, data and access list uses. Raises Refused. A ledger that
-    # has it has Ethereum's account records and transactions.
+    # Returns the gas that a transaction with this recipient, data and access list uses. Raises Refused. RPC also takes
+    # the presence of this hook to mean that the ledger has Ethereum's account records and transactions.
     gas_for: Callable[[bytes | None, bytes, AccessList], int] | None = None
     # True if accounts may be contracts. RPC then needs the methods of `rpc.lookup.ContractLedger`.
     has_contracts: bool = False
-    # The `ledgers.permissions.Permissions` that the ledger enforces.
+    # The `ledgers.permissions.Permissions`, which say who may send, deploy and connect; None if anyone may.
     permission_rules: object = None
     # Returns the time, in seconds since 1970, from which the ledger needs a block after this state, or None. Nodes
     # compare it with their clocks every `idle_seconds`.
     next_deadline: Callable[[StateReader], int | None] = lambda state: None
     # The chain's own currency, whose supply genesis fixes; None for the default unit, coins of 10**18 wei.
     own_currency: "Currency | None" = None
-    # Like `check_at`, but only for transactions from the node's own clients. Raises Refused if a block made at this
-    # time would include the transaction as failed. Check deadlines here, and let `execute` include a late transaction
-    # as failed instead of skipping it: once a transaction is pooled, engines wait for a block.
+    # Has the arguments of `check_at`, but is called only for the node's own clients. Raises Refused if the transaction
+    # would fail in a block made now, for example after a deadline. If a deadline passes once a transaction is pooled,
+    # `execute` should include it as failed, not skip it: a pooled transaction makes validators expect a block.
     check_submission: Callable[[Transaction, StateReader, int], None] | None = None
     # Called by a live node before it votes or listens, to load what would delay a block. It must change no result.
     on_node_start: Callable[[], None] = lambda: None
 
 
 def optional_members(ledger: object) -> OptionalMembers:
-    """Return the ledger's optional members. It takes a microsecond: keep the result for use with each transaction."""
+    """Look up the ledger's optional members. This takes a microsecond, so do not repeat it for each transaction."""
     defaults = OptionalMembers._field_defaults
     # For each field: getattr(ledger, name, default).
     return OptionalMembers._make(map(getattr, repeat(ledger), defaults, defaults.values()))

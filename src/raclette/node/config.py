@@ -1,8 +1,8 @@
 """Settings of a node, and the one function that makes them for every host.
 
-A *host* runs the node: a real process or the simulator. The *engine* is the node's consensus protocol. Lowercase names
-in parentheses are modules in `node` or `node/consensus`. REP-n and TERM-n are rules of spec/repetition.md and
-spec/terms.md.
+A *host* runs the node: a real process or the simulator. Both call `node_config`, so that simulations test the settings
+of real nodes. `Node` reads the result and hands each value to the component concerned. The *engine* is the node's
+consensus protocol, and the *store* its database. REP-n and TERM-n are rules of spec/repetition.md and spec/terms.md.
 """
 
 from collections.abc import Callable, Mapping
@@ -33,25 +33,46 @@ FLOOD_MAX = 15
 
 @dataclass(frozen=True)
 class NodeConfig:
-    """Settings of one node. Hosts get them from `node_config`; the defaults here leave the optional parts off.
+    """Settings of one node. Hosts use `node_config`, which turns on `gather`, `listen_first` and `restarts_engine`.
 
-    - `beneficiary` (20 bytes) gets the block rewards. An inactive node follows without proposing or voting.
-    - `seal_check` replaces real proof of work in the simulator; `ledger` replaces the ledger that genesis names.
-    - `first_block` is block 0 of a store that has the chain; `genesis` then needs no accounts. With `first_state`, its
-      state, the store may be empty. Nodes of one process can share these and `decode`, the ledger's decoder.
-    - `history` is how many blocks back states can be queried; it overrides `limits`.
-    - `keep_blocks`: how many final blocks pruning keeps (`pruning_handler`); 0 keeps all.
-    - `gather`: most nanoseconds that a block waits for more transactions under load; `batching` says what load is.
-    - `verifier`, the same as the host's, enables deferred verification of votes (`votes`).
-    - `listen_first`: nanoseconds that a miner waits for a peer's status, so as not to mine on an old head.
-    - `restarts_engine`: survive engine errors caused by peers (`engine_restart`).
-    - `mines_on_request`: mine only from `Node.request_block` until the next head.
-    - `trusted`: a block that the chain must have (`trusted_block`). Until it is final here, the node only syncs.
-    - `lean_gossip` has no effect: all nodes omit gossip that blocks have made useless.
-    - `joined`: the node was not made as a validator, so it is healthy without a vote until the validators add it.
-    - `byzantine`: the simulator makes this node lie, so it runs without `self_checks`.
-    - `seeks_unknown_votes`: stop signing at a vote of this key that the database has not cast (TERM-58).
-    - `flood_max`: among more linked validators, a validator relays their news only to a few (`thin_relay`).
+    Identity and role:
+
+    - `genesis` defines the chain, `signer` holds the node's key, and the address `beneficiary` gets its block rewards.
+    - `active`: if False, the node follows the chain without proposing, mining or voting.
+    - `joined`: the node was set up to join a running chain, so the health checks accept that it is no validator.
+    - `trusted`: a block that the chain must contain, as a defence against a forged history. Until that block is final
+      here, the node only syncs. None requires no such block.
+
+    Storage and resources:
+
+    - `history`: how many blocks back states can be queried. This value replaces `limits.history_depth`.
+    - `keep_blocks`: how many final blocks are kept when older ones are deleted; 0 keeps all. Any other value must be at
+      least `history` and `limits.retention.keep_min`.
+    - `limits` bounds blocks and the chain's caches, `mempool` the waiting transactions, and `sync` block downloads.
+
+    Consensus and gossip:
+
+    - `gather`: the most nanoseconds that a proposer under load waits for more transactions; 0 for no wait. More gives
+      fewer, larger blocks, but adds latency. `batching` has the transaction counts that start and end the wait.
+    - `verifier`: the host's checker of signatures. With it, the node puts off verifying votes until they complete a
+      quorum, and skips surplus ones. With None, votes are verified on arrival.
+    - `listen_first`: the most nanoseconds that a starting miner waits to hear a peer's head, since its own may be old.
+    - `mines_on_request`: the node mines only after a call of `Node.request_block`, and until its head changes.
+    - `restarts_engine`: if a peer's message makes the engine raise, the node rebuilds the engine instead of ending.
+    - `seeks_unknown_votes`: the node stops signing if it sees a vote by its own key that its store lacks (TERM-58). The
+      store is then outdated or the key is in use elsewhere, so a new vote could contradict an earlier one.
+    - `flood_max`: among up to this many connected validators, itself included, a validator relays the others'
+      transactions and certificates to all peers. Among more, it normally relays them only to a few.
+    - `lean_gossip` is ignored. The field exists for compatibility with programs that set it.
+
+    Substitutes, mainly for simulations. With None, the node makes its own:
+
+    - `seal_check` replaces the verification of proof of work, and `ledger` the ledger that `genesis` names.
+    - `decode` replaces `ledger.decode`, so that the nodes of one process can share a decoder.
+    - `first_block` is a ready-made block 0, so `genesis` need not list the initial accounts. An empty store then also
+      needs `first_state`, the state of that block. Without `first_block`, `first_state` is ignored.
+
+    `byzantine` marks the simulator's faulty nodes. It turns off the checks that stop a node from contradicting itself.
     """
 
     genesis: Genesis
@@ -72,15 +93,12 @@ class NodeConfig:
     restarts_engine: bool = False
     mines_on_request: bool = False
     trusted: TrustedBlock | None = None
-    # True for a node that was set up to join a running chain. The health checks then expect no vote of it.
     joined: bool = False
     keep_blocks: int = 0
     lean_gossip: bool = True
-    # True only for the simulator's faulty nodes. It turns off the checks that stop a node from contradicting itself.
     byzantine: bool = False
     batching: BatchingLimits = field(default_factory=BatchingLimits)
     sync: SyncLimits = field(default_factory=SyncLimits)
-    # A vote of this node's key that its database lacks means that stored votes were lost, so signing could equivocate.
     seeks_unknown_votes: bool = True
     flood_max: int = FLOOD_MAX
 
@@ -88,7 +106,10 @@ class NodeConfig:
 def node_config(
     genesis: Genesis, signer: Signer, beneficiary: bytes, verifier: Verifier, *, has_peers: bool, **own: Any
 ) -> NodeConfig:
-    """Return the settings of a deployed node, with the fields that its host or operator has chosen (`own`)."""
+    """Return a node's settings with the defaults for real use. `own` are `NodeConfig` fields that override those.
+
+    With `has_peers`, a starting miner waits up to `LISTEN_FIRST` for a peer. Without it, the miner starts at once.
+    """
     defaults: dict[str, Any] = {
         "gather": GATHER,
         "listen_first": LISTEN_FIRST if has_peers else 0,

@@ -1,7 +1,11 @@
 """Contract proxies for tests: contract functions are called like Python methods.
 
-`Chain.deploy` and `Chain.at` create them. An `Interface` is a contract's parsed ABI, and an `Entry` one of its items,
-such as a function.
+`Chain.deploy` and `Chain.at` return a `Contract` on the in-process test chain. In `token.transfer(bob, 5)`, the lookup
+of `transfer` yields a `Function`. Calling that encodes the arguments, runs them on the chain, and decodes the output.
+
+An `Interface` is a contract's parsed ABI, and an `Entry` one of its items, such as a function. An `Account` is an
+address string bound to the chain. `to_abi` and `from_abi` convert between a test's values and those of the ABI codec,
+such as an `Account` and its 20 bytes. `Misuse` reports a mistake in the test, and `Reverted` a failure in the contract.
 """
 
 from collections.abc import Iterator, Mapping
@@ -30,7 +34,10 @@ class Reverted(RacletteError):
 
 @dataclass(frozen=True)
 class Event:
-    """A decoded log: `event.name`, `event["to"]`."""
+    """A log that `contract` emitted, with its arguments by name: `event["to"]`.
+
+    If no known ABI describes the log, `name` is "" and `values` has the raw "topics" and "data".
+    """
 
     contract: Account
     name: str
@@ -42,7 +49,7 @@ class Event:
 
 @dataclass(frozen=True)
 class Receipt:
-    """A successful transaction. `returned` is the function's return value, which real receipts lack."""
+    """A successful transaction in block number `block`. `returned` is its decoded output, which real receipts lack."""
 
     hash: str
     block: int
@@ -52,7 +59,7 @@ class Receipt:
 
 
 class Contract:
-    """A deployed contract. `view` and `pure` functions are called; others send a transaction.
+    """A deployed contract. `view` and `pure` functions return their result; others send a transaction.
 
     Examples: `token.balanceOf(bob)`, `token.transfer(bob, 5, sender=alice)`, and `token["f(uint256)"]` for an overload.
     """
@@ -62,7 +69,9 @@ class Contract:
         self._chain, self._interface = chain, interface
 
     def __getattr__(self, name: str) -> "Function":
-        if name.startswith("__") or "_interface" not in vars(self):  # Python's own protocol lookups
+        # Python's special names are never contract functions. And `copy` makes instances without `__init__`, on which
+        # reading `self._interface` would call this method again without end.
+        if name.startswith("__") or "_interface" not in vars(self):
             raise AttributeError(name)
         entries = [entry for entry in self._functions() if entry.name == name]
         if not entries:
@@ -78,6 +87,7 @@ class Contract:
         return (entry for entry in self._interface.entries if entry.kind == "function")
 
     def __bytes__(self) -> bytes:
+        # The 20 bytes of the address, not the contract's code.
         return bytes(self.address)
 
     def __eq__(self, other: object) -> bool:
@@ -94,10 +104,22 @@ class Contract:
 
 
 class Function:
-    """One function of a contract, or several of one name, told apart by how many values they take."""
+    """A contract's function. `entries` are its overloads, at least one; a call selects by the number of arguments.
+
+    Calling the object chooses between `call` and `send` by the ABI. Use those directly to override that choice, for
+    example to preview a transaction's result. The parameters are:
+
+    - `values`: the arguments of the contract's function.
+    - `sender`: an account or address, whose key is not needed. None means the chain's first account.
+    - `value`: the wei to send along.
+    - `gas`: the transaction's gas limit. None leaves it to the chain, and a read-only call ignores it.
+    """
 
     def __init__(self, chain: "Chain", address: Account, interface: Interface, entries: list[Entry]) -> None:
-        self._chain, self._address, self._interface, self._entries = chain, address, interface, entries
+        self._chain = chain
+        self._address = address
+        self._interface = interface
+        self._entries = entries
 
     def __call__(self, *values: Any, sender: object = None, value: int = 0, gas: int | None = None) -> Any:
         """Return the result of a read-only function, else the transaction's Receipt. Raises Reverted."""
@@ -112,7 +134,7 @@ class Function:
         return self._decode_output(entry, output)
 
     def send(self, *values: Any, sender: object = None, value: int = 0, gas: int | None = None) -> Receipt:
-        """Call the function in a transaction. Raises Reverted."""
+        """Call the function in a transaction, which is mined at once. Raises Reverted."""
         entry = self._overload_for(values)
         data = self._call_data(entry, values)
         return self._chain.send(
@@ -121,11 +143,13 @@ class Function:
             sender=sender,
             value=value,
             gas=gas,
-            read=lambda output: self._decode_output(entry, output),
+            read=lambda output: self._decode_output(entry, output),  # gives `Receipt.returned`
         )
 
     def _overload_for(self, values: tuple[Any, ...]) -> Entry:
         """Return the overload that takes this many arguments. Raises Misuse if that is ambiguous."""
+        # If none fits, keep all for the sake of the error: several are listed below, and for a single one
+        # `encode_arguments` reports the wrong count.
         fitting = [entry for entry in self._entries if len(entry.inputs) == len(values)] or self._entries
         if len(fitting) > 1:
             choices = ", ".join(f'["{entry.signature}"]' for entry in fitting)
@@ -134,7 +158,7 @@ class Function:
 
     @staticmethod
     def _call_data(entry: Entry, values: tuple[Any, ...]) -> bytes:
-        """Return the call data: the function's selector of four bytes, and the encoded arguments."""
+        """Return the function's selector, which is the start of its signature's hash, and the encoded arguments."""
         return entry.hash[:4] + encode_arguments(entry, values)
 
     def _decode_output(self, entry: Entry, output: bytes) -> Any:
@@ -149,11 +173,13 @@ class Function:
             raise Misuse(
                 f"{entry.signature} at {self._address} returned data that does not match its ABI: {error}"
             ) from None
-        return results[0] if len(results) == 1 else tuple(results) or None
+        if not results:
+            return None
+        return results[0] if len(results) == 1 else tuple(results)
 
 
 def encode_arguments(entry: Entry, values: tuple[Any, ...]) -> bytes:
-    """ABI-encode a call's arguments. Raises Misuse."""
+    """ABI-encode the arguments of a function or, for `Chain.deploy`, of a constructor. Raises Misuse."""
     abi_types = [part.type for part in entry.inputs]
     if len(abi_types) != len(values):
         raise Misuse(f"{entry.signature} takes {len(abi_types)} values, not {len(values)}")

@@ -1,7 +1,10 @@
 """Notes on settings that had no effect on a run, or not the one that their names suggest.
 
-The notes are sentences for the reports of scenarios and sweeps. A *row* has the report and metrics of one run by name.
-*Liars* are Byzantine nodes.
+A user who sets a committee size, in a run too short to elect a committee, could conclude that the size does not matter.
+So reports include a *note*, a short text, on each such idle setting. To add a note, yield it in `_run_notes`.
+
+A *scenario* describes an experiment, which runs once per seed. A *sweep* repeats it with varied settings. A *row* maps
+column names to the seed and results of one run, and in a sweep also to the varied settings. *Liars* are Byzantine.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -13,60 +16,67 @@ from raclette.lab.scenario.summary import Row
 from raclette.protocols import declaration_of
 from raclette.sim.bad_clients.run_schedule import attacks_of
 
-# Minimum duration of the load, in median latencies. Throughput is measured until the last transaction is executed,
-# about one latency after the load ends, so at this duration it comes out a sixth too low.
+# Clients should submit transactions (the *load*) for at least this many median latencies. Throughput is measured until
+# the last one is executed, about one latency later. So a load of 5 latencies is divided by 6: a sixth too low.
 LOAD_LATENCIES_MIN = 5
 
 
 def seed_notes(scenario: Scenario, rows: Sequence[Row]) -> list[str]:
-    """Return the notes on runs of one scenario. A row has the keys of a run's report and its metrics."""
+    """Return the merged notes on one scenario, given a row for each seed."""
     return gather([(row, _run_notes(scenario, row)) for row in rows])
 
 
 def sweep_notes(runs: Iterable[tuple[Scenario, Row]], keys: Sequence[str]) -> list[str]:
-    """Return the notes on a sweep over `keys`.
+    """Return the merged notes on a sweep. `keys` name the varied settings, which are columns of each row.
 
-    Unlike `seed_notes`, they include warnings about liars and faults, which a single run shows in its summary.
+    These notes also warn about liars and faults. `seed_notes` does not, since a single scenario's summary does that.
     """
     from raclette.lab.sweep.results import results_of
 
-    # Where a result and a swept setting have the same name, `results_of` selects the result.
+    # If a result has the name of a varied setting, the row holds it as `result.NAME`. The notes need it under NAME,
+    # where `results_of` puts it. `gather` prints the settings, so it gets the original row.
     return gather([(row, _swept_run_notes(scenario, results_of(row))) for scenario, row in runs], keys)
 
 
 def gather(runs: Sequence[tuple[Row, Iterable[str]]], keys: Sequence[str] = ()) -> list[str]:
     """Merge the notes of (row, notes) pairs, so that each appears once.
 
-    A note that applies to only some runs also gives their number, and the `keys` and seed of the first.
+    A note that applies to only some runs gets a suffix such as "This concerns 2 of 6 runs, first nodes=4, seed=1."
+    `keys` are the columns that identify a run besides its seed, here `nodes`.
     """
     rows_by_note: dict[str, list[Row]] = {}
     for row, notes in runs:
-        for note in dict.fromkeys(notes):
+        for note in dict.fromkeys(notes):  # count a run once, even if it repeats a note
             rows_by_note.setdefault(note, []).append(row)
     merged = []
     for note, rows in rows_by_note.items():
-        first = ", ".join(f"{key}={rows[0][key]}" for key in (*keys, "seed"))
-        extent = f" This concerns {len(rows):,} of {len(runs):,} runs, first {first}."
-        merged.append(note + extent if len(rows) < len(runs) else note)
+        first_run = ", ".join(f"{key}={rows[0][key]}" for key in (*keys, "seed"))
+        suffix = f" This concerns {len(rows):,} of {len(runs):,} runs, first {first_run}."
+        merged.append(note + suffix if len(rows) < len(runs) else note)
     return merged
 
 
 def _swept_run_notes(scenario: Scenario, row: Row) -> Iterator[str]:
-    if row.get("beyond"):
+    """Yield one run's warnings about liars and faults, then its ordinary notes."""
+    if row.get("beyond"):  # True if the run was beyond the protocol's claimed fault tolerance
         yield f"The liars exceeded what {scenario.protocol.name} tolerates, so a violation is no fault of the protocol."
-    # Repeat the run's choice of liars and faults, to report any share such as "10%" that selected no node.
-    yield from say_empty_shares(resolve_finished(scenario, [row["seed"]]))
+    # A scenario can select liars or faulty nodes by a share of the voting power, but "10%" may be too little for any
+    # node. To detect that, recompute the selection from the run's seed; this simulates nothing.
+    selections = resolve_finished(scenario, [row["seed"]])
+    yield from say_empty_shares(selections)
     yield from _run_notes(scenario, row)
 
 
 def _run_notes(scenario: Scenario, row: Row) -> Iterator[str]:
-    # `mischief` counts attacks by malicious clients. A custom ledger's code may no longer be importable by now.
+    """Yield the notes on one run that both single scenarios and sweeps report."""
+    # `mischief` is the requested number of attacks by malicious clients, and the ledger must supply their kinds.
+    # `attacks_of` imports the ledger, so `is_code_found` first checks that a user's own module is still there.
     if scenario.workload.mischief and is_code_found(scenario) and not attacks_of(scenario.ledger):
         yield f"workload.mischief had no effect: the ledger {scenario.ledger} has no ATTACKS in lab/adversary.py."
-    # A protocol declares notes for those of its parameters whose names mislead.
+    # A protocol declares notes for parameters whose names mislead. Show those that the scenario sets explicitly.
     notes = declaration_of(scenario.protocol.name).parameter_notes
     yield from (note for name, note in notes.items() if name in scenario.protocol.parameters)
-    # Only protocols whose miners elect committees have this column.
+    # The number of committees that miners elected. Other protocols lack this column, and so get no note.
     if row.get("elections") == 0:
         yield (
             "No committee was elected, so protocol.committee_size had no effect; only the validators of genesis "
@@ -80,7 +90,8 @@ def _run_notes(scenario: Scenario, row: Row) -> Iterator[str]:
 
 
 def _is_load_short(scenario: Scenario, row: Row) -> bool:
+    """Return whether the load ended too soon. False if the run measured no throughput or median latency (`p50_ms`)."""
     if not (row.get("throughput") and row.get("p50_ms")):
         return False
-    load_ms = 1_000 * row["submitted"] / scenario.workload.rate
+    load_ms = 1_000 * row["submitted"] / scenario.workload.rate  # `rate` is in transactions per second
     return bool(load_ms < LOAD_LATENCIES_MIN * row["p50_ms"])

@@ -1,10 +1,16 @@
 """Genesis parameters of a ballot chain (`config.protocol`).
 
 At each height, miners find several *candidate* blocks by proof of work, and voters elect one of them. Voters are the
-nodes with stake in the chain's validator registry. If a round of voting elects no candidate, another may follow.
+nodes with stake in the chain's validator registry. After a node adopts a block:
 
-`quorum` trades availability for safety. The turnout must always exceed it. From 1/2 on, the winner's own weight must
-exceed it too, and from 2/3 on, an elected block is final. There are two versions of the voting rules:
+1. Miners search for candidates on that block. Each candidate states a time of creation, which its miner can falsify.
+2. After `window_ms`, each voter votes for the best candidate that it knows. If it knows none yet, it votes
+   `claim_bound_ms` after the first one arrives.
+3. Once the turnout exceeds `quorum`, the candidate whose votes weigh most wins. With a quorum of 1/2 or more, the
+   winner's own share of all weight must exceed the quorum too. With 2/3 or more, the elected block is final.
+4. If none is elected after `round_ms`, votes are resent. With a quorum of 1/2 or more, a split vote opens a new round.
+
+So a low quorum risks forks, and a high one lets a few offline voters halt the chain. The rules have two versions:
 
                       version 1                           version 2 (new chains)
     a vote's weight   one of three, by rank in stake      proportional to stake
@@ -12,7 +18,7 @@ exceed it too, and from 2/3 on, an elected block is final. There are two version
     voters prefer     the earliest time of creation       the hardest proof of work
     phases            one                                 choose, then confirm, if quorum >= 1/2
 
-A candidate's time of creation is only *claimed* by its miner, so several parameters bound it.
+With two phases, the votes of step 2 only choose a candidate, and a second vote for that choice elects it by step 3.
 
 `Fraction` is this package's pair (part, whole): `f.is_at_least(a, b)` means f >= a/b, and `f.is_exceeded(a, b)` means
 a/b > f. The standard library's class is `Rational` here. BAL-n are rules of spec/ballot.md.
@@ -49,22 +55,27 @@ class Parameters(ProtocolParameters):
     """Consensus parameters, which all nodes of a chain must share.
 
     Attributes:
-        initial_difficulty: hashes that all miners together are expected to make in `block_interval_s`.
-        block_interval_s: the period, in seconds, that `initial_difficulty` refers to.
+        initial_difficulty: hashes that all miners together are expected to make in `block_interval_s`. The value is
+            never adjusted to the real hash rate, so too high a value makes voters wait for candidates.
+        block_interval_s: the period, in seconds, that `initial_difficulty` refers to. Health checks use it as an
+            expected time per block, but it does not pace the chain; `window_ms` does.
         candidates: candidate blocks expected in `block_interval_s`; each costs initial_difficulty / candidates hashes.
-        window_ms: time for candidates to be found and to spread before voters vote.
-        claim_bound_ms: a candidate counts as created at most this long before its arrival, whatever time it claims.
-        future_limit_ms: how far a claimed time may be ahead of the local clock.
-        time_refresh_ms: time after which a miner's candidate gets a new claimed time and transactions.
+        window_ms: time from adopting a block to voting on the next. If candidates cannot spread in it, votes split.
+        claim_bound_ms: how long a voter whose window ended without candidates waits after the first one arrives. With
+            voting_version 1 it also limits backdating: a candidate counts as created at most this long before arrival.
+        future_limit_ms: how far a candidate's time may be ahead of a node's clock before the node drops the candidate.
+        time_refresh_ms: interval at which a miner updates the time and transactions of the candidate that it works on.
         quorum: more than this fraction of the stake must vote (of the voters, with voting_version 1). If it is 1/2 or
             more, the winner must also exceed this fraction of the weight. If it is 2/3 or more, elections are final.
-        faults: fraction of the weight that may be Byzantine in later rounds; if empty, (2 quorum - 1) / 3.
+        faults: fraction of the weight that may be Byzantine without two rounds of a height electing different blocks.
+            If empty, (2 quorum - 1) / 3, at least 0. Only voting_version 1 allows more, at the risk of stalling.
         round_ms: timeout before votes are repeated and a next round may open; doubles each time it expires.
-        round_cap_ms: upper limit of the doubled `round_ms`.
+        round_cap_ms: upper limit of the doubled `round_ms`. It should exceed the network's delay.
         transactions_max: most transactions of a block.
-        sample: a miner draws this many pending transactions at random and keeps the best; 0: it chooses among all.
+        sample: a miner draws this many pending transactions at random and keeps those with the highest fees; with 0,
+            the miner chooses among all.
         reward: paid to the beneficiary of an elected block, in the ledger's smallest unit.
-        mine_empty: seal candidates without transactions too.
+        mine_empty: whether miners also search for candidates while no transaction waits.
         voting_version: 2: votes weigh by stake, voters prefer the hardest candidate, and with a quorum of 1/2 or more a
             second vote confirms the choice; 1: votes weigh by rank in stake, turnout counts voters, voters prefer the
             earliest candidate, and there is no confirmation.
@@ -116,8 +127,9 @@ class Parameters(ProtocolParameters):
                 f"round_cap_ms is below round_ms ({self.round_cap_ms} < {self.round_ms}); raise round_cap_ms"
             )
         part, whole = self.quorum_fraction
-        # Two quorums q overlap in 2q - 1 of the weight, which bounds the Byzantine share f. With two phases, a choice
-        # needs (1 + f) / 2 of the weight (BAL-48). That is within a quorum's honest part, q - f, if f <= (2q - 1) / 3.
+        # Let q be the quorum and f the Byzantine share. Two quorums overlap in more than 2q - 1 of the weight, which
+        # must include an honest voter, so f <= 2q - 1. With two phases, a candidate is chosen by more than (1 + f) / 2
+        # (BAL-48), and a quorum's honest part must suffice for that: q - f >= (1 + f) / 2, so f <= (2q - 1) / 3.
         overlap = Fraction(max(0, 2 * part - whole), whole)
         faults_max = Fraction(overlap.part, 3 * overlap.whole) if self.two_phase else overlap
         if self.faults and not faults_max.is_at_least(*self.fault_bound):
@@ -132,7 +144,8 @@ class Parameters(ProtocolParameters):
         `stakes` has one amount per voter. The return type is the base class's; this protocol never returns None.
         """
         ranked = sorted(stakes, reverse=True)
-        # Stand-ins for node ids and accounts. They descend, since version 1 ranks equal stakes by account.
+        # Made-up ids, each used as node id and account. Version 1 ranks equal stakes by account, so the ids descend
+        # like the stakes: the first `offline` voters are then also those with the greatest weights.
         names = [index.to_bytes(4, "big") for index in range(len(ranked), 0, -1)]
         members = [Member(node_id=name, account=name, stake=stake) for name, stake in zip(names, ranked, strict=True)]
         register = register_of(members, by_stake=self.voting_version == 2)  # each voter's weight, and their total
@@ -150,8 +163,9 @@ class Parameters(ProtocolParameters):
     def written_out(cls, chosen: Mapping[str, Any]) -> dict[str, Any]:
         """Return the parameters for a new genesis, from those `chosen` by the user.
 
-        Version 1 allows a greater `faults` than two-phase voting. So if the user chose `faults` but no version, and
-        version 2 rejects the values for any reason, version 1 is selected. The result is not validated again here.
+        The base class adds `fresh`, and thereby version 2. But version 1 allows a greater `faults`. So if the user
+        chose `faults` but no version, and validation fails, this falls back to version 1. An error with another cause
+        remains in the result, and is reported when the parameters are parsed.
         """
         values = super().written_out(chosen)
         if chosen.get("faults") and "voting_version" not in chosen:

@@ -1,7 +1,9 @@
 """Checker `block-limits`: no honest node adopts a block with too many transactions or bytes, or too much gas.
 
-A Byzantine proposer seldom leads while a block is full, so once per run the checker also passes bodies at and just
-above the limits to a node's validation.
+The simulator shows this checker each block that a node adopts. That alone would seldom expose a missing or off-by-one
+check, since an oversized block needs a Byzantine proposer that leads while enough transactions wait. So once per run,
+the checker also probes one node's validation with made-up *bodies* (lists of raw transactions) at and just above the
+limits on count and bytes. Gas is not probed.
 """
 
 from collections.abc import Iterator
@@ -15,26 +17,31 @@ from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.host import Host
 from raclette.sim.world import World
 
-# Most transactions, or bytes, of a test body. Larger bodies are too costly to hash.
+# A probe with more transactions or bytes than this is skipped as too costly to hash. So a limit is probed only in runs
+# that set it far below its default.
 _TRIED_MAX = 1_000
 
 
 def _check_limit_validation(node: Node, header: Header, parent: Header) -> Iterator[str]:
-    """Validate made-up bodies under a valid header, and describe each result that is not the expected refusal.
+    """Probe the node with made-up bodies under the valid `header`, and yield a message for each wrong outcome.
 
-    A body exactly at a limit must pass that limit, and fail only because it does not match the header's root.
+    Validation checks count and size first, and then whether the body hashes to the header's transactions root, which no
+    made-up body does. So the refusal "transactions-root" shows that a body has passed both limits.
     """
-    count, size = node.config.limits.transactions_max, node.config.limits.bytes_max
+    count_max = node.config.limits.transactions_max
+    bytes_max = node.config.limits.bytes_max
+    # Many transactions of one byte probe the count, and a single long one the size. Their content is never decoded.
     for body, expected_reason in (
-        ((b"\x01",) * count, "transactions-root"),
-        ((b"\x01",) * (count + 1), "transactions-count"),
-        ((bytes(size),), "transactions-root"),
-        ((bytes(size + 1),), "block-size"),
+        ((b"\x01",) * count_max, "transactions-root"),
+        ((b"\x01",) * (count_max + 1), "transactions-count"),
+        ((bytes(bytes_max),), "transactions-root"),
+        ((bytes(bytes_max + 1),), "block-size"),
     ):
         if max(len(body), len(body[0])) > _TRIED_MAX:
             continue
         reason = "valid"
         try:
+            # A checker must not affect the run. Unlike an import, this private step executes and stores nothing.
             node.chain._executor.check_form(Block(header, body), parent)
         except InvalidBlock as refusal:
             reason = refusal.reason
@@ -43,19 +50,26 @@ def _check_limit_validation(node: Node, header: Header, parent: Header) -> Itera
 
 
 class BlockLimits(Base):
-    """Comparison of each adopted block with the node's settings and genesis."""
+    """Compares each adopted block with the node's limits on count and bytes, and with the gas limit of genesis.
+
+    That assumes a constant gas limit. `subject` is the run under check, and the inherited `report` records a violation.
+    """
 
     name = "block-limits"
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
-        self._archive, self._gas_limit = subject.archive, subject.genesis.gas_limit
-        self._has_tested_bodies = False
+        self._archive = subject.archive  # the simulator's copy of adopted blocks, by hash; nodes may prune their own
+        self._gas_limit = subject.genesis.gas_limit
+        self._has_tested_bodies = False  # whether any node has been probed in this run
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
+        """Check the blocks that joined a node's chain, whose headers are `NewHead.added`, oldest first."""
+        # `host` is a simulated machine. It may run a stub instead of a real `Node`, with no limits to check.
         if not (isinstance(notice, NewHead) and host.honest and isinstance(host.node, Node)):
             return
         limits = host.node.config.limits
+        # Probe at the first adopted block whose parent is archived, since validation needs both headers.
         if (
             notice.added
             and not self._has_tested_bodies
@@ -64,7 +78,10 @@ class BlockLimits(Base):
             self._has_tested_bodies = True
             for problem in _check_limit_validation(host.node, notice.added[0], parent):
                 self.report(world, host.index, problem)
-        for block in filter(None, (self._archive.blocks.get(header.hash) for header in notice.added)):
+        for header in notice.added:
+            block = self._archive.blocks.get(header.hash)
+            if not block:  # without an archived copy, there is no body to measure
+                continue
             for resource, used, limit in (
                 ("transactions", len(block.transactions), limits.transactions_max),
                 ("bytes", sum(map(len, block.transactions)), limits.bytes_max),
