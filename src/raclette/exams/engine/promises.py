@@ -1,11 +1,14 @@
 """Engine exam (conformance test): a vote, and the lock that it implies, are persisted before the vote is sent.
 
-The check reads a recorded run (*world*). For each kind of signed message, in each *situation* (the causing event and
-the kinds of its effects), it restarts an engine from the *records* that were persisted before the message.
+An engine answers each event with a list of effects, which its node carries out in order. Given [send vote, persist
+vote], a crash between the two lets the engine forget its vote, and contradict it after the restart.
 
-If the protocol supplies the predicate `remembers`, that decides whether the engine is still bound by the message.
-Otherwise only *binding* messages are tested: those that the engine may not contradict. If the engine resends one only
-when it also has the records that the same event wrote after the message, those records came too late.
+The check goes through the history of a finished simulation (the *world*). After a newly signed message, it starts a
+fresh engine from the *records* (key-value pairs on disk) written so far, and judges it in one of two ways:
+
+- If the protocol supplies the predicate `remembers`, that decides. Only it can inspect state such as a lock.
+- Otherwise the check watches what the engine resends on starting. It fails if the message is resent only when the disk
+  also has the event's later records. An engine that never resends the message passes.
 """
 
 from collections import Counter
@@ -23,23 +26,26 @@ from raclette.exams.engine.world import ExamWorld, fail
 from raclette.sim.harness.replica import Disk, feed
 
 # `remembers(engine, message)`: whether a restarted engine is bound by the last message that it signed.
+# The engine is `Any` since each predicate takes its own protocol's engine class.
 Remembers: TypeAlias = Callable[[Any, Message], bool]
 
-# Which occurrences of a situation are checked, counted from 0. The first alone is not enough, since the engine may not
-# have a lock or a parent block yet.
+# Only a sample of the messages is checked. They are grouped by *situation*: the message's kind, the event that caused
+# it, and the kinds of that event's effects. These occurrences of each are checked, counted from 0 across all replicas.
+# The first alone is not enough, since the engine may not have a lock or a parent block yet.
 CHECKED_OCCURRENCES = frozenset((0, 1, 4, 16))
 
 
 def check_promises(world: ExamWorld, remembers: Remembers | None) -> None:
     """Restart the engines of a finished world after their signed messages. Raises InvariantBroken."""
-    # The reader learns from the run which messages are binding; `read` returns None for the others. It uses the engine
-    # of `world[0]`, the first replica.
+    # A message is *binding* if its author may not sign a different one for the same position, such as a round. `learn`
+    # rules out the kinds for which honest engines did so. The first replica serves to read everyone's messages.
     reader = StatementReader(world[0].engine, lambda block_hash: world.find_header(world[0], block_hash) is not None)
     reader.learn([message for _, message in world.sent])
     occurrences: Counter[Hashable] = Counter()
     for replica in world.instances:
         # `snapshot` accumulates the replica's disk and chain, effect by effect.
-        snapshot, signatures = Snapshot(replica), NewSignatures(replica.node_id)
+        snapshot = Snapshot(replica)
+        signatures = NewSignatures(replica.node_id)
         for event, effects in replica.history:
             for index, effect in enumerate(effects):
                 snapshot.add(event, [effect])
@@ -48,8 +54,9 @@ def check_promises(world: ExamWorld, remembers: Remembers | None) -> None:
                     continue
                 effect_kinds = dict.fromkeys(map(label_of, effects))  # in order, without repeats
                 situation = message.kind, _cause(event), *effect_kinds
+                occurrence = occurrences[situation]
                 occurrences[situation] += 1
-                if occurrences[situation] - 1 not in CHECKED_OCCURRENCES:
+                if occurrence not in CHECKED_OCCURRENCES:
                     continue
                 if remembers is not None:
                     engine, _ = _restarted(snapshot, snapshot.disk.records, event.now)
@@ -70,16 +77,20 @@ def _cause(event: Event) -> str:
 
 
 def _restarted(snapshot: Snapshot, records: Mapping[bytes, bytes], now: int) -> tuple[Engine, set[bytes]]:
-    """Start an engine from these records; return it with the signatures of its own that it sends at once."""
+    """Start an engine on `records` and the snapshot's chain at `now` (ns); return it and its own signatures sent."""
     replica, chain = snapshot.replica, snapshot.chain()
-    engine, signatures = replica.world.new_engine(replica.node_id, chain, records), NewSignatures(replica.node_id)
+    engine = replica.world.new_engine(replica.node_id, chain, records)
+    signatures = NewSignatures(replica.node_id)
     for effect in feed(engine, chain, Started(now)):
         signatures.newly_signed(effect)  # collects the engine's signatures in `already_sent`
     return engine, signatures.already_sent
 
 
 def _needs_later_record(snapshot: Snapshot, following: Sequence[Effect], message: Message, now: int) -> bool:
-    """Return whether a restarted engine repeats the message only if it also has the records that followed it."""
+    """Return whether a restarted engine repeats the message only if it also has the records that followed it.
+
+    `snapshot` ends with the sending of the message, and `following` has the same event's effects from there on.
+    """
     later_disk = Disk(dict(snapshot.disk.records))
     for effect in following:
         if isinstance(effect, Persist):

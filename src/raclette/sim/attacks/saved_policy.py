@@ -1,9 +1,14 @@
 """The policy that `raclette lab attack` finds, as a file and as a strategy.
 
-That command searches for the best block-withholding attack on a *rule*, a variant of Bitcoin's mining rules. The
-resulting *policy* gives an action for each state of the *race* between the attacker's branch (`Fork.ours`) and the
-honest one (`Fork.theirs`). As a *strategy*, it directs a simulated pool of attacking miners. If block hashes decide
-ties, a state also has *luck*: the attacker's prospects in a tie (`hash_ties`).
+That command searches for the best block-withholding attack on a *rule*, a variant of Bitcoin's mining rules. The result
+is a *policy*: a state machine with an action for each state of the race between the attacker's branch and the honest
+one. For example: with 2 blocks against 1, after an honest block, publish both and win.
+
+`SavedPolicy` plays a policy in a simulation. After each block it gets a `Fork`, with the lengths of the attacker's
+branch (`ours`), its published part (`shown`) and the honest branch (`theirs`), and must find the matching state.
+Several states can have the same lengths, so it follows the `next` links from the previous state where it can.
+
+If the rule decides ties by block hashes, the attacker knows its prospects in a tie: its *luck* (`hash_ties`).
 """
 
 from collections.abc import Callable
@@ -17,7 +22,7 @@ from raclette.sim.attacks.hash_ties import Luck
 from raclette.sim.attacks.strategies import ADOPT, Fork, Move, Solved
 from raclette.store.text_files import read_json
 
-# The second format adds `luck`, and is written only for rules that read hashes.
+# The file's versions. The second adds `luck`, and is written only for rules that read hashes. Both are read alike.
 FORMAT, FORMAT_WITH_LUCK = 1, 2
 _BYTES_MAX = 64 << 20
 Count = Annotated[int, Field(ge=0, le=1 << 30, strict=True)]
@@ -51,8 +56,8 @@ class State(BaseModel):
 
     @property
     def move(self) -> Move:
-        """The action for a pool."""
-        return Move(self.publish, adopt=self.action == "adopt", wins=self.action == "override")
+        """The action as a `Move`: publish up to a length, then give the branch up (`adopt`) or expect it to win."""
+        return Move(show=self.publish, adopt=self.action == "adopt", wins=self.action == "override")
 
 
 class _File(BaseModel):
@@ -84,19 +89,19 @@ class SavedPolicy(Solved):
     def __init__(self, rule: str, states: tuple[State, ...]) -> None:
         self.rule = rule
         self.states = states
-        self.reads_hashes = any(state.luck for state in states)
-        # The luck of the current race; the pool's miner sets it.
+        self.reads_hashes = any(state.luck is not None for state in states)
+        # Returns the current luck. If `reads_hashes`, `attacks.miner` replaces it; otherwise None matches every state.
         self.luck: Callable[[], Luck | None] = _no_luck
         # Reversed, so that the first of several states with one key remains.
         self._by_fork = {(s.attacker, s.honest, s.last, s.luck, s.split): s for s in reversed(states)}
-        # Whether the fork alone determines each move, as under the longest-chain rule.
-        # That takes one state per key, an override exactly when a longer branch is published, and no publishing before
-        # an adoption.
-        self.is_stateless = len(self._by_fork) == len(states) and all(
-            (s.action == "override") == (s.publish > s.honest) and not (s.action == "adopt" and s.publish)
-            for s in states
-        )
-        self._next: tuple[int, ...] = ()  # the indices of the states that can follow the last one
+        has_unique_keys = len(self._by_fork) == len(states)
+        wins_by_length = all((state.action == "override") == (state.publish > state.honest) for state in states)
+        publishes_on_adopting = any(state.action == "adopt" and state.publish for state in states)
+        # Whether moves may be cached by fork, as `compiled_race` does. Its table has no history, lets the longer branch
+        # win, and cannot publish and adopt in one move. This flag is all that the base class `Solved` declares.
+        self.is_stateless = has_unique_keys and wins_by_length and not publishes_on_adopting
+        # The previous state's `next`, as indices in `states`. Empty at first, after no state matched, and if stateless.
+        self._next: tuple[int, ...] = ()
 
     @classmethod
     def read(cls, path: Path | str) -> Self:
@@ -109,9 +114,8 @@ class SavedPolicy(Solved):
             raise ConfigError(f"{path}: {error.strerror}; {expected}") from None
         except ValidationError as error:
             first = error.errors()[0]
-            raise ConfigError(
-                f"{path}: {'.'.join(map(str, first['loc'])) or 'file'}: {first['msg']}; {expected}"
-            ) from None
+            location = ".".join(map(str, first["loc"])) or "file"
+            raise ConfigError(f"{path}: {location}: {first['msg']}; {expected}") from None
         return cls(file.rule, file.policy)
 
     def check_rule(self, protocol: str) -> None:
@@ -131,13 +135,16 @@ class SavedPolicy(Solved):
         return self._move(fork, "honest")
 
     def _move(self, fork: Fork, last: Literal["attacker", "honest"]) -> Move:
-        """Return the matching state's move. Prefer a successor of the last state, then a state with equal `split`."""
+        """Advance to a state with these lengths, last finder and luck, preferably a successor; return its move."""
         key = fork.ours, fork.theirs, last, self.luck()
-        split = 0 < fork.theirs <= fork.shown  # the attacker's public blocks at least tie with the honest ones
+        # A fork does not say where honest miners mine. Guess that some are on the attacker's branch if its published
+        # part at least ties with theirs. As a guess, this only decides which state the fallback tries first.
+        split = 0 < fork.theirs <= fork.shown
         successors = (self.states[number] for number in self._next)
         state = next((each for each in successors if (each.attacker, each.honest, each.last, each.luck) == key), None)
-        state = state or self._by_fork.get((*key, split)) or self._by_fork.get((*key, not split))
-        self._next = () if state is None or self.is_stateless else state.next
         if state is None:
+            state = self._by_fork.get((*key, split)) or self._by_fork.get((*key, not split))
+        self._next = () if state is None or self.is_stateless else state.next
+        if state is None:  # outside the policy, act as an honest miner: give up if behind, or else publish everything
             return ADOPT if fork.lead < 0 else Move(show=fork.ours)
         return state.move

@@ -1,12 +1,17 @@
 """Checker `terms`: each honest node is in the term that its final blocks and its resets imply, and says so.
 
-The *archive* derives the expected terms without reading any node's own. The simulator calls `look` during a run and
-`finish` at its end. The checker `certificates` verifies signatures against the same terms.
+A *term* is the period of one validator set. A node in the wrong term would trust the wrong signers. So a `TermArchive`
+derives the run's terms without reading any node's own, and this checker compares each node with it.
 
-A *term* is the period of one validator set, and its last block is its *border*. Its *base* is the block before its
-first, and `term.record` defines its validators and their *seats* (voting weights). A *reset* is the operators'
-replacement of the validators without a vote. A node gets a reset as a file. It runs one *instance* of the protocol per
-term, whose rows in the consensus table are also called *records*. TERM-n are rules of spec/terms.md.
+A term ends with a *border* block that its validators finalise, or by a *reset*: the operators replace the validators
+without a vote, by giving each node a file that names the old term's last block. If term 0 ends at block 7, term 1 has:
+
+- `base`: block 7. The new validators sign from block 8.
+- `border`: what began the term at block 7, with `is_reset` for a reset. Term 0 has None.
+- `record`: its validators, their *seats* (voting weights), and its parameters.
+
+A node runs one *instance* of the consensus protocol per term. The rows that it stores in its consensus table are also
+called records in the reports, but are not `term.record`. TERM-n are rules of spec/terms.md.
 """
 
 from collections.abc import Iterator
@@ -26,15 +31,20 @@ from raclette.store.contract import Table
 
 
 class TermsKept(Base):
-    """Comparison of each honest node's terms, reports and records with the archive's. A fault is reported once."""
+    """Comparison of each honest node's terms, status and stored rows with the archive's terms.
+
+    The simulator calls `look` repeatedly during a run, and `finish` at its end. `Base` provides `report`, which records
+    a violation without raising, and `view_of(host)`, which gives read access to the node on a simulated machine.
+    """
 
     name = "terms"
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
         self._archive = TermArchive(subject)
+        # The simulated operators. They know each node's reset `files`, and note its `mistakes`, such as refusing one.
         self._resets = subject.resets
-        # By node: its terms and final height at the last check.
+        # By node: its terms and final height at the last check, which is repeated only when they change.
         self._checked: dict[int, tuple[Terms | None, int]] = {}
         self._reported: set[tuple[int, str]] = set()  # (node index, message)
 
@@ -42,7 +52,8 @@ class TermsKept(Base):
         ids = [host.node_id for host in world.hosts]
         for host, node in running_nodes(world):
             view = self.view_of(host)
-            # A node gets its reset files before it starts, so it cast all of `votes_cast` knowing of the reset.
+            # `votes_cast` counts since the node's last start, and it gets reset files before it starts. So these votes
+            # cannot predate the reset.
             if node.votes_cast and self._is_below_reset(host, view):
                 self._report_once(world, host.index, "it has voted in a term that its reset ends (TERM-43)")
             state = view.terms(), view.finalized.number
@@ -81,12 +92,13 @@ class TermsKept(Base):
         terms, final = view.terms(), view.finalized.number
         assert terms is not None
         possible = [term for term in self._archive.terms if term.base.number <= final]
-        # A reset's term may begin one event after its base is final (TERM-42), so the node need not have it yet.
-        # `term.border` is the border that began the term; term 0 has none.
-        begun = [term for term in possible if term.base.number < final or not (term.border and term.border.is_reset)]
-        expected = possible[: max(len(begun), len(terms.all))]
+        # The node must have all of these terms, except that a reset's term may begin one event after its base is final
+        # (TERM-42). That one is expected only if the node already has more than the required ones.
+        required = [term for term in possible if term.base.number < final or not (term.border and term.border.is_reset)]
+        expected = possible[: max(len(required), len(terms.all))]
         if list(map(_compared_fields, terms.all)) != list(map(_compared_fields, expected)):
-            actual, wanted = ([term.base.number for term in each] for each in (terms.all, expected))
+            actual = [term.base.number for term in terms.all]
+            wanted = [term.base.number for term in expected]
             yield f"its terms, above the blocks {actual}, differ from those of the chain, above {wanted}"
         else:
             yield from _check_status(view, expected[-1])
@@ -97,29 +109,33 @@ class TermsKept(Base):
             header, term = view.canonical(height), self._archive.at(height)
             if header is not None and view.certificate(header.hash):
                 signers, seats = view.signers(header.hash), term.record.seats
-                if weigh(seats, signers) < _quorum(term) or not seats.keys() >= set(signers):
+                if weigh(seats, signers) < _quorum(term) or not set(signers).issubset(seats):
                     yield f"the signers of block {height} are no quorum of term {term.number}"
 
     def _check_old_records_deleted(self, host: Host, view: NodeView) -> Iterator[str]:
-        """Check that only the current term's records remain once it has a final block (TERM-25)."""
+        """Check that only the current term's rows remain once it has a final block (TERM-25)."""
         final = view.finalized.number
-        # Check only a node whose last final block is in the run's latest term, and only after term 0.
-        if not final or not (term := self._archive.at(final)).number or term is not self._archive.terms[-1]:
+        if final == 0:
             return
-        applied = [each.record.encoded for each in self._archive.terms[1:]]
+        term = self._archive.at(final)
+        # Term 0 has no earlier rows to delete. A node short of the run's latest term may have rows of its next term.
+        if term.number == 0 or term is not self._archive.terms[-1]:
+            return
+        applied_changes = [each.record.encoded for each in self._archive.terms[1:]]
         for key, value in host.store.scan(Table.CONSENSUS):
-            # The instance of term 0 stores its records without a prefix.
+            # Keys under TERMS belong to validator changes. Among them, RECORDS + label prefixes the rows of one term's
+            # instance. Only the instance of term 0 has no prefix, so all keys outside TERMS are its own.
             is_of_instance = key.startswith(RECORDS) or not key.startswith(TERMS)
             if is_of_instance and not key.startswith(RECORDS + term.label):
                 yield f"a record of an earlier term's instance remains in term {term.number}"
             # A stored approval of a validator change contains the encoded record of the term that it proposes.
-            if key.startswith(APPROVED) and any(record in value for record in applied):
+            if key.startswith(APPROVED) and any(record in value for record in applied_changes):
                 yield f"approvals of an earlier change remain in term {term.number}"
 
     def _check_required_records(self, host: Host, view: NodeView) -> Iterator[str]:
-        """Check that the node has stored its resets and, after a border, the record `TERMS_BEGUN`.
+        """Check that the node has stored its resets and, after a border that is no reset, the row `TERMS_BEGUN`.
 
-        That record raises the database's format, so that releases without validator changes refuse to open it.
+        That row raises the database's format, so that releases without validator changes refuse to open it.
         """
         for reset in self._resets.files(host.index):
             if reset not in stored_resets(host.store):

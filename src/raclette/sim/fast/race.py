@@ -1,13 +1,15 @@
 """The compiled loop of a block-withholding attack under the longest-chain rule.
 
-It gives the blocks and draws of `sim.attacks.instant` without running consensus engines. Three *groups* mine: 0 is the
-attacking *pool*, 1 the honest miners that receive the pool's block first in a tie, and 2 the other honest miners. After
-each block the pool makes a *move*: it waits, *shows* (publishes) withheld blocks, or adopts the public branch.
+An attacking *pool* mines a private branch. After each block it makes a *move*: it waits, *shows* (publishes) withheld
+blocks, or adopts the public branch. Blocks arrive without delay, so only their order decides ties. Three *groups* mine:
+0 is the pool, 1 the honest miners that receive the pool's block first in a tie, and 2 the other honest miners.
 
-The loop knows no strategy. Moves come from a table that `sim.attacks.compiled_race` fills: `run` returns when it needs
-one that is missing.
+`sim.attacks.instant` simulates this with consensus engines. This loop must make the same random draws and blocks.
 
-`Words` is a numpy array of integers. The functions that a `@compiled` one calls are compiled with it.
+Strategies stay in Python, so the loop looks each move up in a table. If the row is not filled yet, `run` returns its
+index. `sim.attacks.compiled_race` asks the strategy, fills the row and calls `run` again, which resumes from `Race`.
+
+`@compiled` translates a function and its callees to machine code. `Number` is an integer, `Words` an array of them.
 """
 
 from typing import NamedTuple
@@ -20,21 +22,28 @@ from raclette.sim.fast.arithmetic import FRACTION, Words, draw, product3, surpri
 from raclette.sim.fixed_point import LN2
 
 # Indices of `Race.at`, the race's variables. PLACES is their number.
-# - FOUND: the latest block. SECONDS, NANOSECONDS: the clock. MOVE_PENDING: 1 until the pool has reacted to it.
-# - TIP: the block on which the pool mines. THEIRS: the public branch's tip. HEADS + g: the head of honest group g.
-# - FORK: the height of both tips' common ancestor. PUBLIC: the height up to which the pool's chain is published.
-# - COUNTS: the first of three counters: the pool's attempted, successful and failed double spends.
+# - FOUND: the latest block. MOVE_PENDING: 1 until the pool has reacted to that block.
+# - SECONDS, NANOSECONDS: the clock, as whole seconds and the remainder.
+# - TIP: the block on which the pool mines. THEIRS: the tip of the public branch, against which it races.
+# - FORK: the height of the last common ancestor of TIP and THEIRS.
+# - PUBLIC: the height up to which the pool's own chain is published (not the height of THEIRS).
+# - COUNTS: the first of three counters: the pool's attempted, successful and failed double spends. The strategy decides
+#   what counts as one; the loop only adds up what the moves say.
+# - HEADS + g: the block on which honest group g mines. HEADS + 0 is unused, since the pool has TIP.
 FOUND, SECONDS, NANOSECONDS, TIP, THEIRS, FORK, PUBLIC, MOVE_PENDING, COUNTS = range(9)
 HEADS = COUNTS + 3
 PLACES = HEADS + 3
 # Offsets from COUNTS, which itself holds the attempts.
 SUCCESSES, FAILURES = 1, 2
-# A move is a row: its kind, the blocks to show beyond the public branch's length, and what it adds to COUNTS.
+# The columns of a move: its kind; for SHOW, how far above THEIRS to publish (0 ties, 1 wins); and from MOVE_COUNTS on,
+# what it adds to each of the three counters. SHOW_ALL publishes up to TIP.
 MOVE_KIND, MOVE_BEYOND, MOVE_COUNTS = range(3)
 UNKNOWN, ADOPT, WAIT, SHOW_ALL, SHOW = range(5)  # the kinds; UNKNOWN marks a row that is not filled yet
 MOVE = 5  # the length of a row
-# Moves in the table for each pair of lengths, by three bits: the last block is honest (1), the public branch is not
-# empty and the pool has published at least as many blocks (2), and a double-spend attempt is under way (4).
+# The table has this many rows for each public length and lead. The *case* that selects one is the sum of:
+# 1 if the last block is honest;
+# 2 if the public branch is not empty, and the pool has published at least as many blocks above the fork;
+# 4 if a double-spend attempt is under way.
 CASES = 8
 
 
@@ -45,8 +54,8 @@ class Race(NamedTuple):
     parents: Words  # by block
     heights: Words  # by block
     finders: Words  # by block: the group that mined it
-    chain: Words  # by height: the blocks of the pool's chain
-    depths: Words  # by depth: the number of honest groups' reorganisations
+    chain: Words  # by height: the blocks of the pool's chain, valid up to the height of TIP
+    depths: Words  # entry d counts the honest groups' head changes that abandoned d blocks; 0 is a plain extension
     rates: Words  # by group: the cumulative mining rate, so the last is the total
     moves: Words  # the table; row 0 holds a move that is used once, for lengths beyond the table
     logarithms: Words  # the lookup table of `surprisal`
@@ -59,8 +68,11 @@ def run(
     """Mine `blocks` blocks. Return -1 at the end, or the index of a table row that the caller must fill first.
 
     A double-spend attempt that is under way may extend the race up to `block_limit` blocks.
-    `key` is the random key, and `mean_ns` the mean block interval. The table covers leads and public branches of up
-    to `width` blocks. With `clips`, longer ones use the moves of that length.
+    `key` selects the random stream, and `mean_ns` is the mean block interval.
+
+    The table covers public branches of 0 to `width` blocks above the fork, and leads of the pool from `-width` to
+    `width`. If `clips` is 1, values beyond are clamped to these ranges. If it is 0, each such move is asked for anew,
+    through row 0.
     """
     state = race.at
     while True:
@@ -87,12 +99,13 @@ def run(
 
 
 def _mine_block(race: Race, key: Number, mean_ns: Number) -> None:
-    """Advance the clock, draw the finder, and add its block to the pool's view."""
+    """Advance the clock, draw the finder, and update TIP or THEIRS. Honest heads move only in `_play_move`."""
     state = race.at
     block = state[FOUND] + 1
     state[FOUND] = block
-    # Each block takes two draws: an exponential waiting time, and a uniform pick below the total rate.
-    # `product3(a, b, c, s)` is a * b * c >> s, and `surprisal` is -log2 of a draw, in fixed point.
+    # Block b takes the 64-bit draws 2b - 1, for its waiting time, and 2b, for a uniform pick below the total rate.
+    # The waiting time is exponential: mean * -log2(u) * ln 2, for u uniform in (0, 1). `surprisal` gives -log2(u); it
+    # and LN2 each have FRACTION binary places, which `product3(a, b, c, s)`, that is a * b * c >> s, shifts out.
     elapsed_ns = product3(mean_ns, surprisal(draw(key, np.uint64(2 * block - 1)), race.logarithms), LN2, 2 * FRACTION)
     elapsed_ns += state[NANOSECONDS] + 1  # blocks are at least 1 ns apart
     state[SECONDS] += elapsed_ns // SECOND
@@ -120,22 +133,22 @@ def _mine_block(race: Race, key: Number, mean_ns: Number) -> None:
 def _play_move(race: Race, move: Words) -> None:
     """Play the pool's move. Group 1 receives the pool's blocks before a new honest block, and group 2 after it."""
     state = race.at
-    for count in range(3):
-        state[COUNTS + count] += move[MOVE_COUNTS + count]
-    public_height = race.heights[state[THEIRS]]
+    for counter in range(3):
+        state[COUNTS + counter] += move[MOVE_COUNTS + counter]
+    their_height = race.heights[state[THEIRS]]
     if move[MOVE_KIND] == ADOPT:  # the public branch replaces the pool's above the fork
         block = state[THEIRS]
         while race.heights[block] > state[FORK]:
             race.chain[race.heights[block]] = block
             block = race.parents[block]
         state[TIP] = state[THEIRS]
-        state[FORK] = public_height
-        state[PUBLIC] = public_height
+        state[FORK] = their_height
+        state[PUBLIC] = their_height
     published_height = state[PUBLIC]
     if move[MOVE_KIND] >= SHOW_ALL:  # SHOW_ALL or SHOW
         published_height = max(
             published_height,
-            race.heights[state[TIP]] if move[MOVE_KIND] == SHOW_ALL else public_height + move[MOVE_BEYOND],
+            race.heights[state[TIP]] if move[MOVE_KIND] == SHOW_ALL else their_height + move[MOVE_BEYOND],
         )
     # If the pool found the last block, genesis stands in: delivering it changes nothing.
     honest_block = state[FOUND] if race.finders[state[FOUND]] else 0
@@ -144,7 +157,7 @@ def _play_move(race: Race, move: Words) -> None:
         state[PUBLIC] = published_height
         _deliver(race, 1, race.chain[published_height])
         _deliver(race, 2, race.chain[published_height])
-        if published_height > public_height:  # the pool's branch wins, and becomes the public one
+        if published_height > their_height:  # the pool's branch wins, and becomes the public one
             state[THEIRS] = race.chain[published_height]
             state[FORK] = published_height
     _deliver(race, 1, honest_block)
@@ -169,7 +182,7 @@ def _deliver(race: Race, group: Number, block: Number) -> None:
 
 @compiled
 def finders_of_branch(race: Race, block: Number, finders: Words) -> None:
-    """Write the finders of the branch up to `block`, from height 1."""
+    """Set `finders[height - 1]` to the group that mined `block` and each of its ancestors above genesis."""
     while block:
         finders[race.heights[block] - 1] = race.finders[block]
         block = race.parents[block]

@@ -1,17 +1,19 @@
 """Compiled model of FruitChains, with one attacker among honest miners that receive everything at once.
 
-A *fruit* is an easy proof of work that blocks include. It *hangs from* (points to) a recent block, and expires when
-that block is more than a window behind. Every *find* (solved puzzle) is a fruit, and some are blocks as well. Time
-counts finds. *SM1* is Eyal and Sirer's selfish mining. A *threshold* is a probability times 2**64.
+FruitChains rewards *fruits*, easy proofs of work that blocks include, so that orphaning an honest block gains little:
+a later block can include its fruits again. The model counts whose fruits reach the chain under attack.
 
-At most two branches stand above the last common block: the honest, public one and the attacker's private one. A block's
-fruits are chosen only when its branch has won, among those published before the block was found. This equals choosing
-at once, since the fruits of a losing block can be included again.
+- Every *find* (solved puzzle) is a fruit, and some are blocks as well. Time counts finds, from 1.
+- A fruit *hangs from* (points to) a recent block. It *expires* when that block gets too old, and is *lost* if that
+  block is orphaned.
+- In a *race*, the honest, public branch and the attacker's private one compete above the *fork*, the tip of the common
+  chain. The attacker may follow *SM1*, Eyal and Sirer's selfish mining.
 
-The rows of the arrays: `honest` fruits are (time found, height of the block it hangs from, that block's branch) and the
-attacker's `own` fruits are (time published, height of the block it hangs from), both queued in order of expiry.
-`branches` has (time of the private block, time of the public block) by height above the fork. `chain` has (1 if the
-attacker's, honest fruits, attacker's fruits) by height.
+`grow` draws the finds, and `_attacker_finds` and `_honest_finds` queue their fruits and note their blocks' times. Only
+when a branch has won does `_end_race` fill its blocks, each with fruits published before the block was found. This
+equals filling them at once, since the fruits of a losing block can be included again.
+
+`grow` and its callees are translated to machine code, so all state is in integer arrays (`World`).
 """
 
 from typing import NamedTuple
@@ -21,16 +23,16 @@ import numpy as np
 from raclette.compiler.arrays.compiled import compiled
 from raclette.lab.experiments.jit.draws import draw
 
-_ONE = np.uint64(1)
-# Where a fruit hangs: below the fork, on the public or the private branch above it, or on a branch that has lost.
+_ONE = np.uint64(1)  # an increment of the same type as the random counter
+# Where a fruit hangs: on the common chain, on the public or the private branch, or on a branch that has lost.
 COMMON, PUBLIC, PRIVATE, DEAD = 0, 1, 2, 3
 # Indices into `World.tally`.
 (
     HEIGHT,  # the height of the common chain
-    HONEST_END,  # the end of the queue of honest fruits
-    HONEST_NEXT,  # the first waiting fruit in that queue
-    OWN_END,  # the end of the queue of the attacker's fruits
-    OWN_NEXT,  # the first waiting fruit in that queue
+    HONEST_END,  # the first unused row of `World.honest`
+    HONEST_NEXT,  # its first fruit that is not yet included or discarded
+    OWN_END,  # the first unused row of `World.own`
+    OWN_NEXT,  # its first fruit that is not yet included or discarded
     EXPIRED,  # the number of honest fruits that expired
     LOST,  # the number of honest fruits that hung from a losing branch
     RACE_START,  # the index of the first honest fruit of the current race
@@ -45,7 +47,7 @@ NEVER = 2**31 - 1
 
 
 class Chances(NamedTuple):
-    """The probabilities of three events, as thresholds."""
+    """The probabilities of three events, each times 2**64: the event happens if a 64-bit draw is below that."""
 
     alpha: np.uint64  # a find is the attacker's
     gamma: np.uint64  # in a tie, an honest find is on the attacker's branch
@@ -66,22 +68,26 @@ class Plan(NamedTuple):
     selfish: int  # 1 if it withholds blocks, following SM1
     censors: int  # 1 if its blocks omit honest fruits
     # It alternates between withholding its fruits for `hoard` blocks and publishing them for `harvest` blocks.
+    # These are blocks of the common chain. With `hoard` 0 it never withholds a fruit.
     hoard: int
     harvest: int
 
 
 class World(NamedTuple):
-    """The simulation's integer arrays; the module docstring gives their rows."""
+    """The simulation's state: integer arrays that the caller allocates, and from which it reads the results."""
 
-    tally: np.ndarray
-    honest: np.ndarray
-    own: np.ndarray
-    branches: np.ndarray
-    chain: np.ndarray
+    tally: np.ndarray  # the scalar variables, at the indices above; all 0 at the start
+    # The queues of honest and of the attacker's (`own`) fruits, in order of expiry. Each find takes a row in one.
+    honest: np.ndarray  # columns: 0 time found and published, 1 height it hangs from, 2 COMMON, PUBLIC, PRIVATE or DEAD
+    own: np.ndarray  # columns: 0 time published or NEVER, 1 height it hangs from
+    # The current race. Row i has the times at which the blocks i + 1 above the fork were found.
+    branches: np.ndarray  # columns: 0 the attacker's block, 1 the honest block
+    # The common chain, by height.
+    chain: np.ndarray  # columns: 0 whether the attacker mined it, 1 count of honest fruits, 2 count of the attacker's
 
 
 def _append_block(rules: Rules, plan: Plan, world: World, time: int, by_attacker: int) -> None:
-    """Append a common block with the fruits that expire first; the attacker prefers its own, or takes only those."""
+    """Append the block found at `time` to the common chain, and fill it from the fronts of both fruit queues."""
     tally, honest, own, chain = world.tally, world.honest, world.own, world.chain
     height = tally[HEIGHT] + 1
     tally[HEIGHT] = height
@@ -100,6 +106,7 @@ def _append_block(rules: Rules, plan: Plan, world: World, time: int, by_attacker
         takes_honest = not (by_attacker and plan.censors)
         has_honest = takes_honest and next_honest < tally[HONEST_END] and honest[next_honest, 0] < time
         has_own = next_own < tally[OWN_END] and own[next_own, 0] < time
+        # The attacker prefers its own. An honest miner takes the one that expires first, the attacker's if equal.
         if has_own and (by_attacker or not has_honest or own[next_own, 1] <= honest[next_honest, 1]):
             own_count += 1
             next_own += 1
@@ -113,7 +120,7 @@ def _append_block(rules: Rules, plan: Plan, world: World, time: int, by_attacker
 
 
 def _end_race(rules: Rules, plan: Plan, world: World, winner: int, blocks: int, attacker_blocks: int) -> None:
-    """Append the `blocks` blocks of the winning branch to the common chain.
+    """Append the `blocks` blocks of the branch `winner` (PUBLIC or PRIVATE) to the common chain.
 
     The first `attacker_blocks` of them are the attacker's. Honest fruits that hang from the other branch are lost.
     """
@@ -131,7 +138,7 @@ def _end_race(rules: Rules, plan: Plan, world: World, winner: int, blocks: int, 
 
 
 def _attacker_finds(rules: Rules, plan: Plan, world: World, time: int, is_block: bool) -> None:
-    """Process an attacker's find; its fruit hangs safely from the last common block."""
+    """Process an attacker's find; its fruit hangs from the last common block, so no race can lose it."""
     tally, own, branches = world.tally, world.own, world.branches
     height, index = tally[HEIGHT], tally[OWN_END]
     cycle = plan.hoard + plan.harvest
@@ -148,7 +155,10 @@ def _attacker_finds(rules: Rules, plan: Plan, world: World, time: int, is_block:
 
 
 def _honest_finds(rules: Rules, plan: Plan, world: World, time: int, is_block: bool, side: int) -> None:
-    """Process an honest find on the branch `side`, and SM1's response if it is a block."""
+    """Process an honest find and, if it is a block, SM1's response. An attacker still two or more ahead just waits.
+
+    `side` is the branch on which the finder mines. It can be PRIVATE only in a tie, when that branch is published.
+    """
     tally, honest, branches = world.tally, world.honest, world.branches
     fork_height, public_length, private_length, index = (
         tally[HEIGHT],
@@ -156,8 +166,12 @@ def _honest_finds(rules: Rules, plan: Plan, world: World, time: int, is_block: b
         tally[PRIVATE_LENGTH],
         tally[HONEST_END],
     )
-    pointer = max(fork_height + public_length - rules.depth, 0)  # the height that the fruit hangs from
-    honest[index, 0], honest[index, 1], honest[index, 2] = time, pointer, (side if pointer > fork_height else COMMON)
+    hangs_from = max(fork_height + public_length - rules.depth, 0)
+    honest[index, 0], honest[index, 1], honest[index, 2] = (
+        time,
+        hangs_from,
+        (side if hangs_from > fork_height else COMMON),
+    )
     tally[HONEST_END] = index + 1
     if not is_block:
         return
@@ -186,7 +200,11 @@ def _publish_hoard(plan: Plan, world: World, time: int) -> None:
 
 @compiled
 def grow(key: np.uint64, chances: Chances, finds: int, rules: Rules, plan: Plan, world: World) -> int:
-    """Run `finds` finds, or until the arrays are full; return the common height. SM1: Eyal and Sirer, algorithm 1."""
+    """Simulate `finds` finds, and return the common chain's height. SM1: Eyal and Sirer, algorithm 1.
+
+    The run stops early when as many blocks are found as `world.branches` has rows. No other array's size is checked.
+    The blocks of a race that is undecided at the end do not reach `world.chain`.
+    """
     tally = world.tally
     # `draw(key, counter)` is the counter-th 64-bit number of the random stream `key`.
     counter = np.uint64(0)

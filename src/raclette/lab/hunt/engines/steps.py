@@ -1,8 +1,14 @@
 """The *steps* of a run of consensus engines, which are its faults and transactions, and their execution.
 
-A step begins at `at` and lasts for `lasting`, both in virtual milliseconds. `lasting` 0 means until the simulated
-network (the *world*) is *healed*, which ends its faults. A *place* is the index of an engine instance, and a *liar* is
-a Byzantine one. `StepRunner` starts and ends the steps, and decides which messages pass.
+A randomised test describes a run as a list of steps, which are plain data so that a failure can be saved and replayed.
+`StepRunner` applies them to a simulated network of engines (the *world*). Finally the test *heals* the world, which
+ends its faults, and checks that the engines make progress.
+
+- Most steps begin at `at` and last for `lasting`, in virtual milliseconds. `lasting` 0 means until healing.
+- `MessageFault`, `RoundCut`, `PhaseCut` and `Isolation` select messages, not times. Their `at` has no effect here.
+
+A *member* is an identity, by its index in `world.ids`. A *place* is a replica, by its index in `world.instances`. They
+differ where several replicas (twins) share an identity. A *liar* is a Byzantine replica.
 
 Four steps are defined elsewhere. In a `Lie`, a liar replaces its messages, or answers received ones with *retorts*. In
 a `Plan` it follows a stateful strategy, and in `Unsolicited` it sends replayed or altered messages. An `Isolation`
@@ -68,18 +74,15 @@ class LinkFaults:
 
 @dataclass(frozen=True, slots=True)
 class Crash:
-    """Crash of a place: at once, after `within` more effects of its engine, or at the next crash point `when`.
-
-    The crash points follow a send (`replica.WORD`) or a finalisation (`replica.FINAL`). The place restarts `lasting` ms
-    later with the first `kept` unsynced writes, or with an empty disk if `wipe` is set.
-    """
+    """Crash of a place at `at`, unless `when` or else `within` defers it. It restarts `lasting` ms after the crash."""
 
     at: int
     lasting: int
     place: int
-    within: int = 0
-    kept: int = 0
-    wipe: bool = False
+    within: int = 0  # crash after this many more effects (sends, writes and so on) of its engine
+    kept: int = 0  # how many of its unsynced writes survive, oldest first
+    wipe: bool = False  # restart with an empty disk
+    # Crash after the next send ("word") or finalisation ("final") whose event has more to write or finalise.
     when: str = ""
 
 
@@ -102,7 +105,7 @@ class MessageFault:
     message: str  # the message's kind
     nth: int  # from 0
     fate: str  # "lost", "twice" or "late"
-    ms: int = 0
+    ms: int = 0  # the delay of the late message, or of the duplicate
     at: int = 0
 
 
@@ -129,7 +132,7 @@ class PhaseCut:
     at: int = 0
 
     def hits(self, receiver: int, message: Message) -> bool:
-        """Return whether this message of the round is lost on its way to `receiver`."""
+        """Return whether this message of the round is lost to `receiver`; `above` spares none that lacks a height."""
         if receiver not in self.deaf or message.kind not in self.kinds:
             return False
         height = height_of(message)
@@ -167,6 +170,7 @@ STEPS: Mapping[str, type[Step]] = {
     "babble": Unsolicited,
     "plan": Plan,
 }
+# The steps that are in force while they are in a list (`StepRunner._activate`).
 TimedStep = TypeVar("TimedStep", Cut, KindLoss, LinkFaults, Lie, Plan)
 KIND_OF: Mapping[type[Step], str] = {cls: name for name, cls in STEPS.items()}
 
@@ -191,23 +195,27 @@ def height_of(message: Message) -> int | None:
 
 
 class StepRunner:
-    """Executor of steps in a world; `tally` counts their effects."""
+    """Executor of steps. Creating it schedules them and installs its hooks; the caller then runs the world.
+
+    The world asks its hook `drops` whether to suppress a message. The runner sets that only once a step may need it.
+    """
 
     def __init__(self, world: EngineWorld, adapter: Adapter, steps: Sequence[Step]) -> None:
         self.world = world
-        self.adapter = adapter
-        self.tally: Counter[str] = Counter()
+        self.adapter = adapter  # knows the protocol, such as the round to which a message belongs
+        self.tally: Counter[str] = Counter()  # how often each kind of fault has occurred
+        # The steps now in force, in the order in which they began.
         self._cuts: list[Cut] = []
         self._losses: list[KindLoss] = []
         self._link_faults: list[LinkFaults] = []
-        # These two are keyed by round.
+        # By round: the `groups` of its last `RoundCut`, and all its `PhaseCut`s.
         self._round_groups: dict[int, tuple[int, ...]] = {}
         self._phase_cuts: dict[int, list[PhaseCut]] = {}
         # By (sender, receiver, kind, nth); `_sent_counts` numbers the messages of each (sender, receiver, kind).
         self._message_faults: dict[tuple[int, int, str, int], MessageFault] = {}
         self._sent_counts: Counter[tuple[int, int, str]] = Counter()
         self._liars = Liars(world, adapter, self.tally)
-        self._isolations: Isolations | None = None
+        self._isolations: Isolations | None = None  # None without such steps, and after healing
         self._steps = steps
         self._absent: Collection[int] = ()  # the places that stay down after healing
         self.healed = False
@@ -264,7 +272,7 @@ class StepRunner:
                 self._crash(step)
             case Unsolicited():
                 self._liars.send_unsolicited(step)
-            case Skew(_, lasting, place, ms):
+            case Skew(lasting=lasting, place=place, ms=ms):
                 self.tally["clock-skews"] += 1
                 self.world[place].skew += ms * MILLISECOND
                 self._later(lasting, lambda: self._unskew(place, ms))
@@ -288,19 +296,24 @@ class StepRunner:
             self.world.at(lasting * MILLISECOND, action)
 
     def _log_healing(self) -> None:
+        """Log the end of a partition, or of all faults, for each replica. This changes no link."""
         for instance in self.world.instances:
             self.world.note(instance, "heal", {})
 
     def _unskew(self, place: int, ms: int) -> None:
-        if not self.healed:
+        if not self.healed:  # `heal` has zeroed all skews
             self.world[place].skew -= ms * MILLISECOND
 
     def _set_links(self) -> None:
         """Apply the latest active `LinkFaults`, or restore the world's defaults."""
-        last = self._link_faults[-1] if self._link_faults else None
         world = self.world
-        world.loss_percent, world.duplicate_percent = (last.loss, last.duplicates) if last else (0, 0)
-        world.delay = (last.low, last.high) if last else (1, 10)
+        if self._link_faults:
+            latest = self._link_faults[-1]
+            world.loss_percent, world.duplicate_percent = latest.loss, latest.duplicates
+            world.delay = (latest.low, latest.high)
+        else:
+            world.loss_percent = world.duplicate_percent = 0
+            world.delay = (1, 10)  # ms, as in `EngineWorld.settle`
 
     # Crashes
 
@@ -313,7 +326,13 @@ class StepRunner:
         def die(replica: Replica) -> None:
             self.tally["crashes"] += 1
             replica.crash(step.kept, wipe=step.wipe)
-            self._later(step.lasting, lambda: None if replica.up or step.place in self._absent else replica.start())
+
+            def restart() -> None:
+                # Meanwhile, `heal` may have restarted the place or ordered it to stay down.
+                if not replica.up and step.place not in self._absent:
+                    replica.start()
+
+            self._later(step.lasting, restart)
 
         if step.when:
             replica.on_death, replica.dies_when = die, step.when
@@ -356,7 +375,10 @@ class StepRunner:
         return False
 
     def _apply_message_fault(self, sender: Replica, receiver: Replica, message: Message) -> bool:
-        """Count the message and apply its `MessageFault`, if any; return whether the original is dropped."""
+        """Count the message and apply its `MessageFault`, if any; return whether the original is dropped.
+
+        Messages that another step has dropped do not get here, so they do not count towards `nth`.
+        """
         key = (sender.place, receiver.place, message.kind)
         number = self._sent_counts[key]
         self._sent_counts[key] = number + 1
@@ -364,7 +386,7 @@ class StepRunner:
         if fault is None:
             return False
         self.tally[f"single-{fault.fate}"] += 1
-        if fault.fate != "lost":
+        if fault.fate != "lost":  # deliver a copy: instead of the original if "late", besides it if "twice"
             self.world.at(fault.ms * MILLISECOND, self.world.arrival(sender, receiver, message))
         return fault.fate != "twice"
 
@@ -381,7 +403,7 @@ class StepRunner:
     # Healing
 
     def heal(self, *, silence_liars: bool, absent: Collection[int] = ()) -> None:
-        """End all faults, stop the `absent` places and restart the others. With `silence_liars`, stop the liars too."""
+        """End all faults but lying, stop the `absent` places and restart the others. `silence_liars` stops liars."""
         self.healed, self._absent = True, absent
         world = self.world
         for active in (self._cuts, self._losses, self._link_faults):
@@ -402,14 +424,14 @@ class StepRunner:
                     instance.crash(kept=0)
 
     def keep_lying(self, period_ms: int) -> None:
-        """Put all lies and plans in force permanently; repeat unsolicited messages and retorts every `period_ms`."""
+        """After `heal`, keep all lies and plans in force; repeat unsolicited messages and retorts every `period_ms`."""
         liars = self._liars
         liars.lies[:] = [replace(step, lasting=0) for step in self._steps if isinstance(step, Lie)]
         liars.plans[:] = [replace(step, lasting=0) for step in self._steps if isinstance(step, Plan)]
         liars.renew_retorts()  # each lie has a budget of retorts
         for step in self._steps:
             if isinstance(step, Unsolicited):
-                delay = step.at % period_ms
+                delay = step.at % period_ms  # its offset within each period
                 again = replace(step, at=self.world.elapsed_ms + delay)
                 self.world.at(delay * MILLISECOND, partial(liars.send_unsolicited, again))
         self._later(period_ms, partial(self.keep_lying, period_ms))

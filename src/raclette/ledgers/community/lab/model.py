@@ -1,15 +1,18 @@
 """Independent reference model of `community` without contracts. Source: docs/concepts/ledgers.md.
 
-It combines the models of `bank` (payments) and `poll` (elections). It adds *entries* (stored data), *stamps* (notarised
-file hashes), and the limit per sender: a leaky bucket of gas. A transaction's recipient address selects its kind.
+Randomised tests give the real ledger and this model the same *orders* (unencoded transactions), and compare the
+results. The model also draws the orders and the *setting* (genesis). An order's recipient, `to` in hex, gives its kind:
 
-Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). `read` predicts decoding, `admit` the
-mempool's check and `perform` execution; each returns None for a refusal. An admitted transaction is `futile` if it
-would fail. A block is `begin`, `take` for each candidate, and `finish`.
+- POLL: an action in an election, which an embedded model of `poll` judges.
+- ENTRIES: an *entry*, which stores the payload.
+- NOTARY: a *stamp*, which notarises the file hash in the payload.
+- Any other: an order of `bank`, such as a payment, which the base class handles.
 
-A `Reading` is the result of `read`, a `Standing` that of `admit`, and `Done` that of `perform`. `Sent` is a transaction
-with its bytes and its reading. The `draw_*` methods make the input: a *setting* (genesis) and *orders* (unencoded
-transactions). `near` draws one of its arguments, sometimes off by one.
+Each sender is limited by a leaky bucket. The gas that it uses fills the bucket, which drains by `gas_per_day` a day.
+While the bucket holds `gas_per_day` or more, blocks refuse the sender's orders.
+
+The tests call `read` to predict decoding, and `admit` for the mempool's check. For a block they call `begin`, `take`
+for each candidate, and `finish`. `Sent` is an order with its bytes and the result of `read`.
 """
 
 from collections.abc import Iterator
@@ -40,11 +43,12 @@ from raclette.primitives.randomness import Random
 
 ENTRIES, NOTARY = bytes(13) + b"entries", bytes(14) + b"notary"
 GAS_RECORD, GAS_BYTE, GAS_STAMP = 40_000, 200, 60_000  # per entry, per byte of it, and per stamp
-DATA_MAX = 16 * 1024
+DATA_MAX = 16 * 1024  # bytes of an entry
 GAS_PER_DAY, DAY_S = 200_000_000, 86_400
 # The file hashes that drawn orders stamp.
 FILES = (b"\x00" * 32, b"\xf1" * 32)
-# The defaults that `community` has for the parameters of `poll`.
+# The defaults that `community` has for the parameters of `poll`. With `keepFailed`, which it requires, a failed action
+# is included in the block and uses its nonce. `rules` is the version of the election rules.
 _POLL_DEFAULTS = {"keepFailed": True, "idleSeconds": 1, "everyScript": True, "rules": 3}
 # Queries about accounts, which the model of `bank` answers instead of that of `poll`.
 _ACCOUNT_QUERIES = ("balance", "nonce", "public_key", "whois")
@@ -56,13 +60,17 @@ def surcharge(order: Order) -> int:
 
 
 class CommunityModel(BankModel):
-    """Reference model of `community`."""
+    """Reference model of `community`.
+
+    It inherits `setting`, the current `block`, the accounts' `nonces`, and `pay`, which adds to a balance. These nonces
+    count orders of all kinds, so `self.poll` gets a copy of them before it judges or draws an order.
+    """
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         rules = {**_POLL_DEFAULTS, **setting.parameters}
-        # `draw_setting` restricts only the permission `connect`, which does not affect transactions. Administrators
-        # therefore differ only in being exempt from the limit per sender.
+        # The administrators' checksum addresses, which are exempt from the limit per sender. Other permissions are not
+        # modelled: `draw_setting` restricts only `connect`, which does not affect transactions.
         self.administrators = rules.pop("permissions", {}).get("admin", ())
         self.poll = PollModel(replace(setting, parameters=rules))
         self.refuses |= self.poll.refuses or not rules["keepFailed"]  # whether genesis is invalid
@@ -74,7 +82,9 @@ class CommunityModel(BankModel):
         self.gas_this_block: dict[bytes, int] = {}
 
     def read(self, order: Order, raw: bytes) -> Reading | None:
-        reading, to = super().read(order, raw), bytes.fromhex(order.to)
+        """Return the decoded order with the gas that it will use; None if it is invalid in every state."""
+        reading = super().read(order, raw)
+        to = bytes.fromhex(order.to)
         if reading is None or to not in (POLL, ENTRIES, NOTARY):
             return reading
         if to == POLL:
@@ -91,10 +101,13 @@ class CommunityModel(BankModel):
         return order.to == ENTRIES.hex() and (order.sender, order.payload) in self.entries
 
     def admit(self, sent: Sent) -> Standing | None:
-        standing, order = super().admit(sent), sent.order
-        if standing is None or order.to != POLL.hex():
-            return None if standing is None else standing._replace(futile=self._is_duplicate(order))
-        # This model owns the nonces, so the model of `poll` gets a copy before each use.
+        """Return None if the mempool refuses the order. It is `futile` if a block can include it, but it would fail."""
+        order = sent.order
+        standing = super().admit(sent)
+        if standing is None:
+            return None
+        if order.to != POLL.hex():
+            return standing._replace(futile=self._is_duplicate(order))
         self.poll.nonces = dict(self.nonces)
         poll_standing = self.poll.admit(sent)
         return None if poll_standing is None else standing._replace(futile=poll_standing.futile)
@@ -107,26 +120,28 @@ class CommunityModel(BankModel):
         self.poll.begin(block)
 
     def is_limited(self, order: Order) -> bool:
-        """Return whether the limit per sender applies to the order."""
+        """Return whether the limit per sender applies to the order. `TreasuryRules` overrides this."""
         return checksum_address(order.sender) not in self.administrators
 
     def take(self, sent: Sent) -> Done | str:
-        """Add a transaction to the block, or return why not. Only earlier blocks count towards the sender's limit."""
+        """Add an order to the block, or return FULL or REFUSED. Only earlier blocks count towards a sender's limit."""
         is_limited = self.gas_per_day and self.is_limited(sent.order)
         if is_limited and self.buckets.get(sent.order.sender, 0) >= self.gas_per_day:
             return REFUSED
         return super().take(sent)
 
     def perform(self, sent: Sent) -> Done | None:
-        # Only the checks of `bank` refuse a transaction here; a bad action is included, and fails.
-        order, standing = sent.order, BankModel.admit(self, sent)
+        """Execute an order that the inherited `take` has found to fit the block; None if it cannot be included."""
+        order = sent.order
+        # Not `self.admit`: an action that `poll` would refuse is still included, fails, and pays its fee.
+        standing = BankModel.admit(self, sent)
         if standing is None or order.nonce != standing.next_nonce:
             return None
         self.gas_this_block[order.sender] = self.gas_this_block.get(order.sender, 0) + sent.reading.gas
         if bytes.fromhex(order.to) not in (POLL, ENTRIES, NOTARY):
             return super().perform(sent)
         succeeded = self._apply_action(sent)
-        # The base fee is 0 here, so the price is the tip (`bid`), up to the fee cap.
+        # `poll` refuses a genesis with a base fee, so the price per gas is only the tip (`bid`), up to the fee cap.
         fee = sent.reading.gas * min(order.cap, order.bid)
         self.nonces[order.sender] += 1
         self.pay(order.sender, -fee)
@@ -137,8 +152,8 @@ class CommunityModel(BankModel):
         """Apply a vote, entry or stamp; return its success."""
         order = sent.order
         if order.to == POLL.hex():
-            # Reset the gas that the poll model has used, since this model has checked that the order fits the block.
-            self.poll.nonces, self.poll.used = dict(self.nonces), 0
+            self.poll.nonces = dict(self.nonces)
+            self.poll.used = 0  # its count of the block's gas; this model has already checked that the order fits
             done = self.poll.take(sent)
             return isinstance(done, Done) and done.succeeded
         if self._is_duplicate(order):
@@ -182,13 +197,14 @@ class CommunityModel(BankModel):
         setting = PollModel.draw_setting(random)
         rules = dict(setting.parameters)
         if random.chance(2, 3):
-            # TRANSFER is the gas of one plain transfer, and `text_of` gives a sample account's address.
+            # `near` draws one of its arguments, sometimes off by one. TRANSFER is the gas of one plain transfer.
             rules["gasPerDay"] = near(random, 0, TRANSFER, TRANSFER, 2 * TRANSFER, 100_000)
             if random.chance(1, 2):
-                rules["permissions"] = {"admin": [text_of(random.below(2))], "connect": []}
+                rules["permissions"] = {"admin": [text_of(random.below(2))], "connect": []}  # test account 0 or 1
         return replace(setting, parameters=rules)
 
     def draw_order(self, random: Random) -> Order:
+        """Draw a valid or narrowly invalid order. `signer` is the index of one of the `ACCOUNTS` test accounts."""
         # Under a low limit, send many plain transfers from two accounts, so that they reach it.
         if 0 < self.gas_per_day < GAS_PER_DAY and random.chance(1, 2):
             signer = random.below(2)
@@ -199,7 +215,9 @@ class CommunityModel(BankModel):
         if recipient == POLL:
             self.poll.nonces = dict(self.nonces)
             return self.poll.draw_order(random)
-        signer, data = random.below(3), random.choice(FILES if recipient == NOTARY else (b"", b"a", b"\x00b"))
+        # Few signers and payloads, so that duplicates occur.
+        signer = random.below(3)
+        data = random.choice(FILES if recipient == NOTARY else (b"", b"a", b"\x00b"))
         order = Order(signer, chain=self.setting.chain, nonce=self.nonces[address(signer)], to=recipient.hex())
         padding = near(random, 1, DATA_MAX - len(data)) if random.chance(1, 10) else 0
         order = replace(order, data=data.hex(), ones=padding)  # `ones` appends that many bytes 0x01

@@ -1,19 +1,21 @@
 """Boundary-value tests of `hybrid`: the start and end of days, their seats, and the threshold of entries.
 
-The `reference` model of HYB-10 to HYB-20 is compared with a snail chain of some dozen blocks with drawn records:
-entries with exactly enough seats or one less, ends and complaints.
+`hybrid` has two chains. The proof-of-work *snail chain* elects its recent miners to the *seats* (votes) of a committee;
+a miner can have several. That committee orders the *log*, the chain of transactions, for one *day* (its term).
 
-The proof-of-work *snail chain* gives its miners the *seats* (votes) of a committee, which orders the *log* of
-transactions for one *day*. An *entry* names a log block, and needs signatures of a third of the seats (the
-*threshold*). A *complaint* says that a committee has stalled. HYB-n are rules of spec/hybrid.md.
+A snail block's body consists of *records*:
 
-A snail block's body consists of *records*: its miner, complaints, and a `Proof`, which is a signed entry. *Fruits*
-(lesser proofs of work) are turned off here. A day is identified by the snail block that elected its committee. Once it
-has a successor, it ends by an entry marked `ends`, or *by force* after a wait of `patience` snail blocks. A snail block
-is *stable* at `stable_depth`. The model's `Branch` is a snail block with all `days` and their `ends` up to that block.
+- Its miner. *Fruits* (lesser proofs of work) are turned off in the chains built here.
+- At most one `Proof`: an *entry*, which names a log block, signed by a third of the seats (the *threshold*).
+- Members' *complaints* that their committee has stalled.
 
-The hunt (randomised testing) calls `ask` with a `Case`, which describes one chain; `case.read` has its parsed
-parameters. Each `_check_*` function tests some rules by `expect(description, actual, expected)`.
+Once its successor is elected, a day ends by an entry marked `ends`. If none comes, it is *closed by force* after a wait
+that the parameter `patience` sets, in snail blocks. HYB-n are rules of spec/hybrid.md.
+
+Randomised tests call `ask` with a `Case`: a seed, node ids and parameters. Each `_check_*` function tries values on
+both sides of a limit, and `expect(description, actual, expected)` raises on a difference. Throughout, `engine` is a
+`hybrid` engine and `settings` its parsed `Parameters` (`case.read`). `head` is the independent reference model's state
+(`Branch`) at the snail chain's head: all `days` so far and the `ends` of those that are over, both oldest first.
 """
 
 from collections.abc import Sequence
@@ -52,7 +54,7 @@ from raclette.protocols.hybrid.snail_chain import SnailChain, snail_genesis
 from raclette.sim.harness.replica import feed
 
 _STREAM = 125  # selects this module's sequence of random numbers
-BLOCKS = 60
+BLOCKS = 60  # the length of the snail chain in `_check_days`
 # Days are tested only if no length or depth among the parameters exceeds this, so that they can end within `BLOCKS`.
 STEPS_MAX = 20
 # A node buffers 1 MiB of a branch that forks far below its head (HYB-9). Three blocks with this body exceed that.
@@ -89,7 +91,9 @@ def ask(case: Case) -> None:
 
 def _check_headers(engine: Any, settings: Any, random: Random) -> None:
     """Check the timestamps of log headers, and their days, which are in the field `nonce` (HYB-29)."""
-    limit, parent_time, day = settings.future_limit_s, EPOCH_S, random.between(1, 3)
+    limit = settings.future_limit_s  # how far a timestamp may be ahead of the clock
+    parent_time = EPOCH_S
+    day = random.between(1, 3)
     parent = Header(bytes(32), number=5, timestamp=parent_time, nonce=day.to_bytes(8, "big"))
     # The clock may lag so far that the parent is future-dated. Even then, a child may repeat its parent's timestamp.
     now = parent_time + random.choice((0, 3)) - random.choice((0, limit, limit + 2))
@@ -100,7 +104,12 @@ def _check_headers(engine: Any, settings: Any, random: Random) -> None:
         return verdict(engine, header, parent, lookup=lambda block_hash: None, now=now * SECOND)
 
     for time in {parent_time - 1, parent_time, parent_time + 1, now + limit, now + limit + 1}:
-        expected = REFUSED if time < parent_time else TAKEN if time == parent_time or time <= now + limit else EARLY
+        if time < parent_time:
+            expected = REFUSED
+        elif time == parent_time or time <= now + limit:
+            expected = TAKEN
+        else:
+            expected = EARLY
         expect(
             f"a block {time - parent_time} s after its parent, {time - now} s from now", verdict_on(time, day), expected
         )
@@ -113,7 +122,10 @@ def _check_headers(engine: Any, settings: Any, random: Random) -> None:
 
 
 def _check_age(engine: Any, settings: Any) -> None:
-    """Check that a snail chain stops counting as current after 3 * `patience` empty intervals (HYB-18)."""
+    """Check that a node without snail blocks is `current` for exactly 3 * `patience` intervals after genesis (HYB-18).
+
+    After that, its snail chain is too old to tell which days are over.
+    """
     longest_s = 3 * settings.patience * settings.block_interval_s
     for late_ns in (0, 1):
         engine.handle(Pending((EPOCH_S + longest_s) * SECOND + late_ns))  # this event only serves to advance the clock
@@ -127,7 +139,7 @@ class SnailBuilder:
         genesis = snail_genesis(GENESIS, settings.initial_difficulty)  # GENESIS is that of the log
         rules = Rules(settings, GENESIS.hash)
         fruit_rules = FruitRules(expected=0, freshness=settings.freshness, seal=SEAL)
-        self.records: tuple[bytes, ...] = ()
+        self.records: tuple[bytes, ...] = ()  # set by `try_append`; `chain.build` reads it through `_make_records`
         self.chain = SnailChain(CHAIN_ID, genesis, rules, fruit_rules, self._make_records)
         self._counter, self._difficulty = 0, settings.initial_difficulty
 
@@ -150,19 +162,22 @@ class SnailBuilder:
 
 
 def _check_days(case: Case, settings: Any, random: Random) -> None:
-    """Compare the chain's schedule with the model after each block."""
-    builder, reference, parameters = SnailBuilder(case, settings), Reference(), {**settings.model_dump(), "fruits": 0}
-    chain, log_height = builder.chain, 0
+    """Mine blocks with drawn records, and compare the chain's days with the model's after each (HYB-10 to HYB-20)."""
+    builder, reference = SnailBuilder(case, settings), Reference()
+    parameters = {**settings.model_dump(), "fruits": 0}
+    chain = builder.chain
+    log_height = 0  # of the last entry; the log blocks themselves need not exist
     head = reference.branch(chain.head.hash, chain.block, CHAIN_ID, parameters)
     for _ in range(BLOCKS):
-        proof, complaints, newest = None, list[Complaint](), head.days[-1]
+        proof, complaints = None, list[Complaint]()
+        newest = head.days[-1]
         if random.chance(1, 3):
             day = random.choice(head.days[len(head.ends) :])  # a day that has not ended yet
             log_height += 1
             ends_day = day != newest and random.chance(1, 2)  # the newest day cannot end yet (HYB-13)
             entry = Entry(day.number, log_height, block_hash=bytes(32), ends=ends_day, election=day.snail_hash)
             enough, too_few = _signers(day, random)
-            if too_few:
+            if too_few:  # empty if the first signer alone reaches the threshold
                 refused = not builder.try_append(case.ids[0], Proof(entry, too_few), ())
                 expect(f"an entry of one seat less than a third of {len(day.seats)} is refused", refused, True)
             proof = Proof(entry, enough)
@@ -191,9 +206,10 @@ def _check_recorded_proof(case: Case, random: Random) -> None:
     feed(engine, chain, Started(EPOCH_S * SECOND))
     enough, _ = _signers(day, random)
     proof = Proof(Entry(day.number, 1, block.hash, ends=False, election=day.snail_hash), enough)
-    # Record the proof in snail block 1, and mine on until the day is closed by force and that closing is stable.
+    # Record the proof in snail block 1, and mine on until the day is closed by force even in `head.stable`, the model's
+    # state `stable_depth` - 1 blocks below the head, on which honest nodes are assumed to agree.
     while head.stable.end_of(day.number) is None:
-        builder.try_append(case.ids[0], None if head.number else proof, ())
+        builder.try_append(case.ids[0], proof if head.number == 0 else None, complaints=())
         head = reference.branch(builder.chain.head.hash, builder.chain.block, CHAIN_ID, parameters)
         announcement = SnailBlock(cast(Block, builder.chain.block(head.hash)), proof=())
         feed(engine, chain, Received(head.header.timestamp * SECOND, case.ids[0], announcement))
@@ -206,7 +222,9 @@ def _check_deep_branch(random: Random) -> None:
     for number in range(1, random.between(2, 10)):
         blocks.append(Block(Header(blocks[-1].hash, number, EPOCH_S, difficulty=1), _LARGE_BODY))
     length, peer = len(blocks) - 1, bytes(32)
-    head_work, taken = length - random.below(2), list[Block]()  # the branch ties with the head, or wins by 1
+    head_work = length - random.below(2)  # each block has work 1, so the branch ties with the head, or wins by 1
+    taken: list[Block] = []
+    # The engine's buffers for peers' branches, which are unrelated to the model's `Branch`.
     branches, branch = deep_branches.Branches(), deep_branches.Branch(GENESIS, work=0)
     # A long branch is fed twice: once to sum its work, and again after `take` has moved its tip back to the fork.
     # `take` returns the blocks that may enter the tree of the fork choice. `add` returns None if it evicts the branch.
@@ -223,11 +241,12 @@ def _check_deep_branch(random: Random) -> None:
 
 
 def _signers(day: Committee, random: Random) -> tuple[tuple[tuple[bytes, bytes], ...], tuple[tuple[bytes, bytes], ...]]:
-    """Return (node id, signature) pairs that just reach a third of the seats (HYB-20), and the same with one fewer."""
+    """Return (node id, signature) pairs that just reach a third of the seats (HYB-20), and the same less one signer."""
     chosen: list[bytes] = []
     members = sorted(set(day.seats))
     for member in random.sample(members, len(members)):
-        if 3 * sum(seat in chosen for seat in day.seats) >= len(day.seats):
+        chosen_seats = sum(seat in chosen for seat in day.seats)
+        if 3 * chosen_seats >= len(day.seats):
             break
         chosen.append(member)
     enough, too_few = (tuple((node, bytes(SIGNATURE_BYTES)) for node in sorted(some)) for some in (chosen, chosen[:-1]))
@@ -240,7 +259,7 @@ def _compare(schedule: Schedule, head: Branch) -> None:
     expect(
         f"the newest day after snail block {head.number}",
         (day.number, day.elected, day.snail_hash, day.seats),
-        tuple(newest),
+        (newest.number, newest.elected, newest.snail_hash, newest.seats),  # `elected` is the height of `snail_hash`
     )
     expect(f"the threshold of day {newest.number}", day.threshold, -(-len(newest.seats) // 3))
     end = schedule.end_of(newest.number - 1)

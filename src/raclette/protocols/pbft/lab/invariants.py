@@ -1,11 +1,22 @@
 """Invariants of simulated PBFT engines. Quorums and leaders are recomputed without the code under test.
 
-The simulator calls a checker's `said` for each message that an honest replica sends, and `after` for each event of any
-replica. A `Violation` takes the name of the broken invariant first. A replica's `place` is its index in the simulated
-network (`world`), and its `number` the index of its key. A *seat* is a unit of voting weight.
+A broken rule seldom causes a fork in the same run, so each class here watches a rule directly. The simulator calls its
+`said` for each message that an honest replica sends, and `after` for each event of any replica. It raises
+`Violation(kind of failure, detail, replica number)`; several checkers can report the same kind. The functions at the
+end supply PBFT's details to checkers that all protocols share (`ON_NODES`).
 
-`core` is the engine's state. A view's *base* is the block from which it starts, `tip` is the last block accepted in it,
-`voted` has its own PREPAREs by height, and `active` is False during a view change.
+A replica's `place` is its index in the simulated network (`world`). Its `number` is the index of its key, by which
+messages name their sender. Quorums and f count *seats*, the units of voting weight.
+
+This PBFT orders a chain of blocks, so heights are its sequence numbers. A PRE-PREPARE includes the primary's own
+PREPARE as `vote`. The checkers read the engine's state, `core`:
+
+- `view`, `active`: the current view, and whether it is entered. During a view change, `view` is the one sought.
+- `base_height`, `base_hash`: the *base*, the block from which the view starts.
+- `tip`: the last header accepted in the view, None while the base is missing. `final`: the last final header.
+- `voted`: by height, the one hash that the replica may PREPARE in this view.
+- `prepared`: its *lock*, the prepared certificate of highest (view, height).
+- `me`: its replica number; None for an observer, which does not vote.
 
 Sources: spec/pbft.md (PBFT-n), spec/terms.md (TERM-n), and Castro & Liskov 1999, sections 3, 4.2 and 4.4.
 """
@@ -31,7 +42,7 @@ from raclette.sim.harness.world import Checker, Replica, Violation
 
 
 class Certificates(invariants.Certificates):
-    """Invariant: prepared and checkpoint certificates have a quorum, as those of final blocks do."""
+    """Invariant: prepared and checkpoint certificates have a quorum. The base class checks those of final blocks."""
 
     def __init__(self, *, lies: bool = True) -> None:
         """Require Byzantine quorums. If `lies` is False (crash faults only), a majority suffices for a final block."""
@@ -103,7 +114,7 @@ class Recall(Checker):
     """
 
     def __init__(self) -> None:
-        # By place: the highest view and height of its own votes.
+        # By place: the highest (view, height) of its own votes. (0, 0) stands for none.
         self._prepares: dict[int, tuple[int, int]] = {}
         self._commits: dict[int, tuple[int, int]] = {}
 
@@ -118,7 +129,8 @@ class Recall(Checker):
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not isinstance(event, Started) or not replica.honest or replica.place not in self._prepares:
             return
-        core, (view, height) = replica.engine.core, self._prepares[replica.place]
+        core = replica.engine.core
+        view, height = self._prepares[replica.place]
         # In the view of that PREPARE, the replica must still have the vote, unless its height has become final.
         if core.view < view or (core.view == view and height > core.final.number and height not in core.voted):
             detail = f"{replica.name} restarts without its PREPARE for view {view}, height {height}"
@@ -134,10 +146,10 @@ class Recall(Checker):
 
 
 class NewViews(Checker):
-    """Invariant: a view is entered by a quorum's VIEW-CHANGEs, or by a commit certificate.
+    """Invariant: the NEW-VIEW by which a replica enters a view has a quorum's VIEW-CHANGEs, and decides the base.
 
-    It continues on the block that those VIEW-CHANGEs show as prepared in the highest view; in one view the higher block
-    contains the lower. Only a higher final block may take its place (PBFT-77).
+    The base must be their prepared block of highest (view, height), or genesis if they show none. Only a higher final
+    block may take its place (PBFT-77). A view entered by a commit certificate has no NEW-VIEW, and is not checked.
     """
 
     def __init__(self) -> None:
@@ -149,7 +161,7 @@ class NewViews(Checker):
         if new_view is None or self.seen.get(replica.place) is new_view or not replica.honest:
             return
         if not core.active or new_view.view != core.view:
-            return  # while changing views, the current one's proof was already checked
+            return  # `new_view` belongs to a view that the replica has left
         self.seen[replica.place] = new_view
         world = replica.world
         senders = [change.sender for change in new_view.view_changes if change.view == new_view.view]
@@ -157,12 +169,13 @@ class NewViews(Checker):
             detail = f"entered view {new_view.view} by the word of {weigh(world, senders)} of {sum(weights_of(world))}"
             raise Violation("view-quorum", f"{replica.name} {detail}", replica.number)
         prepared = [change.prepared for change in new_view.view_changes if change.prepared is not None]
-        best, genesis = max(prepared, key=lambda one: (one.view, one.height), default=None), core.chain.genesis
+        best = max(prepared, key=lambda certificate: (certificate.view, certificate.height), default=None)
+        genesis = core.chain.genesis
         expected = (best.height, best.block_hash) if best is not None else (genesis.number, genesis.hash)
         expected_height, _ = expected
         is_higher_final_base = core.base_height <= core.final.number and core.base_height > expected_height
         if (core.base_height, core.base_hash) != expected and not is_higher_final_base:
-            detail = f"starts view {new_view.view} from height {core.base_height}, prepared is height {expected[0]}"
+            detail = f"starts view {new_view.view} from height {core.base_height}, prepared is height {expected_height}"
             raise Violation("view-base", f"{replica.name} {detail}", replica.number)
 
 
@@ -175,7 +188,7 @@ class Leaders(Checker):
 
 
 class Patience(quorum_rules.Patience):
-    """Invariant of view timeouts (PBFT-55, PBFT-56); a retransmitted VIEW-CHANGE counts once."""
+    """Invariant: the view timer backs off exponentially (PBFT-55, PBFT-56). The base class checks each delay set."""
 
     timer = VIEW
     unit = "view_timeout"  # prefix of the parameters `view_timeout_ms` and `view_timeout_cap_ms`
@@ -190,15 +203,17 @@ class Patience(quorum_rules.Patience):
         for effect in effects:
             if isinstance(effect, Broadcast) and isinstance(effect.message, ViewChange):
                 highest_view = self._highest_view_change[replica.place] = max(highest_view, effect.message.view)
+        # A retransmitted VIEW-CHANGE does not count, nor does one that is sent on starting.
         return highest_view > previous_view and not isinstance(event, Started)
 
 
 class MarksDue(Checker):
     """Invariant: a block without a mark does not restart the view timer while a marked one is due (PBFT-73).
 
-    An outer engine, `core.frame`, *marks* a block through `mix_hash` and `nonce`, as for a change of validators. Its
-    `wanted` says whether it requests a block, and `mark` which mark that would get. A primary must not be able to put
-    that block off with ordinary ones.
+    PBFT can run inside an outer engine, `core.frame`, which needs special blocks, as for a change of validators. Such a
+    block has a *mark*: header fields (`mix_hash`, `nonce`) other than `UNMARKED`. One is *due* if `frame.wanted` asks
+    for a block and `frame.mark` would mark it. If ordinary blocks then restarted the timer, a faulty primary could put
+    the marked one off for ever without being replaced.
     """
 
     def __init__(self) -> None:
@@ -236,9 +251,10 @@ class MarksDue(Checker):
 
 
 class Company(Checker):
-    """Invariant: a replica's votes in a view form one chain from the base (spec/pbft.md), and it keeps up.
+    """Invariant: a replica stays on one chain within a view, and joins the others in a view change.
 
-    It never stays below a view for which f+1 others have left (Castro & Liskov 1999, 4.5.2).
+    Its votes in a view form one chain from the base (spec/pbft.md). And once others with more than f seats have sent
+    VIEW-CHANGEs for views above its own, it must move up too (Castro & Liskov 1999, 4.5.2).
     """
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
@@ -258,7 +274,7 @@ class Company(Checker):
         core = replica.engine.core
         ancestor = core.tip if core.active else None
         while ancestor is not None and ancestor.number > core.final.number:
-            voted = core.voted.get(ancestor.number, ancestor.hash)
+            voted = core.voted.get(ancestor.number, ancestor.hash)  # a height without a vote passes
             if voted != ancestor.hash:
                 detail = (
                     f"{replica.name} voted for a block {ancestor.number} in view {core.view} that its tip is not above"
@@ -270,18 +286,20 @@ class Company(Checker):
 def sizes(engine: PbftEngine) -> Iterable[tuple[str, int, int]]:
     """Return (name, size, limit) of each collection of the engine, for the checker of bounded memory."""
     core, checkpoints = engine.core, engine.checkpoints
-    n, window, votes = len(core.committee.ids), core.parameters.window, 0
+    n = len(core.committee.ids)
+    window = core.parameters.window  # the number of heights between the watermarks
+    votes = 0
     for slot in core.slots.values():  # the message log, with one slot for each height
         votes += len(slot.prepares) + len(slot.commits)
     return (
         ("pbft.slots", len(core.slots), window),
-        ("pbft.votes", votes, 2 * n * window),
+        ("pbft.votes", votes, 2 * n * window),  # a PREPARE and a COMMIT for each replica and height
         ("pbft.voted", len(core.voted), window),
         ("pbft.view-changes", len(core.view_changes), n),
         ("pbft.wanted", len(core.wanted), WANTED_MAX),
         ("pbft.checkpoints", sum(map(len, checkpoints.votes.values())), n * (checkpoints.kept_max + 1)),
         ("pbft.accused", len(engine.ordering.accused), ACCUSED_MAX),
-        ("pbft.bodies", len(core.bodies), 2 * window),
+        ("pbft.bodies", len(core.bodies), 2 * window),  # blocks that are stored for a restart until they are final
     )
 
 
@@ -299,7 +317,8 @@ def views_max(parameters: Parameters, seats: int, calm_ns: int) -> int:
 
 def logged_vote(engine: PbftEngine, message: Message) -> Vote | None:
     """Return the PREPARE or COMMIT in a message if a voter must log it: another replica's, between the watermarks."""
-    vote, core = message.vote if isinstance(message, PrePrepare) else message, engine.core
+    core = engine.core
+    vote = message.vote if isinstance(message, PrePrepare) else message
     if not isinstance(vote, (Prepare, Commit)) or core.me is None:
         return None
     # `low` is the low watermark, and the high one is `window` blocks above it.
@@ -308,7 +327,7 @@ def logged_vote(engine: PbftEngine, message: Message) -> Vote | None:
 
 def evidence_place(engine: PbftEngine, evidence: bytes) -> tuple[str, int, int, int]:
     """Return the kind, view, height and replica of an equivocation. Raises DecodeError."""
-    engine.check_evidence(evidence)
+    engine.check_evidence(evidence)  # raises if it is malformed; otherwise it is an RLP list that begins as below
     is_prepare, view, height, sender = (rlp.bytes_to_int(item, size_max=8) for item in rlp.decode_list(evidence)[:4])
     return Prepare.kind if is_prepare else Commit.kind, view, height, sender
 

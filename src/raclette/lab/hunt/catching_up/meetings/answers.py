@@ -1,12 +1,18 @@
 """Checker `sync-answers`: sync penalises exactly the false answers, and queues and imports only justified blocks.
 
-It runs after each *turn* (one call of sync) of a test against scripted peers. A `Turn` has sync's state before the
-call, and the call's effects. Sync's *queue* has a `Wanted` entry for each checked header whose block is not imported
-yet.
+*Sync* is the state machine by which a node catches up. It downloads a peer's headers, and *holds* them until a
+certificate (a quorum's signatures) proves them final or they outweigh the node's branch. It then *releases* them to its
+*queue*, as `Wanted` entries, requests their bodies, and hands the blocks to the node to import. A download with a
+`target` is a *fetch* of one block that the consensus engine wants, and needs no certificate.
 
-A download *holds* headers back until a certificate proves them or they outweigh the node's branch, and then *releases*
-them to the queue. A download with a `target` is a *fetch* of a block that the engine wants. Test blocks carry their
-kind (`kind_of`): TRUE on the honest chain, or a defect such as INVALID.
+A test runs sync against scripted peers. After each *turn* (one call of sync), this checker works out what sync should
+have done. It needs no cryptography, since a test block states its kind (`kind_of`): TRUE (on the honest chain), EARLY
+(future-dated), UNSEALED (false proof of work), FORGED (false certificate) or INVALID (fails in execution), and others.
+
+- `turn` has the call's input and effects. `turn.request` is the request answered, None if there is none or it was
+  withdrawn. `turn.download` is a copy, from before the call, of the download that a request for headers belongs to.
+- `node.sync` is in its state after the call.
+- `node.condemned`, `node.proven` and `node.imported` are the checker's own notes, which it updates for later turns.
 
 The rules are those of `node.sync.header_download`, and TERM-34 to TERM-36 in spec/terms.md.
 """
@@ -45,10 +51,11 @@ def check_answers(node: SyncingNode, turn: Turn) -> Iterator[str]:
         if turn.block_hash in node.sync._queue._wanted:
             yield "a block that the node has refused stays queued"
     penalties = [tuple(penalty) for penalty in turn.penalties if penalty.reason not in NON_DELIVERY_REASONS]
-    if penalties != ([(blamed, fault)] if fault else []):
+    expected_penalties = [(blamed, fault)] if fault else []
+    if penalties != expected_penalties:
         yield f"the penalties are {penalties}; expected is {fault or 'none'}"
-    # Sync's counter must rise by one in a useful turn, and otherwise stay.
-    if node.sync.useful_answers - turn.useful_answers_before != _is_useful(node, turn):
+    expected_increase = 1 if _is_useful(node, turn) else 0
+    if node.sync.useful_answers - turn.useful_answers_before != expected_increase:
         yield "the count of useful answers is wrong"
     yield from _check_imports(node, turn)
 
@@ -67,7 +74,7 @@ def _judge_headers(
         turn.queue_before[parent_hash].header if parent_hash in turn.queue_before else node.chain.header(parent_hash)
     )
     if parent is None:
-        # The peer is not at fault if it continues from a block that the request has named.
+        # If the request offered this parent as a starting point, the node has dropped it since: no fault of the peer.
         return [], "" if parent_hash in request.locator else "headers-unlinked"
     # An answer that builds on held headers must continue after the last of them.
     if parent_hash in held and parent is not download.tip:
@@ -82,10 +89,9 @@ def _judge_headers(
         accepted.append((header, certificate))
         # A *term* is the period of one validator set. Until its last block (the *border*) is final here, the headers
         # above it cannot be checked. `rules.reset` is a block at which the operator has ended the term.
-        # Sync stops reading at a border, except in a fetch where neither a certificate nor a reset proves that block.
-        if node.rules.is_unfinalised_term_end(header) and (
-            certificate or header.hash == node.rules.reset or not download.target
-        ):
+        # Sync stops reading there. Only a fetch goes past an unproven border, since its target may lie above it.
+        has_proof = bool(certificate) or header.hash == node.rules.reset
+        if node.rules.is_unfinalised_term_end(header) and (has_proof or not download.target):
             break
         parent = header
     return accepted, ""
@@ -104,14 +110,17 @@ def _header_fault(
     awaits_proof = rules.needs_certificate and not certificate and not is_fetch  # only a later certificate can prove it
     # `condemned` has the time at which each invalid block failed in execution. Sync remembers the last `bad_max`.
     is_known_bad = header.hash in list(node.condemned)[-limits.bad_max :]
-    # Pairs of (condition, result); the first that applies decides. `ends_term` is None if the validators never change.
+    # Pairs of (condition, result), in the order of sync's own checks; the first that applies decides. A header that
+    # awaits proof is held unvalidated, since it may belong to a term that the node does not know (TERM-34).
     verdicts = (
-        (is_fetch and is_below_final, ""),
+        (is_fetch and is_below_final, ""),  # the node asked for this branch, which has lost since
         (not awaits_proof and is_known_bad and node.now < node.condemned[header.hash] + limits.bad_age, "known-bad"),
         (header.number != parent.number + 1, "header-number"),
+        # A later certificate can prove it only above the final block, and only in a protocol with terms (`ends_term`).
         (awaits_proof and (is_below_final or rules.ends_term is None), ""),
         (is_below_final, "conflicts-with-final"),
         (not awaits_proof and kind == UNSEALED, "bad-seal"),
+        # Too soon to judge: its validators are not known yet, or it is mined and future-dated.
         (rules.is_unfinalised_term_end(parent) or (kind == EARLY and not rules.needs_certificate), ""),
         (bool(certificate) and kind == FORGED, "bad-certificate"),
     )
@@ -136,9 +145,10 @@ def _check_queued(
         elif rules.needs_certificate and not download.target and not _is_proven(node, header):
             yield f"header {header.number} is queued, although no certificate proves it"
     # Where validators change, a queued block must keep any certificate that arrives for it.
-    for header, certificate in accepted if rules.ends_term is not None else ():
-        if certificate and header.hash in queue and not queue[header.hash].certificate:
-            yield f"the certificate of the queued block {header.number} is dropped"
+    if rules.ends_term is not None:
+        for header, certificate in accepted:
+            if certificate and header.hash in queue and not queue[header.hash].certificate:
+                yield f"the certificate of the queued block {header.number} is dropped"
     is_border_queued = (
         proven_headers and rules.is_unfinalised_term_end(proven_headers[-1]) and proven_headers[-1].hash in queue
     )
@@ -147,7 +157,8 @@ def _check_queued(
     # Without certificates, weight justifies a download's first release. A branch that is too long to hold (`is_long`)
     # is weighed in a separate pass, and is not checked here.
     if turn.newly_queued and accepted and not (rules.needs_certificate or download.released or download.is_long):
-        yield from _check_weight(node, download, accepted[-1][0], received)
+        last_header, _ = accepted[-1]
+        yield from _check_weight(node, download, last_header, received)
 
 
 def _check_weight(
@@ -161,9 +172,11 @@ def _check_weight(
     # Weigh both branches above their common ancestor, at which the loop leaves `header`.
     chain, queue, peer_weight = node.chain, node.sync._queue._wanted, 0
     while header is not chain.canonical(header.number):
-        peer_weight, parent = peer_weight + header.difficulty, header.parent_hash
+        peer_weight += header.difficulty
+        parent = header.parent_hash
         header = received.get(parent) or (queue[parent].header if parent in queue else chain.blocks[parent].header)
-    is_deep = download.tip is None and header.number + LIGHT_FORK_MAX < chain.head.number
+    is_first_answer = download.tip is None
+    is_deep = is_first_answer and header.number + LIGHT_FORK_MAX < chain.head.number
     own_weight = sum(ours.difficulty for ours in chain.branch[header.number + 1 :])
     if peer_weight <= own_weight and (is_deep or not download.target) and not node.has_reorganised:
         yield (
@@ -173,18 +186,19 @@ def _check_weight(
 
 
 def _is_proven(node: SyncingNode, header: Header) -> bool:
+    """Return whether the block is proven final. Only the TRUE chain has valid certificates, so its height tells."""
     return kind_of(header) == TRUE and header.number <= node.proven
 
 
 def _check_bodies(node: SyncingNode, turn: Turn, answer: Bodies, request: Request) -> Generator[str, None, str]:
-    """Check that sync keeps the true bodies before the first false one; return the fault of that one, if any."""
+    """Yield a complaint for each true body dropped before the first false one; return that one's fault, or ""."""
     asked = set(request.hashes)
     for block_hash, body in answer.items:
         if block_hash not in asked:
             return "unasked-body"
         asked.remove(block_hash)
         if block_hash in turn.missing_bodies_before:
-            wanted = turn.queue_before[block_hash]
+            wanted = turn.queue_before[block_hash]  # a shallow copy, so the entry has any body that this turn stored
             if root_of(body) != wanted.header.transactions_root:
                 return "wrong-body"
             if wanted.body != body:
@@ -222,5 +236,5 @@ def _check_imports(node: SyncingNode, turn: Turn) -> Iterator[str]:
                 yield f"block {block.number} is imported after the work of {node.imported} blocks in one turn"
             if peer != wanted.source or certificate != wanted.certificate:
                 yield f"block {block.number} is imported without the sender or certificate of its header"
-            # Sync measures work in blocks, and counts a large body as several.
+            # A large body counts as several blocks. The test's runner zeroes the count for each batch of imports.
             node.imported += 1 + sum(map(len, block.transactions)) // limits.bytes_like_a_block
