@@ -1,16 +1,17 @@
 """The network of a simulated `World`: sending and receiving ports, latency, loss, partitions.
 
-A node sends one frame after another: start = max(now, uplink free), finish = start + bits / upload, then the
-link's delay. When more than a millisecond of sending is queued, frames wait in three lanes, and the lower lane goes
-first, as in the live host. The receiver's download is shared fairly between its senders (`ports.FairPort`).
-A link is an ordered connection like TCP unless it is told to reorder: a frame never overtakes an earlier one. When a
-link breaks, what is under way on it is lost.
+It computes when each *frame* (an encoded message) arrives, if at all. Nodes are numbers, and times are virtual ns.
+
+1. `send`: a node's sending port (*uplink*) carries one frame after another. When more than a millisecond of sending is
+   queued, frames wait in three *lanes* (priority classes), from which `_drain_uplink` takes the lowest first.
+2. `_transmit` adds the transfer time and the link's delay, which gives the time at which the frame is *due*. It also
+   applies partitions and random faults. As in TCP, a frame never overtakes an earlier one, unless a fault reorders it.
+3. `_schedule_arrival`: the frame needs `port_ns` of the receiving port (*downlink*), from that long before it is due.
+   Senders share this port fairly (`ports.FairPort`), so `_drain_downlink` may find the frame finished only later.
+4. `_arrive` delivers it, unless the connection has broken in the meantime.
 
 Every draw is a function of (seed, link, number of the frame on that link, purpose), so that what happens on one link
 never disturbs the draws of another. A delay is drawn once for each period of time (`models.delay_period`).
-
-A *frame* is one encoded message, and its *lane* is its priority class. A node's *uplink* is its sending port. The *live
-host* is what runs a node on real sockets. Nodes are numbers, and times are virtual ns.
 
 The *kernel* is the event queue. `schedule(time, where, counter, content, action, argument)` orders events by its first
 three arguments, where `place` makes the second. `content` represents the event in the *trace*, a hash of the run.
@@ -29,7 +30,7 @@ from raclette.sim.kernel import NODES_MAX, Kernel, Kind, place
 from raclette.sim.models import Lan, NetworkModel, delay_number, delay_period, port_rates, transfer_times
 from raclette.sim.ports import FairPort, Transfer
 
-# Bytes that may wait in one lane of one node; beyond this, new frames are dropped, as the live host does.
+# Bytes that may wait in one lane of one node; beyond this, new frames are dropped, as a node on real sockets does.
 # The same bound holds for the frames of one link that the receiving port has not finished.
 LANE_BYTES_MAX = 64 * MEBIBYTE
 # A node hands frames to the operating system while less than this is queued there; the lanes order the rest.
@@ -92,15 +93,15 @@ def combine_faults(first: LinkFaults, second: LinkFaults) -> LinkFaults:
 
 
 class Frame(NamedTuple):
-    """A frame in flight, with its link's `session`, 8 bytes of its hash (`content`) and its priority `lane`."""
+    """A frame in flight."""
 
     sender: int
     receiver: int
     payload: bytes
-    kind: str
-    sent: int
-    session: int
-    content: int
+    kind: str  # the message's type, by which `Traffic` counts
+    sent: int  # the time of `send`, before any queueing
+    session: int  # `Link.session` at that time
+    content: int  # `content_of(payload)`
     lane: int = 0
 
 
@@ -125,28 +126,28 @@ class Link:
     )
 
     def __init__(self, key: int, where: int, rates: tuple[int, int, int]) -> None:
-        # The seed of its draws, the kernel's sort key of its arrivals, and (link, upload, download) in bits per second.
-        self.key, self.where, self.rates = key, where, rates
-        # The index of the latest draw of a delay, and that delay.
-        self.drawn, self.delay = -1, 0
+        self.key = key  # the seed of its draws
+        self.where = where  # the kernel's sort key of its arrivals
+        self.rates = rates  # bits per second of (link, sender's port, receiver's port); 0 sets no limit
+        self.drawn = -1  # the index of the draw that gave `delay`; -1 before the first
+        self.delay = 0
         self.up = False
-        # How often the link came up (frames of an earlier session are lost), and how many frames it has carried.
-        self.session = 0
-        self.counter = 0
+        self.session = 0  # how often the link came up; frames of an earlier session are lost
+        self.counter = 0  # the next frame's `number`, which selects its draws and orders simultaneous arrivals
         # When its latest in-order frame is due, and when that frame reaches the receiving port.
         self.last_arrival = 0
         self.last_begin = 0
         # Bytes that were sent and that the receiving port has not finished.
         self.unreceived = 0
-        # Frames that wait for the uplink, since when some have waited, and the end of the latest long transfer.
-        self.queued = self.queued_at = self.busy_until = 0
+        self.queued = 0  # its frames in the uplink's lanes
+        self.queued_at = 0  # when `queued` last rose from 0
+        self.busy_until = 0  # when the latest frame that takes over BUSY_NS is due; 0 if this session had none
 
     def is_busy(self, now: int) -> bool:
         """Return whether a long frame is under way, its receiver is still behind, or frames have waited long."""
         is_receiving = self.busy_until > 0 and self.unreceived > BUSY_BYTES
-        return self.up and (
-            self.busy_until > now or is_receiving or (self.queued > 0 and self.queued_at + BUSY_NS < now)
-        )
+        has_waited_long = self.queued > 0 and self.queued_at + BUSY_NS < now
+        return self.up and (self.busy_until > now or is_receiving or has_waited_long)
 
 
 class Traffic:
@@ -182,7 +183,7 @@ class _Uplink:
 
 
 class _Downlink:
-    """A receiving port, the time of its next wake-up, and how many wake-ups it has scheduled."""
+    """A receiving port, the time of its last scheduled wake-up (-1: none yet), and how many it has scheduled."""
 
     __slots__ = ("port", "wake_at", "wakes")
 
@@ -200,8 +201,9 @@ class Network:
     ) -> None:
         self.model = model
         self._impairments: list[Impairment] = []
-        self._faults_by_link: dict[tuple[int, int], LinkFaults] = {}
+        self._faults_by_link: dict[tuple[int, int], LinkFaults] = {}  # the cache of `faults_on`
         self.traffic = Traffic()
+        # Optional observers: of a lost frame with the reason, and of a frame that leaves its uplink.
         self.on_lost: Callable[[Frame, str], None] | None = None
         self.on_sent: Callable[[Frame], None] | None = None
         self._kernel = kernel
@@ -218,7 +220,7 @@ class Network:
         self._slowness: dict[tuple[int, int], int] = {}
         # Receiver -> the time until which its frames are lost.
         self._deaf_until: dict[int, int] = {}
-        # Node -> the peers whose links with it may be busy.
+        # Node -> the peers whose links with it may be busy. `busy_peers` examines only these, and removes idle ones.
         self._maybe_busy_peers: defaultdict[int, set[int]] = defaultdict(set)
 
     # Links
@@ -227,7 +229,8 @@ class Network:
         """Return the link in that direction, created on first use."""
         link = self._links.get((sender, receiver))
         if link is None:
-            key, where = mix64(self._seed ^ (sender << 24 | receiver)), place(Kind.ARRIVAL, receiver, sender)
+            key = mix64(self._seed ^ (sender << 24 | receiver))  # a node's number has 24 bits
+            where = place(Kind.ARRIVAL, receiver, sender)
             (upload, _), (_, download) = self._rates[sender], self._rates[receiver]
             rates = self.model.bandwidth(sender, receiver), upload, download
             link = self._links[sender, receiver] = Link(key, where, rates)
@@ -254,7 +257,7 @@ class Network:
         self._maybe_busy_peers[receiver].add(sender)
 
     def raise_link(self, a: int, b: int) -> None:
-        """Connect, in both directions."""
+        """Start a new session in both directions; frames of the previous one are lost."""
         for link in (self.link(a, b), self.link(b, a)):
             link.up = True
             link.session += 1
@@ -323,7 +326,7 @@ class Network:
             lane.clear()
         uplink.bytes = [0] * len(Lane)
         uplink.waiting = 0
-        uplink.turn += 1
+        uplink.turn += 1  # cancels the scheduled `_drain_uplink`
 
     # Frames
 
@@ -351,7 +354,7 @@ class Network:
                 if link.queued == 1:
                     link.queued_at = now
                     self._mark_maybe_busy(sender, receiver)
-                if uplink.waiting == 1:
+                if uplink.waiting == 1:  # otherwise a drain is already scheduled
                     self._schedule_drain(sender, uplink)
 
     def _schedule_drain(self, node: int, uplink: _Uplink) -> None:
@@ -387,7 +390,7 @@ class Network:
         now = self._kernel.now
         start = now if now > uplink.free_at else uplink.free_at
         size = len(payload) + FRAME_OVERHEAD_BYTES
-        if link.unreceived and link.unreceived + size > LANE_BYTES_MAX:
+        if link.unreceived and link.unreceived + size > LANE_BYTES_MAX:  # a lone frame may have any size
             self._lose(frame, "lane-full")
             return
         # The frame's time at the sender, at the receiving port, and over the whole path if that is idle.
@@ -405,10 +408,8 @@ class Network:
         # Frames of one period have the same index, and so share a delay.
         draw_index = 0 if self._has_constant_delay else delay_number(link.key, self._delay_period_ns, start, number)
         if draw_index != link.drawn:
-            link.drawn, link.delay = (
-                draw_index,
-                self.model.delay(sender, receiver, self._draw(link, draw_index, _DELAY)),
-            )
+            link.delay = self.model.delay(sender, receiver, self._draw(link, draw_index, _DELAY))
+            link.drawn = draw_index
         arrival = start + path_ns + link.delay
         if path_ns > BUSY_NS:
             link.busy_until = arrival
@@ -425,7 +426,7 @@ class Network:
     def _transmit_impaired(
         self, faults: LinkFaults, link: Link, frame: Frame, number: int, arrival: int, port_ns: int
     ) -> None:
-        """Finish `_transmit` on a link with random faults."""
+        """Finish `_transmit` on a link with random faults. `draw * n >> 64` is a uniform number below n."""
         if self._draw(link, number, _LOSS) * MILLION >> 64 < faults.loss_ppm:
             self._lose(frame, "loss")
             return
@@ -436,14 +437,16 @@ class Network:
             arrival = self._schedule_in_order(link, arrival, port_ns, frame, number)
         if self._draw(link, number, _DUPLICATE) * MILLION >> 64 < faults.duplicate_ppm:
             lag_ns = 1 + (self._draw(link, number, _DUPLICATE_LAG) * faults.reorder_ns >> 64)
-            link.counter += 1
+            link.counter += 1  # the duplicate takes the next frame number
             self._schedule_arrival(link, arrival + lag_ns - port_ns, arrival + lag_ns, port_ns, frame, number + 1)
 
     def _schedule_in_order(self, link: Link, arrival: int, port_ns: int, frame: Frame, number: int) -> int:
         """Schedule `frame` behind the earlier frames of its link; return its earliest arrival."""
         if arrival - port_ns > link.last_begin:
             link.last_begin = arrival - port_ns
-        arrival = link.last_arrival = arrival if arrival > link.last_arrival else link.last_arrival + 1
+        if arrival <= link.last_arrival:
+            arrival = link.last_arrival + 1
+        link.last_arrival = arrival
         self._schedule_arrival(link, link.last_begin, arrival, port_ns, frame, number)
         return arrival
 
@@ -505,5 +508,5 @@ class Network:
 
     @staticmethod
     def _draw(link: Link, number: int, purpose: int) -> int:
-        """Return a uniform 64-bit number; `draw * n >> 64` scales it to the range below n."""
+        """Return a uniform 64-bit number for this purpose, and for the link's frame or delay period `number`."""
         return mix64((link.key + _GOLDEN * (8 * number + purpose + 1)) & _MASK)

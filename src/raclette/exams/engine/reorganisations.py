@@ -1,13 +1,18 @@
 """Engine exam: an engine that went through a reorganisation behaves as one that went straight to that head.
 
-Two halves of a network build two branches, with different block times and, where they can, different validators. One
-engine gets both branches in turn, and a second engine only the current one. Whenever they have the same head, they must
-name the same validators, mine on the same block with the same target and time, and accept the same headers. The first
-must also have restarted the timers that the second restarts at each new head, and may not finalise more blocks.
+An engine may keep state that it derived from its head, and forget to recompute it when another branch wins. To find
+such state, the exam lets the two halves of a partitioned *world* (a simulated network of engines) build two branches,
+with different block times and, where they can, different validators. That world, called `grown`, then stands still.
 
-A *world* is a simulated network of engines; `grown` is the one that built the branches. Each engine under test runs
-alone in a world of its own. A miner's *candidate* is the header that it mines (`replica.search.header`). An engine with
-`needs_certificate` finalises by quorum, so only a separate mined chain that elects its voters can reorganise.
+Its recorded messages are replayed to *followers*, each a single engine in a world of its own. The `reorganised` one
+gets the branches in turns: say A up to block 7, B up to 10, then A up to 13. A `straight` one gets only one branch.
+Whenever both have the same head, they must name the same validators, mine on the same block with the same target and
+time, and accept the same headers. The first must also have restarted the timers that the second restarts at each new
+head, and may not finalise more blocks.
+
+A *replica* is an engine with its chain; `world[i]` is one. Its `search` is its running mining job, or None, and
+`search.header` its *candidate*. An engine with `needs_certificate` finalises its chain by quorum, so only a separate
+mined chain that elects its voters can reorganise. That one is seen here only through the candidate.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -66,15 +71,18 @@ class ForkedWorld(ExamWorld):
         return self.chain_of(_ShiftingStakesChain)
 
     def search_time(self, replica: Replica, target: int) -> int | None:
+        """Return how long the replica mines its candidate (ns), or None if it never finds a nonce."""
         duration = super().search_time(replica, target)
-        return duration and duration * (SLOWDOWN if replica.place >= len(self.ids) // 2 else 1)
+        is_in_slow_half = replica.place >= len(self.ids) // 2
+        return duration * SLOWDOWN if duration and is_in_slow_half else duration
 
 
 def check_reorganisations(make: Callable[[], ForkedWorld], limit_s: int | None) -> bool:
-    """Compare engines with and without reorganisations; return whether there were any. Raises InvariantBroken.
+    """Run the exam; return False if it could provoke no reorganisation. Raises InvariantBroken for a difference.
 
-    `limit_s` is the time (s) by which a block may be ahead of the clock. The engines' clocks lag by almost that much,
-    so that a candidate's timestamp depends on its ancestors, and thus on the branch, rather than on the clock.
+    `make` creates a new world that has not started. `limit_s` is the time (s) by which a block may be ahead of the
+    clock. The followers' clocks lag by almost that much, so that a candidate's timestamp depends on its ancestors, and
+    thus on the branch, rather than on the clock. With None they do not lag.
     """
     grown = make()
     first_length = _grow_branches(grown)
@@ -86,11 +94,9 @@ def check_reorganisations(make: Callable[[], ForkedWorld], limit_s: int | None) 
     compared = False
     for turn in range(TURNS):
         reference = straight[turn % 2]
-        # Deliver this turn's branch until it has the turn's length, or its messages run out.
-        while (
-            _mining_height(reference.node) <= first_length + turn * LEAD_BLOCKS
-            and (sent := next(branches[turn % 2], None)) is not None
-        ):
+        branch = branches[turn % 2]  # an iterator: it resumes where this branch's last turn stopped
+        length = first_length + turn * LEAD_BLOCKS
+        while not _has_blocks(reference.node, length) and (sent := next(branch, None)) is not None:
             sender, message = sent
             now = max(reorganised.world.now, _delivery_time_ns(message, limit_s, grown))
             for follower in (reorganised, reference):
@@ -99,6 +105,7 @@ def check_reorganisations(make: Callable[[], ForkedWorld], limit_s: int | None) 
             if turn and reorganised.heads == reference.heads:
                 compared = True
                 _compare(reorganised, reference)
+    # An accusation that a straight follower makes too is not caused by the reorganisation.
     reasons = reorganised.accusations - straight[0].accusations - straight[1].accusations
     if reasons:
         fail(
@@ -113,7 +120,7 @@ def _check_finality(make: Callable[[], ForkedWorld], grown: ExamWorld, first_len
     """Check that the time that an engine spent on one branch does not make the blocks of another final."""
     reorganised, straight = (_Follower(make(), grown) for _ in range(2))
     old_branch, new_branch = _messages_by_half(grown)
-    while _mining_height(reorganised.node) <= first_length and (sent := next(old_branch, None)) is not None:
+    while not _has_blocks(reorganised.node, first_length) and (sent := next(old_branch, None)) is not None:
         reorganised.receive(max(reorganised.world.now, grown.now), *sent)
     later = reorganised.world.now + PAUSE_NS
     for sent in new_branch:
@@ -132,8 +139,10 @@ def _delivery_time_ns(message: Message, limit_s: int | None, grown: ExamWorld) -
     """Return the earliest time (ns) at which a message of the finished world `grown` is delivered."""
     if limit_s is None or grown[0].engine.needs_certificate:
         return grown.now
-    # A block arrives while its timestamp is almost `limit_s` ahead of the clock. Other messages need not wait.
-    return (message.header.timestamp - max(0, limit_s - TOLERANCE_S)) * SECOND if carries_block(message) else 0
+    if not carries_block(message):
+        return 0  # it need not wait
+    ahead_s = max(0, limit_s - TOLERANCE_S)  # just within what the engine must accept
+    return (message.header.timestamp - ahead_s) * SECOND
 
 
 def _grow_branches(world: ForkedWorld) -> int:
@@ -143,7 +152,7 @@ def _grow_branches(world: ForkedWorld) -> int:
     world.start_now()
     # Both halves need transactions, in case they mine no empty blocks.
     world.load(period=2 * SECOND)
-    sides = (world[0], world[half])
+    sides = (world[0], world[half])  # one replica of the fast half, and one of the slow half
 
     def grow_to(length: int) -> bool:
         """Run until both branches have `length` blocks; return False if the events run out first."""
@@ -156,15 +165,18 @@ def _grow_branches(world: ForkedWorld) -> int:
         fast, slow = (side.engine.validators() for side in sides)
         return bool(fast) and (fast == slow or slow == initial)
 
-    initial, first_length = world[half].engine.validators(), SHORTEST_TURN
+    initial = world[half].engine.validators()
+    # A stale validator set shows only if the branches' sets differ, so lengthen the first turn until they do.
+    first_length = SHORTEST_TURN
     while grow_to(first_length) and are_validators_alike() and first_length < LONGEST_TURN:
         first_length += 1
-    # Both branches must be long enough for the last turn but one.
+    # Both branches must be long enough for the last turn but one. The last turn takes what its branch has.
     is_long_enough = grow_to(first_length + (TURNS - 2) * LEAD_BLOCKS)
     return first_length if is_long_enough and _has_blocks(sides[0], first_length + LEAD_BLOCKS) else 0
 
 
 def _has_blocks(replica: Replica, length: int) -> bool:
+    """Return whether the replica's chain, or the separate one that it mines, has reached the height `length`."""
     return _mining_height(replica) > length
 
 
@@ -188,7 +200,11 @@ def _messages(world: ExamWorld, senders: Sequence[bytes]) -> list[tuple[bytes, M
 
 
 class _Follower:
-    """The engine of a non-member that mines without success, and fetches blocks from the finished world `grown`."""
+    """An engine under test: `node`, the only replica of `world` that is started.
+
+    It is no validator and never finds a nonce, so it builds candidates but adds no block. Unless a quorum finalises
+    blocks, its requests for missing ones are answered from `grown`.
+    """
 
     def __init__(self, world: ForkedWorld, grown: ExamWorld) -> None:
         self.world = world
@@ -202,7 +218,7 @@ class _Follower:
         world.silent, world.silent_from = NON_MEMBER, world.now
         self.node.node_id = NON_MEMBER
         self.node.start()
-        self.node.submit(b"pending")
+        self.node.submit(b"pending")  # a transaction, in case the engine mines no empty blocks
 
     def _fetch(self, replica: Replica, effect: Fetch) -> None:
         def answer() -> None:
@@ -217,7 +233,8 @@ class _Follower:
     def receive(self, now: int, sender: bytes, message: Message) -> None:
         """Deliver a message at the time `now` (ns), and give the engine time to act."""
         self.world.skip_to(now)
-        # `arrival` returns the action that delivers the message; it is run at once.
+        # `arrival` returns the action that delivers the message; it is run at once. The sender does not run in this
+        # world, so the node stands in for its replica.
         self.world.arrival(self.node, self.node, message, sender)()
         self.world.run_for(SETTLE_MS)
 
@@ -242,7 +259,7 @@ class _Follower:
 
     def observations(self, probes: Sequence[Header]) -> Iterator[tuple[str, Any]]:
         """Yield (description, value) for each property of the engine that must depend on its head alone."""
-        node, search = self.node, self.node.search  # `search` is None while the engine does not mine
+        node, search = self.node, self.node.search  # without a search, the three values read from it are None
         yield "set of validators", node.engine.validators()
         yield "block to mine on", search and search.header.parent_hash
         yield "difficulty", search and (search.header.difficulty, search.target)
@@ -274,7 +291,8 @@ def _compare(reorganised: _Follower, straight: _Follower) -> None:
                 f"an engine has another {name} after a reorganisation than one that went straight to that head (it "
                 "saw only the winning branch); recompute this value when the head moves to another branch"
             )
-    # The straight engine must judge the other's candidate as it judges its own.
+    # The straight engine must judge the other's candidate as it judges its own. Without probes, it has no candidate on
+    # its head, and `verdict` does not apply.
     verdicts = [
         straight.verdict(miner.node.search.header, miner)
         for miner in (reorganised, straight)
@@ -290,7 +308,7 @@ def _compare(reorganised: _Follower, straight: _Follower) -> None:
 
 
 def _probes(follower: _Follower) -> Iterator[Header]:
-    """Yield the engine's candidate with its own time and with those of its ancestors."""
+    """Yield the engine's candidate with its own and its ancestors' times; nothing unless it mines on its head."""
     search, chain = follower.node.search, follower.node.chain
     if search is None or search.header.parent_hash != chain.head.hash:
         return

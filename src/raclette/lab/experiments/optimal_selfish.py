@@ -1,20 +1,22 @@
 """Optimal selfish mining: no strategy of withholding earns more.
 
-Source: Sapirshtein, Sompolinsky and Zohar 2016, "Optimal selfish mining strategies in Bitcoin". The policy comes from
-the search of `lab.attack` with races truncated at `top` blocks, with a lower and an upper bound of what any policy
-earns; then the policy is executed, block by block, and must earn what was computed. Printed figures of the
-paper are compared where they are known to every digit.
+A miner can get more than its share of the chain by withholding blocks. Eyal and Sirer's strategy, SM1, is one way.
+Sapirshtein, Sompolinsky and Zohar 2016, "Optimal selfish mining strategies in Bitcoin", compute the best one from a
+Markov decision process. This experiment solves that process with `lab.attack`, simulates the resulting policy, and
+compares both with the paper. Each comparison is a `Row`; `published` looks up the paper's figure, or returns None.
 
-The protocol keeps the first of two equal branches. For the variant that breaks ties at random (Eyal and Sirer's remedy,
-which makes gamma one half), the paper's point is that it lowers the threshold of the best attack below that of SM1; its
-threshold is computed, too.
+- *Alpha* is the attacker's share of the hash power, and its *revenue* is its share of the chain's blocks.
+- *Gamma* is the share of honest miners that mine on the attacker's branch in a tie.
+- The *threshold* is the least alpha whose revenue exceeds alpha.
+- A *race* is a fork, which the attacker ends by publishing a longer branch (*override*) or by giving up (*adopt*).
 
-Deviation: where a race is cut off, our attacker may override, the paper's must adopt. Figures are compared within the
-distance of our two bounds and, with `top` = 95, also under the paper's truncation.
+To keep the process finite, races are cut off at a *depth*, the parameter `top`. So the solver gives two bounds of the
+optimum: what its policy earns (`Attack.revenue`), and what no policy exceeds (`Attack.bound`). Deviation: at the
+cut-off our attacker may override, while the paper's must adopt. Figures are therefore compared within the distance of
+our two bounds and, with `top` = 95, also under the paper's truncation.
 
-Alpha is the attacker's share of the hash power, and gamma the share of honest miners that mine on its branch in a tie.
-SM1 is Eyal and Sirer's strategy. A *race* is a fork, which the attacker ends by publishing a longer branch (*override*)
-or by giving up (*adopt*). The *threshold* is the least alpha with which an attack pays.
+Bitcoin keeps the first of two equal branches. Eyal and Sirer's remedy breaks ties at random, which makes gamma one
+half. The paper shows that the best attack then has a lower threshold than SM1; that threshold is computed, too.
 """
 
 from math import sqrt
@@ -47,14 +49,14 @@ OPTIMAL = Paper("Sapirshtein, Sompolinsky and Zohar 2016, Optimal selfish mining
 UPPER_BOUND_SOURCE = Paper(
     "Sapirshtein, Sompolinsky and Zohar 2016, Optimal selfish mining strategies in Bitcoin", "section 5"
 )
-RANDOM_TIES = "uniform-tie-breaking"
+RANDOM_TIES = "uniform-tie-breaking"  # the name of the remedy's mining rule; Bitcoin's is "nakamoto"
 # The depth of the paper's table.
 _PAPER_DEPTH = 95
-_STREAM_PLAY = 256
+_STREAM_PLAY = 256  # batch i of a simulation draws from the random stream with this number plus i
 
 
 def execute(best: "Attack", blocks: int, seed: int) -> tuple[float, StandardError]:
-    """Play a policy for Bitcoin's rule for `blocks` finds, in constant memory; return revenue and standard error."""
+    """Simulate a policy under Bitcoin's rule for about `blocks` mined blocks; return revenue and standard error."""
     import numpy as np
 
     from raclette.lab.experiments.jit import selfish as race
@@ -65,9 +67,16 @@ def execute(best: "Attack", blocks: int, seed: int) -> tuple[float, StandardErro
     # (*matched*), RELEVANT if the last block is honest so that it may match, and otherwise IRRELEVANT.
     table = np.full((3, best.depth + 1, best.depth + 1), race.WAIT, np.int8)
     for state in best.policy:
-        fork = race.ACTIVE if state.split else race.RELEVANT if state.last == "honest" else race.IRRELEVANT
+        if state.split:  # the honest miners are divided between the tied branches
+            fork = race.ACTIVE
+        elif state.last == "honest":
+            fork = race.RELEVANT
+        else:
+            fork = race.IRRELEVANT
         table[fork, state.attacker, state.honest] = actions.get(state.action, race.WAIT)
-    chances = threshold(best.share), threshold(best.gamma)  # here: probabilities scaled to 64 bits
+    # This `threshold` is unrelated to an attack's: it scales a probability for comparison with a 64-bit draw.
+    chances = threshold(best.share), threshold(best.gamma)  # `share` is alpha
+    # The scatter of independent batches gives the standard error. Each counts only the blocks that stay in the chain.
     runs = [race.play(stream_key(seed, _STREAM_PLAY + i), *chances, table, blocks // BATCHES) for i in range(BATCHES)]
     return ratio_and_error([attacker_blocks for attacker_blocks, _ in runs], [total for _, total in runs])
 
@@ -102,9 +111,12 @@ def _revenue_rows(settings: Settings, search: "Search", alpha: float, gamma: flo
 
     # `best.revenue` is a lower bound of the optimum, and `best.bound` an upper one. No threshold is computed here.
     best = search.attack(alpha, settings.whole("top"), threshold=False)
-    point, seed, blocks = {"alpha": alpha, "gamma": gamma}, settings.seed, settings.whole("blocks")
+    point = {"alpha": alpha, "gamma": gamma}
+    seed, blocks = settings.seed, settings.whole("blocks")
     gap = best.bound - best.revenue
     share, error = execute(best, blocks, point_seed(seed, alpha, gamma))
+    # `compare` takes a value and its interval. It passes if the value is within `tolerance` of both references,
+    # `published` and `closed_form`, as far as they are given. `grounds` explains the tolerance in the report.
     executed = compare(
         "revenue, policy executed",
         point,
@@ -112,11 +124,13 @@ def _revenue_rows(settings: Settings, search: "Search", alpha: float, gamma: flo
         share_interval(share, error, blocks),
         published=published("optimal-revenue", point),
         closed_form=best.revenue,
-        tolerance=sampling_tolerance(error) + gap + 1 / blocks,
+        tolerance=sampling_tolerance(error) + gap + 1 / blocks,  # the last term is the share of a single block
         grounds=describe_tolerance(error, f"{BATCHES} batches + distance of the bounds"),
         trials=blocks,
         seed=seed,
     )
+    # With gamma = 1 the attacker wins every tie, and the optimum reaches the paper's upper bound. A printed figure
+    # takes precedence, and brings its own `source`. Rows that sample nothing have 0 `trials`.
     computed = compare(
         "revenue, computed",
         point,
@@ -141,10 +155,9 @@ def _revenue_rows(settings: Settings, search: "Search", alpha: float, gamma: flo
         seed=seed,
         source=str(EYAL_SIRER),
     )
-    # The computed row is left out if it has no reference.
-    rows = (
-        [executed, computed, gain] if computed.verdict == PASS or computed.published is not None else [executed, gain]
-    )
+    # A row without a reference is unjudged, never PASS, and is left out.
+    is_judged = computed.verdict == PASS or computed.published is not None
+    rows = [executed, computed, gain] if is_judged else [executed, gain]
     if best.depth == _PAPER_DEPTH and (printed := published("optimal-revenue-95", point)):
         truncated = Search("nakamoto", gamma, model=SapirshteinRaces).attack(alpha, _PAPER_DEPTH, threshold=False)
         rows.append(computed_row("revenue at the paper's truncation", point, truncated.revenue, printed, seed))
@@ -155,10 +168,13 @@ def threshold_row(settings: Settings, search: "Search", gamma: float) -> Row:
     """Compare the best attack's threshold with the paper's figure. Without a figure, it must not exceed SM1's."""
     from raclette.lab.attack.solver import MARGIN, WIDTH
 
-    # The search returns the upper end of a bisection interval of `WIDTH`, or None; take the interval's middle.
-    estimate, random_ties = (search.threshold() or 0.5) - WIDTH / 2, search.name == RANDOM_TIES
+    # The search bisects alpha down to an interval of `WIDTH`, at its own default depth and not at `top`.
+    upper_end = search.threshold() or 0.5  # None: no alpha below one half pays
+    estimate = upper_end - WIDTH / 2
+    random_ties = search.name == RANDOM_TIES
     printed = published("optimal-threshold", {"gamma": gamma, "random_ties": random_ties})
-    point, interval = {"gamma": gamma}, (estimate - WIDTH, estimate + WIDTH)
+    point = {"gamma": gamma}
+    interval = (estimate - WIDTH, estimate + WIDTH)
     quantity = "threshold, ties at random" if random_ties else "threshold"
     if printed is not None:
         return compare(
@@ -177,8 +193,10 @@ def threshold_row(settings: Settings, search: "Search", gamma: float) -> Row:
         point,
         estimate,
         interval,
-        at_most=threshold_share(gamma),
-        tolerance=WIDTH + sqrt(MARGIN),  # `MARGIN` is the least gain that counts as profit
+        at_most=threshold_share(gamma),  # SM1's threshold
+        # The solver takes a gain of up to `MARGIN` for numerical error. A gain that grows with the square of the
+        # distance from the threshold is thus noticed only about sqrt(MARGIN) above it.
+        tolerance=WIDTH + sqrt(MARGIN),
         grounds="SM1's threshold; width of the bisection + root of the least profit told from none",
         trials=0,
         seed=settings.seed,
@@ -187,7 +205,7 @@ def threshold_row(settings: Settings, search: "Search", gamma: float) -> Row:
 
 
 def _figure(settings: Settings, rows: list[Row]) -> Figure:
-    curve = [i / 200 for i in range(1, 100)]
+    curve = [i / 200 for i in range(1, 100)]  # the alphas at which SM1's lines are drawn
     layers: list[Layer] = [Line("honest", (0, 0.5), (0, 0.5), dashed=True)]
     for series, gamma in enumerate(settings.numbers("gamma"), start=1):
         sm1 = [revenue(alpha, gamma) for alpha in curve]
@@ -209,6 +227,7 @@ EXPERIMENT = Experiment(
     title="Optimal selfish mining, by value iteration",
     claim="Better policies than SM1 exist, and pay from a smaller share of the hash power.",
     papers=(OPTIMAL, UPPER_BOUND_SOURCE, EYAL_SIRER),
+    # Each has a name, a description, its default, minimum and maximum. `quick` is the default of a quick run.
     parameters=(
         Parameter(
             "alpha", "attacker's share", (0.25, 0.3, 1 / 3, 0.35, 0.375, 0.4, 0.45), 0.01, 0.475, quick=(0.25, 0.35)

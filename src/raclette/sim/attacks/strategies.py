@@ -1,4 +1,6 @@
-"""Published block-withholding strategies.
+"""Block-withholding strategies from the literature.
+
+A *pool* of attacking miners keeps its blocks secret, and publishes them when they can displace honest blocks.
 
 A strategy sees the lengths of the pool's branch and of the best public one since their fork, and decides how many
 blocks to publish and whether to abandon its branch. It uses no network, clock or chain, so it runs both in the module
@@ -7,8 +9,11 @@ blocks to publish and whether to abandon its branch. It uses no network, clock o
 Lengths are in blocks, as in the papers. With a changing difficulty, branches of equal length may differ in work by a
 few percent; the chain always decides by work.
 
-The *pool* is the coalition of attacking miners. *Ours* is its branch and *theirs* the public one. To *show* a block is
-to publish it, and a *draw* is a tie between two public branches. A *mining rule* is a variant of Bitcoin's rules.
+*Ours* is the pool's branch and *theirs* the honest one. To *show* a block is to publish it. The pool can *match* (show
+as many blocks as they have, for a tie or *draw*), *override* (show more), or *adopt* their branch and give up its own.
+
+For example, a selfish pool has two secret blocks when an honest one appears. Its strategy is called with
+`heard(Fork(ours=2, theirs=1, shown=0))`, and overrides with `Move(show=2)`.
 """
 
 from collections.abc import Callable
@@ -25,12 +30,15 @@ class Fork(NamedTuple):
 
     @property
     def lead(self) -> int:
-        """By how much our branch is longer."""
+        """By how much our branch is longer; negative if it is behind."""
         return self.ours - self.theirs
 
     @property
     def is_refused(self) -> bool:
-        """Whether ours is longer, but the chain's mining rule might keep theirs if all of ours were published now."""
+        """Whether ours is longer, but honest miners might keep theirs even if all of ours were shown now.
+
+        That can happen under a fork choice other than Bitcoin's. The caller (`pool.py`) then passes a `RefusedFork`.
+        """
         return isinstance(self, RefusedFork)
 
 
@@ -43,8 +51,11 @@ class RefusedFork(Fork):
 class Move(NamedTuple):
     """A decision: publish the pool's first `show` blocks, or with `adopt` switch to the public branch.
 
-    A strategy that knows the chain's rule says in `wins` whether the honest miners will leave their branch for the
-    shown blocks, and may show blocks before it adopts. With None, the pool expects the branch with more work to win.
+    `show` counts from the fork, and includes the blocks that are public already; 0 publishes nothing.
+
+    The strategies here leave `wins` None: the pool then expects the branch with more work to win, and `adopt` ignores
+    `show`. A strategy that knows the chain's fork choice says in `wins` whether the honest miners will switch to the
+    shown blocks. Those are then published even with `adopt`.
     """
 
     show: int = 0
@@ -57,7 +68,7 @@ ADOPT = Move(adopt=True)
 
 
 class Strategy(Protocol):
-    """The pool's reaction to each new block; it may keep state."""
+    """The pool's reaction to each new block, which the given `fork` already includes. It may keep state."""
 
     name: str
 
@@ -96,9 +107,11 @@ class Stubborn:
     """Selfish mining with three kinds of stubbornness, any of which may be off.
 
     Source: Nayak, Kumar, Miller and Shi, "Stubborn Mining: Generalizing Selfish Mining and Combining with an Eclipse
-    Attack", EuroS&P 2016, section 3. With `lead`, it never overrides a public branch that has come within one block,
-    but shows just enough for a draw. With `fork` (equal-fork), it hides even the block that would win a draw. With
-    `trail` of j, it goes on while it is at most j blocks behind.
+    Attack", EuroS&P 2016, section 3. The options have the paper's names, and are not a `Fork` or its `lead`:
+
+    - `lead` (lead-stubborn): when the public branch has come within one block, only match it, and do not override.
+    - `fork` (equal-fork stubborn): hide even the block that would win a draw.
+    - `trail` (trail-stubborn): keep mining on an own branch that is at most this many blocks behind.
     """
 
     name = "stubborn"
@@ -110,19 +123,19 @@ class Stubborn:
 
     def found(self, fork: Fork) -> Move:
         """Publish the block that wins a draw, unless equal-fork stubborn."""
-        wins_tie = fork.lead == 1 and fork.theirs > 0
+        wins_tie = fork.lead == 1 and fork.theirs > 0  # before this block, two branches had equal length
         return Move(fork.ours) if wins_tie and not self.fork else WAIT
 
     def heard(self, fork: Fork) -> Move:
         if fork.lead < 0:
-            return ADOPT if -fork.lead > self.trail or not fork.ours else WAIT
+            return ADOPT if -fork.lead > self.trail or not fork.ours else WAIT  # `-fork.lead` is our deficit
         if fork.lead == 1 and not self.lead:
             return Move(fork.ours)  # their branch is only one behind: override it
         return Move(min(fork.ours, fork.theirs))  # match their length
 
 
 class Selfish(Stubborn):
-    """Selfish mining: hide a lead, answer each public block with just enough, take all while still one ahead.
+    """Selfish mining: hide a lead, match each public block, and override when the lead has shrunk to one.
 
     Source: Eyal and Sirer, "Majority is not Enough: Bitcoin Mining is Vulnerable", FC 2014, algorithm 1 (called SM1 by
     Sapirshtein et al. 2016).
@@ -137,11 +150,12 @@ class Selfish(Stubborn):
 class PrivateChain:
     """Double spend: pay, mine a branch without the payment in secret, and show it once the goods are here.
 
-    The payment counts as delivered when its block has `confirmations` blocks (its own included). The branch is shown as
-    soon as that is so and it is longer; the attempt is given up when it is `give_up` blocks behind. With `premined`,
-    the pool pays only when it has a block in secret already: the game of Rosenfeld, "Analysis of hashrate-based double
-    spending", 2014, section 3, whose success has a closed form.
+    This class sends no payment: it takes the first block of their branch to contain one. The goods are delivered when
+    that branch has `confirmations` blocks. From then on, the pool shows its own as soon as that is longer. It abandons
+    the attempt whenever it is `give_up` blocks behind.
 
+    The next attempt begins with the next block, or with `premined` only with one of the pool. That head start is the
+    game of Rosenfeld, "Analysis of hashrate-based double spending", 2014, section 3, whose success has a closed form.
     An attempt under way counts in `attempts`, but not yet in `successes` or `failures`.
     """
 
@@ -202,17 +216,17 @@ class Action(Enum):
 
 
 class Race(Enum):
-    """Fork state in that paper: a match is possible (the last block is honest), impossible, or under way."""
+    """Whether the pool can match: the third part of a state in Sapirshtein et al., besides the two lengths."""
 
-    RELEVANT = "relevant"
-    IRRELEVANT = "irrelevant"
-    ACTIVE = "active"
+    RELEVANT = "relevant"  # the last block is honest, so a match can still compete with it
+    IRRELEVANT = "irrelevant"  # the last block is the pool's, so a match would come too late
+    ACTIVE = "active"  # the pool has matched, and the honest miners are divided
 
 
 class Policy:
     """Strategy from any function of (ours, theirs, race), such as an optimal policy found by value iteration.
 
-    Equal arguments must give equal actions: a compiled race asks once and keeps the answer.
+    Equal arguments must give equal actions: the simulator `compiled_race` asks once and keeps the answer.
     """
 
     name = "policy"
@@ -240,15 +254,18 @@ class Policy:
 
 
 class Solved:
-    """Base of computed policies. If `is_stateless`, the moves depend only on the fork and can be cached."""
+    """Base class by which `horizon_of` recognises a solver's policy (`saved_policy.SavedPolicy`)."""
 
-    is_stateless = False
+    is_stateless = False  # True if the moves depend only on the fork, and so can be cached
 
 
 def horizon_of(strategy: Strategy) -> int | None:
-    """Return the length beyond which a longer lead, deficit or public branch changes no move; 0 if there is none.
+    """Return how large a table `compiled_race` needs to cache the strategy's moves.
 
-    Returns None for any other class than those above: its moves may depend on anything, so they cannot be tabulated.
+    - n > 0: a lead, deficit or public branch of more than n blocks is treated like one of n. It is the strategy's
+      largest parameter plus 2, since even without parameters a lead of 1 may differ from a greater one.
+    - 0: the moves can be cached, but no such bound is known.
+    - None: the moves may depend on anything. Types are compared exactly, since a subclass may add state.
     """
     if type(strategy) in (Honest, Withhold):
         return 2
@@ -256,7 +273,8 @@ def horizon_of(strategy: Strategy) -> int | None:
         return max(0, strategy.trail) + 2
     if type(strategy) is PrivateChain:
         return max(0, strategy.confirmations, strategy.give_up) + 2
-    return 0 if type(strategy) is Policy or (isinstance(strategy, Solved) and strategy.is_stateless) else None
+    is_cacheable = type(strategy) is Policy or (isinstance(strategy, Solved) and strategy.is_stateless)
+    return 0 if is_cacheable else None
 
 
 __all__ = [

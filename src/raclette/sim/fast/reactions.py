@@ -1,11 +1,20 @@
 """The compiled event loop of `fast.shared`, which replays memoised results of consensus engines.
 
-Engines that would react alike share a numbered *state* (`shared.Comparable`). An *event* is a number: an arriving
-block's *slot* (its serial number), -1 - t for timer t, or START. A *move* maps a state and an event to a numbered list
-of effects and the next state. If no move matches, or the engine's state is UNSHARED, the loop returns to Python,
-which calls the engine. All events are logged, so that those which an engine skipped can be replayed to it later.
+In a large mining network, most nodes do the same thing: on the same head, they get the same block and adopt it. Calling
+a Python engine for each is slow. So `fast.shared` calls one, and stores its reaction in a table for the others.
 
-A *search* is a node's mining of one block.
+- A *state* is a number shared by engines that would react alike (`shared.Comparable`).
+- An *event* is a number: an arriving block's *slot* (its serial number), -1 - t for timer t, or START.
+- An *effect* is something that an engine asks for, such as a timer or a *search* (the mining of one block).
+- A *move* is an entry of the table: (state, event) -> (number of a list of effects, next state).
+
+`drive` runs events until one has no move, and returns MEMO_MISS. Python then calls the engine of CURRENT_NODE, adds a
+move if it can, sets PENDING_EFFECTS, and calls `drive` again. An engine object misses the events that the table has
+answered, so all events are logged, and can be replayed to it before it is called.
+
+`@compiled` translates a function and its callees to machine code, which cannot allocate. So all data is in integer
+arrays, indexed by the constants below: `engines` for the nodes, and `net` for the network (`block_relay`). The imported
+SHARED_* count the indices that the module `pending` has taken; they have nothing to do with shared states.
 """
 
 from typing import Any, NamedTuple
@@ -47,15 +56,16 @@ Ints = npt.NDArray[Any]
 # - CLOCK: the time (ns) of the last event. CURRENT_NODE: the node whose engine Python must call.
 # - PENDING_EFFECTS: the list of effects that this call returned, until it is carried out; otherwise NONE.
 STARTED, LOGGED, LOGGED_BEFORE, CLOCK, CURRENT_NODE, PENDING_EFFECTS, META_LENGTH = range(SHARED_META, SHARED_META + 7)
-NONE = -1
-# Further rows of `Engines.nodes`: the node's state, and its last row in the log (counted from 1; 0: none).
+NONE = -1  # no list of effects
+# Further rows of `Engines.nodes`, which has a column for each node: its state, and the log row of its latest event
+# (counted from 1 across all logs; 0: none). NODE_ROWS is the number of rows.
 STATE, LAST_LOG_ROW, NODE_ROWS = range(SHARED_ROWS, SHARED_ROWS + 3)
-# Columns of `Engines.moves`: event, list of effects, state after it, next move of the same state.
+# Columns of `Engines.moves`: event, list of effects, state after it, next move of the same state (0: none).
 EVENT, EFFECTS, NEXT_STATE, NEXT_MOVE = range(4)
 # Columns of `Engines.log`: the time, a packed word, and the same node's previous row (counted as for LAST_LOG_ROW).
 TIME, PACKED, PREVIOUS_ROW = range(3)
 # The word packs, from high to low bits: the list of effects, the event plus TIMERS_MAX (so never negative), the peer.
-TIMERS_MAX = 8
+TIMERS_MAX = 8  # the most timers that an engine may use
 EVENT_SHIFT = NODE_BITS
 EVENT_BITS = 21
 LIST_SHIFT = EVENT_SHIFT + EVENT_BITS
@@ -68,17 +78,13 @@ EFFECT_KIND, EFFECT_OPERAND, EFFECT_DELAY = range(3)
 ADOPT, SET_TIMER, CANCEL_TIMER, STOP_SEARCH, START_SEARCH, PUBLISH = range(6)
 START = 0  # the event that starts an engine; the slots of mined blocks begin at 1
 UNSHARED = -1  # the state of an engine that cannot be compared with others
-LOG_ROWS = 1 << 18
+LOG_ROWS = 1 << 18  # events in one log; when it is full, Python must provide an empty one
 # Why `drive` returned, besides the reasons of `pending`: an engine must be called, a search ends, or the log is full.
 MEMO_MISS, BLOCK_FOUND, LOG_FULL = range(SHARED_REASONS, SHARED_REASONS + 3)
 
 
 class Engines(NamedTuple):
-    """The engines' state and the memo table. The module `pending` describes the fields from `meta` to `trace`.
-
-    `means[t, node]` is a node's mean search for target t (`hash_rates.packed_search`); `spans[l]` is the range of list
-    l in `effects`; `first[s]` is the first move of state s in `moves` (0: none).
-    """
+    """The engines' state and the memo table. The module `pending` describes the fields from `meta` to `trace`."""
 
     meta: Ints
     seed: Ints
@@ -87,16 +93,16 @@ class Engines(NamedTuple):
     queues: Ints
     sizes: Ints
     trace: Ints
-    means: Ints
-    effects: Ints
-    spans: Ints
-    first: Ints
-    moves: Ints
-    log: Ints
+    means: Ints  # [target's number, node]: the mean duration of a search, encoded by `hash_rates.packed_search`
+    effects: Ints  # a row for each effect, list after list; only SET_TIMER uses EFFECT_DELAY (ns)
+    spans: Ints  # by list number: the list's rows in `effects`, with an exclusive end
+    first: Ints  # by state: the row in `moves` at which its linked list of moves begins (0: none)
+    moves: Ints  # a row for each move; row 0 is unused
+    log: Ints  # a row for each event of any node
 
 
 def make_engines(seed: int, nodes: int, blocks: int) -> Engines:
-    """Allocate `nodes` unstarted engines that are to mine `blocks`."""
+    """Allocate `nodes` unstarted engines that are to mine `blocks` in all. `fast.shared` grows tables that fill up."""
     engines = Engines(
         **allocate_shared(seed, nodes, NODE_ROWS, TIMERS_MAX, blocks, META_LENGTH),
         means=np.zeros((4, nodes), dtype=np.int64),
@@ -154,17 +160,18 @@ def _apply_memoised_move(
                 _apply_effects(net, engines, time, node, engines.moves[move, EFFECTS])
                 return True
             move = engines.moves[move, NEXT_MOVE]
-    engines.log[log_row, PACKED] = packed
+    engines.log[log_row, PACKED] = packed  # Python adds the list of effects once the engine has answered
     meta[CURRENT_NODE] = node
     return False
 
 
 @compiled
 def seal(net: RelayArrays, engines: Engines, slot: Number) -> None:
-    """End the search that is due first, and record that its node has the new block but has not announced it."""
+    """After BLOCK_FOUND, end the earliest search, and give its miner (then CURRENT_NODE) the new block `slot`."""
     time = engines.meta[FIRST_END]  # when the earliest search ends
     engines.meta[CLOCK] = time
     engines.meta[CURRENT_NODE] = end_search(net, engines)
+    # ROW is the block's row in the network's per-node tables. KEPT means unannounced, until a PUBLISH effect.
     mark_held(net, time, slot, net.slots[slot, ROW], engines.meta[CURRENT_NODE], KEPT)
 
 
@@ -189,9 +196,9 @@ def drive(net: RelayArrays, engines: Engines) -> Number:
             if not _apply_memoised_move(net, engines, 0, node, START, 0):
                 return MEMO_MISS
             continue
-        kind, timer, due = peek_next_event(net, engines)
+        kind, timer, due = peek_next_event(net, engines)  # `timer` and `due` are used only for a timer's event
         if kind == MESSAGE:
-            # If the message completes a block's arrival, `out[0]` describes that arrival.
+            # Engines see only whole blocks. `handle_message` is true if one has arrived, and describes it in `out[0]`.
             if handle_message(net, engines) and not _apply_memoised_move(
                 net, engines, net.out[0, OUT_TIME], net.out[0, OUT_NODE], net.out[0, OUT_SLOT], net.out[0, OUT_PEER]
             ):

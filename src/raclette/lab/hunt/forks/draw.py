@@ -1,11 +1,16 @@
 """Random drawing of *schedules*, the faults of a simulated run, that try to make a BFT protocol fork.
 
-A run has quiet rounds, *troubled* rounds with delays, the *decision* (one replica finalises a block and is cut off),
-and time for the others to finalise a rival block.
+A BFT protocol stays safe through *locks*: a replica that has seen a quorum for a block refuses to vote for rivals.
+To test them, a run has four parts: quiet rounds; *troubled* rounds, whose delays leave replicas with different locks;
+the *decision*, at which one replica finalises a block and is cut off; and rounds for the others to finalise a rival.
 
-The *liar* is the one Byzantine replica. It copies honest *words* (signed messages), and forges *lies*. A *phase* is a
-kind of message, such as "prevote", and a *report* states what its sender knows, as in a view change. A *place* is a
-replica's index, and its *seats* are its voting weight. A value that is repeated in a tuple is drawn more often.
+- A *place* is a replica's index, and its *seats* are its voting weight.
+- A *phase* is a kind of message, such as "prevote". A *report* states what its sender knows, as in a view change.
+- The *liar* is the one Byzantine replica. By default it sends *copies*: it signs with its own key whatever honest
+  replicas sign, except proposals. A `Propose` step also makes it forge messages of its own (*lies*).
+
+`random.chance(a, b)` is true in a of b cases, and a value that is repeated in a tuple is drawn more often. These odds
+only tune the search. Changing them, or the order of the draws, changes the schedule that a seed stands for.
 """
 
 from collections.abc import Iterator
@@ -35,7 +40,7 @@ from raclette.protocols.kit.replica import REPEAT
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.fallback_adapter import profile_of
 
-_STREAM, _VARIANT_STREAM = 141, 142  # select independent sequences of random numbers
+_STREAM, _VARIANT_STREAM = 141, 142  # independent random sequences: for the basic schedule, and for varying it
 # How many replicas a run has beyond the minimum that tolerates a liar. The minimum is cheapest to simulate, but all
 # usual formulas for a quorum agree at that size, which hides a wrong one. They differ most at 3f + 3 replicas.
 _EXTRA_NODES = (0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 2, 3)
@@ -53,7 +58,7 @@ _DURATIONS = (FOREVER, FOREVER, DECISION, 1, 1, 2, 3)
 _LATE_MS = 60
 # Honest replicas that still hear a delayed phase: none, so that only the liar has its quorum; one, which is then locked
 # alone; or just enough for the next quorum.
-_BARE_QUORUM = -1
+_BARE_QUORUM = -1  # stands for "just enough", which `_draw_missing` turns into a number
 _RECEIVER_COUNTS = (0, 0, 0, 1, 1, _BARE_QUORUM)
 # How often each replica leads after the delays: once for the decision, and twice for finalising a rival block.
 _LATER_TURNS = 3
@@ -75,15 +80,25 @@ def draw_forks(protocol: str, seed: int) -> ForkSchedule:
 
 
 class _Draw:
-    """The draws of one seed. `adapter` and `profile` describe the protocol: its tolerance, messages and timers."""
+    """The draws of one seed. The constructor draws the `committee` and the places of `liar` and `honest` replicas.
+
+    The protocol's kinds of messages are known by name, in four collections:
+
+    - `profile.messages`: all that it declares, each with its class;
+    - `profile.words`: the signed ones among them, which the liar can forge;
+    - `profile.fault_free_phases`: the signed ones that a run without faults sends, in order of appearance;
+    - `adapter.phases`: those that delays and restarts name; by default the fault-free ones, then the other `words`.
+    """
 
     def __init__(self, protocol: str, seed: int) -> None:
-        self.protocol, self.seed, self.random = protocol, seed, Random(seed, _STREAM)
-        self.adapter, self.profile = find_adapter(protocol), profile_of(find_protocol(protocol))
+        self.protocol, self.seed = protocol, seed
+        self.random = Random(seed, _STREAM)
+        self.adapter = find_adapter(protocol)
+        self.profile = profile_of(find_protocol(protocol))
         # The second phase, the votes on a proposal, yields the first quorum. A protocol with one phase uses that one.
         self.first_vote = self.adapter.phases[:2][-1]
         self.committee = committee = self._draw_committee()
-        # `committee.faults` is the number of seats that may be Byzantine.
+        # `committee.faults` is the number of seats that may be Byzantine (f), and `liars_max` that of replicas.
         possible_liars = [place for place, seats in enumerate(committee.weights) if seats <= committee.faults]
         # A fork without a liar is the plainer finding, so a fifth of the runs have none.
         has_liar = possible_liars and self.adapter.liars_max(committee.size) and self.random.chance(4, 5)
@@ -92,13 +107,16 @@ class _Draw:
 
     def schedule(self) -> ForkSchedule:
         """Draw the basic schedule, and perhaps vary it with delays that end at a timer, or with a false value."""
+        random = Random(self.seed, _VARIANT_STREAM)
         # A `brief` run that turns out long skips the final check of progress.
-        random, schedule = Random(self.seed, _VARIANT_STREAM), replace(self._draw_basic_schedule(), brief=True)
+        schedule = replace(self._draw_basic_schedule(), brief=True)
         # Delays in several rounds seek rival locks. Few runs reach those, and a further fault would mostly spoil them.
         if len({step.round for step in schedule.steps if isinstance(step, Delay)}) > 1:
             return schedule
-        steps, timers = schedule.steps, [name for name in self.profile.timers if name != REPEAT]  # REPEAT retransmits
-        # A message that arrives just after a timer tests what a replica may still sign then.
+        steps = schedule.steps
+        timers = [name for name in self.profile.timers if name != REPEAT]  # that timer only retransmits
+        # A message that arrives just after a timer tests what a replica may still sign then. With FOREVER, no round
+        # ends the delay, but the timer still does.
         if timers and random.chance(1, 8):
             timer = random.choice(timers)
             steps = tuple(
@@ -113,7 +131,8 @@ class _Draw:
 
         A quarter of these runs drop all delays and restarts.
         """
-        false_kind, seed = random.choice(list(self.profile.messages)), random.below(1 << 16)
+        false_kind = random.choice(list(self.profile.messages))
+        seed = random.below(1 << 16)
         # A leading liar sends proposals (`BlockWord`) anyway. Any other kind must be added to its steps.
         extra_phases = () if issubclass(self.profile.messages[false_kind], BlockWord) else (false_kind,)
         drops_faults = random.chance(1, 4)
@@ -134,29 +153,31 @@ class _Draw:
         # Most runs seek a fork. A run whose faults end (it *heals*) before the decision tests instead whether
         # conflicting locks are released. Each delayed phase then reaches exactly one honest replica.
         heals_early = len(troubled) > 1 and random.chance(1, 4)
+        # All faults end after this many rounds. `troubled.stop` is the first round after the troubled ones.
         rounds = troubled[-1] if heals_early else troubled.stop + _LATER_TURNS * committee.size
         steps: list[Step] = [*self._draw_delays(troubled, receiver_counts=(1,) if heals_early else _RECEIVER_COUNTS)]
         # Sometimes let only a bare quorum receive the first votes of the next round. Do so more often if the seats are
         # unequal or the quorum is not 2f + 1, where a wrong formula would give another quorum.
         has_usual_size = committee.equal and committee.quorum == 2 * committee.faults + 1
         if not heals_early and random.chance(1 if has_usual_size else 3, 4):
-            steps.append(Delay(troubled.stop, self.first_vote, self._draw_missing(_BARE_QUORUM)))
+            steps.append(Delay(troubled.stop, self.first_vote, places=self._draw_missing(_BARE_QUORUM)))
         steps += [*self._draw_restarts(troubled), *self._draw_liar_steps(rounds, troubled)]
         earliest_decision_round = random.choice((first, troubled.stop))
-        # Hiding all quorums of the decided block is the best test of locks. But it also drops the reports that carry
-        # those quorums, so it is rarer for a protocol that has reports.
-        hides_quorums = random.chance(1, 6 if any(map(is_report, self.profile.words.values())) else 2)
-        weights = () if committee.equal else committee.weights
+        # After the decision, votes for its block are dropped. Hiding the messages that quote them too is the best test
+        # of locks. But that drops reports, so it is rarer for a protocol that has some.
+        has_reports = any(map(is_report, self.profile.words.values()))
+        hides_quorums = random.chance(1, 6 if has_reports else 2)
+        weights = () if committee.equal else committee.weights  # empty: one seat each
         return ForkSchedule(
             self.protocol,
             self.seed,
             rounds,
-            earliest_decision_round,
-            self.liar,
-            hides_quorums,
-            tuple(steps),
-            committee.size,
-            weights,
+            decides=earliest_decision_round,
+            liar=self.liar,
+            hides=hides_quorums,
+            steps=tuple(steps),
+            nodes=committee.size,
+            weights=weights,
         )
 
     def _draw_committee(self) -> Committee:
@@ -188,22 +209,27 @@ class _Draw:
                 # tuple stands for all senders.
                 senders = () if phase in self.profile.fault_free_phases else (random.choice(self.honest),)
                 until = round + duration if duration > 0 else duration  # FOREVER and DECISION are not positive
-                yield Delay(round, phase, self._draw_missing(receiver_count), until, ms, senders)
+                yield Delay(
+                    round, phase, places=self._draw_missing(receiver_count), until=until, ms=ms, senders=senders
+                )
 
     def _draw_restarts(self, troubled: range) -> Iterator[Restart]:
         """Yield restarts. They cost time and find only forgotten state, so most runs have none."""
         random = self.random
         if random.chance(1, 3):
-            # All honest replicas restart at the decision and in each later round.
+            # All honest replicas restart at the decision and in each later round, so no phase is needed.
             yield Restart(DECISION, phase="", places=self.honest)
         if random.chance(1, 6):
+            # Some replicas restart just after they have sent one phase of one round.
             round = random.between(troubled.start, troubled.stop)
             yield Restart(round, random.choice(self.adapter.phases), self._draw_honest_subset())
 
     def _draw_liar_steps(self, rounds: int, troubled: range) -> Iterator[Propose]:
         """Yield the liar's steps in each round."""
+        if self.liar == NO_LIAR:
+            return
         random, fault_free = self.random, self.profile.fault_free_phases
-        for round in range(1, rounds + 1) if self.liar != NO_LIAR else ():
+        for round in range(1, rounds + 1):
             # Draw the phases to forge. A lie replaces the liar's copies of that phase, and a fork needs its copies of
             # votes. So phases of fault-free rounds are seldom forged, and the others, such as reports, often.
             also = tuple(kind for kind in self.profile.words if random.chance(1 if kind in fault_free else 12, 16))
@@ -220,7 +246,7 @@ class _Draw:
         shuffled, committee = self.random.sample(self.honest, len(self.honest)), self.committee
         if receiver_count == _BARE_QUORUM:
             # Find the fewest receivers that form a quorum together with the liar, if there is one.
-            spare_seats = committee.seats - committee.quorum
+            spare_seats = committee.seats - committee.quorum  # the most seats that a quorum can do without
             receiver_count = next(
                 count for count in range(len(shuffled) + 1) if committee.weigh(shuffled[count:]) <= spare_seats
             )

@@ -1,7 +1,11 @@
 """Running one schedule of whole nodes, and counting what happened in it.
 
-A *schedule* is the simulator's configuration for one run of the hunt. The outcome has the violated invariants
-(*breaches*) and the counters for the coverage report, including the checks that were skipped (*excused*).
+The *hunt* searches for bugs by simulating many random *schedules*: configurations with faults and Byzantine nodes
+(*liars*). Here they run on *whole nodes*, which have a ledger, a database and gossip besides the consensus engine.
+
+`play` returns the violated invariants (*breaches*). Since a run without any proves little if nothing happened in it,
+it also returns counters for the hunt's coverage report. They come from three sources: `ForkCounter` watches the run,
+`play` reads the simulation afterwards, and `_happened` adds figures of the simulator's report and of the schedule.
 """
 
 from collections import Counter
@@ -24,7 +28,14 @@ FAILED_RUN_EVENTS_MAX = 40_000
 
 
 class ForkCounter:
-    """An observer that counts forks and reorganisations among honest nodes."""
+    """An observer that counts forks and reorganisations among honest nodes.
+
+    The simulated network (`World`) calls `observe` with each notice of each node. `counts` has, over all honest nodes:
+
+    - "reorganisations": changes of head that removed blocks. "deepest-reorganisation" is the most that one removed.
+    - "forks": adoptions of a block other than the first seen at its height. Three nodes that adopt it count as three.
+    - "final-blocks": notices of a new final block, likewise once for each node.
+    """
 
     def __init__(self) -> None:
         self.counts: Counter[str] = Counter()
@@ -40,59 +51,62 @@ class ForkCounter:
                 self.counts["reorganisations"] += 1
                 self.counts["deepest-reorganisation"] = max(self.counts["deepest-reorganisation"], len(notice.removed))
             for header in notice.added:
-                if self._first_hashes.setdefault(header.number, header.hash) != header.hash:
+                first_hash = self._first_hashes.setdefault(header.number, header.hash)
+                if header.hash != first_hash:
                     self.counts["forks"] += 1
         elif isinstance(notice, NewFinal):
             self.counts["final-blocks"] += 1
 
 
 def play(schedule: NodeSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule in the simulator. `tactic` labels the outcome, and `sink` receives the event log."""
+    """Simulate the schedule. `tactic` names the part of the hunt that drew it, and `sink` receives the event log."""
     # This is a `Simulation` whose honest engines raise the scheduled exceptions, if there are any.
     simulation = FailingEngines(schedule.config, schedule.errors, sink)
-    # `PenaltyWatch` reports a breach if a peer is penalised in a run that gives no reason for it.
-    counter, penalties = ForkCounter(), PenaltyWatch(schedule.config)
+    counter = ForkCounter()
+    # It records a breach if a peer is penalised without cause. The simulator's report does not include that breach.
+    penalties = PenaltyWatch(schedule.config)
     simulation.world.observers += counter, penalties
     report = _run(simulation)
-    counter.counts.update(simulation.upkeep.counts)  # maintenance of the nodes' databases
-    # `chain.first` is a node's lowest unpruned height.
+    counter.counts.update(simulation.upkeep.counts)  # operators' maintenance of the nodes' databases, by kind
+    # `chain.first` is a node's lowest unpruned height, and so the number of heights that it has pruned.
     counter.counts["pruned-blocks"] = sum(node.chain.first for _, node in running_nodes(simulation.world))
     counter.counts["engine-errors"] = simulation.raised.total()
     counter.counts["resets"] = len(simulation.resets.made)  # operators replaced the validators without a vote
     counter.counts.update(simulation.usage.counts)  # the answers that simulated clients got
+    # An *excuse* is the reason for which a checker skipped a check. Its counter's name has the prefix EXCUSED.
     counter.counts.update(EXCUSED + reason for reason in simulation.excuses)
     breaches = tuple(
         Breach(violation["checker"], violation["detail"], violation["time_ms"] * MILLISECOND, violation["node"])
         for violation in report.violations
     )
-    return Outcome(
-        schedule.seed, tactic, breaches + penalties.breaches, _happened(schedule, report, counter), report.digest
-    )
+    happened = _happened(schedule, report, counter)
+    return Outcome(schedule.seed, tactic, breaches + penalties.breaches, happened, report.digest)
 
 
 def _run(simulation: Simulation) -> SimReport:
     """Run to the end, unless a violation is followed by so many events that the run would time out and hide it."""
-    for _ in simulation.steps():
+    for _ in simulation.steps():  # each step runs a slice of virtual time
         if simulation.world.kernel.events > FAILED_RUN_EVENTS_MAX:
             violated = (checker.name for checker in simulation.checkers if checker.violations)
-            if not all(map(is_omitted, violated)):  # ignore invariants that this hunt leaves out
-                return simulation.report()
+            # The user can turn invariants off (*omit* them); their violations do not end the run.
+            if any(not is_omitted(name) for name in violated):
+                return simulation.report()  # without the final checks, which `finish` runs first
     return simulation.finish()
 
 
 def _happened(schedule: NodeSchedule, report: SimReport, counter: ForkCounter) -> dict[str, int]:
-    """Return the run's non-zero event counters, for `Outcome.happened`."""
+    """Return the run's non-zero counters. Those from `config` count what was scheduled, even if it never took place."""
     config = schedule.config
     counts: Counter[str] = Counter(counter.counts)
-    counts["view-changes"] = report.messages.get("view-change", 0)
+    counts["view-changes"] = report.messages.get("view-change", 0)  # messages of this kind, not completed changes
     counts["new-views"] = report.messages.get("new-view", 0)
-    counts["evidence"] = report.evidence
+    counts["evidence"] = report.evidence  # the most proofs of misbehaviour that one honest node holds
     counts["crashes"] = report.crashes
-    counts["lost"] = sum(report.lost.values())  # frames
+    counts["lost"] = sum(report.lost.values())  # frames (encoded messages) that the network dropped
     counts["accusations"] = sum(report.misbehaved.values())  # invalid frames from peers
     counts["validator-changes"] = len(config.changes)
-    counts["blocks"] = report.height
-    counts["tricks"] = config.workload.mischief  # misbehaving clients
+    counts["blocks"] = report.height  # the lowest head among the running honest nodes
+    counts["tricks"] = config.workload.mischief  # attacks by clients (`sim.bad_clients`)
     counts["liars"] = len(config.liars)
     counts["events"] = report.events
     for spec in config.liars.values():

@@ -1,14 +1,18 @@
 """The trial `approvals`: a node gets approvals, withdrawals and signs of life with dates at the limits of the rules.
 
-The node runs alone on a `Bench`. After each input, `ApprovalChecks` compares it with a model of spec/terms.md.
+The validator set changes once enough old and new validators have approved the next one. Approvals expire, supersede
+each other and can be withdrawn, so a wrong comparison of dates is an easy mistake. This randomised test plays all peers
+of one node. It passes each input to the `Bench`, which hosts the node's engine, and the resulting effects to
+`ApprovalChecks.after_*`, which updates a `model` of spec/terms.md (the rules TERM-n) and compares the node with it.
 
-A *term* is the period of one validator set (its `seats`). A *record* describes the next set, whose *newcomers* are no
-validators yet; `members` are the nodes of both sets. An *approval* is a signature of a record, or a *withdrawal* if it
-expires at 0. *Signs of life* are signed heartbeats. Repeated entries in the tuples below make a choice more likely.
+- A *term* is the period of one validator set; its `seats` map the validators to their weights.
+- A *record* describes the next set, whose *newcomers* are no validators yet. *Members* are the nodes of either set.
+- An *approval* is a dated signature of a record, and a *withdrawal* is one that expires at 0.
+- A *sign of life* is a member's heartbeat. It reuses the class `Approval`, but signs another digest. On the wire, a
+  message's *prefix*, APPROVALS or SIGNS_OF_LIFE, tells the two apart.
 
-The bench holds the engine with its clock (`bench.now`, in ns; `checks.now` is in seconds). `NODES` are all test node
-ids, and `NON_VALIDATOR` is a peer outside them. `verdict` runs a check, verifies the signatures that it returns, and
-gives an outcome such as `ACCEPTED` or `REFUSED`.
+`bench.now` is in ns; `checks.now` and all dates are in seconds. `NODES` are all test node ids, and `NON_VALIDATOR` is a
+peer outside them. An entry that is repeated in the argument of `random.choice` is drawn more often.
 """
 
 from collections.abc import Sequence
@@ -49,29 +53,30 @@ class ApprovalTrial:
     """A node in term 0 that is not a quorum by itself, so that the term goes on whatever it proposes."""
 
     def __init__(self, adapter: Adapter, random: Random) -> None:
-        self._random, parameters = random, adapter.draw_parameters(random)
+        self._random = random
+        parameters = adapter.draw_parameters(random)  # of the consensus protocol that `adapter` describes
         # The validators of genesis and of the next term, with their weights.
-        founders, next_seats = draw_seats(random, least=3, most=5), draw_seats(random, least=1, most=4)
+        founders = draw_seats(random, least=3, most=5)
+        next_seats = draw_seats(random, least=1, most=4)
         # The id of the tested node, which is often in the next set.
         own = random.choice((*next_seats, *next_seats, *founders, random.choice(NODES)))
-        # As a founder the node gets weight 1, so that it is no quorum. APPROVED names the invariant under test.
-        self.bench = bench = Bench(
-            APPROVED, adapter, parameters, founders | dict.fromkeys(founders.keys() & {own}, 1), own
-        )
+        if own in founders:
+            founders[own] = 1  # so that the node is no quorum
+        self.bench = bench = Bench(APPROVED, adapter, parameters, founders, own)  # APPROVED: the invariant's name
         bench.setup = bench.setup._replace(active=random.chance(7, 8))  # an inactive node only follows
         bench.linked.update(random.choice((NODES, NODES, ())))  # connected to all nodes, or to none
         self._term = bench.first_term
         # Most inputs concern the record `first`, and some a `rival` with its own draw of validators.
-        first, rival = (
-            self._term.next_record(each, parameters) for each in (next_seats, draw_seats(random, least=1, most=4))
-        )
-        # A record with an unknown parameter is ignored, unless its version of the rules is unknown too (TERM-13). So is
-        # a record of another chain or term (TERM-10).
+        rival_seats = draw_seats(random, least=1, most=4)
+        first = self._term.next_record(next_seats, parameters)
+        rival = self._term.next_record(rival_seats, parameters)
+        # The node must ignore the `unusable` records: those of another chain or term (TERM-10), and one with an unknown
+        # parameter. But it cannot judge the parameters under an unknown version of the rules (TERM-13).
         unknown_parameter = replace(first, settings=b'{"unknown":1}')
         unknown_rules = replace(unknown_parameter, rules=2)
         usable = first, rival, unknown_rules
         unusable = unknown_parameter, replace(first, previous=first.hash), replace(first, number=2)
-        self._records = (*[first] * 12, *[rival] * 3, unknown_rules, *unusable)
+        self._records = (*[first] * 12, *[rival] * 3, unknown_rules, *unusable)  # the pool that inputs draw from
         self._checks = ApprovalChecks(bench, (*usable, *unusable), usable)
         self._sent: list[tuple[bytes, Approvals]] = []  # (message prefix, content), for replays
 
@@ -85,12 +90,14 @@ class ApprovalTrial:
         self._checks.start()  # starts the node too
         for number in range(1, steps + 1):
             send_input = self._random.choice(inputs)
+            # A violation quotes this text, and so the method's name.
             self.bench.step = f"step {number} ({send_input.__name__.replace('_', ' ').strip()})"
             send_input()
 
     def _draw_issue_date(self, signer: bytes) -> int:
         """Draw a date of issue: the present, a date at a rule's limit, or one near the signer's latest approval."""
-        random, now, known = self._random, self._checks.now, self._checks.model.latest.get(signer)
+        random, now = self._random, self._checks.now
+        known = self._checks.model.latest.get(signer)
         latest = now if known is None else known[1].issued  # `known` is (record, approval)
         # A date that supersedes the latest approval, unless that is dated too far ahead.
         later = max(now, latest + 1) if latest <= now + CLOCK_SKEW_S else now
@@ -132,14 +139,20 @@ class ApprovalTrial:
         """Send just enough approvals, one too few or too many, or the newcomers'; together or one by one."""
         random = self._random
         record = random.choice(self._records)
-        enough, members = self._term.draw_minimal_signers(record, random), self._term.members(record)
-        fewer, more = random.sample(enough, len(enough) - 1), list(dict.fromkeys((*enough, random.choice(NODES))))
+        enough = self._term.draw_minimal_signers(record, random)  # a quorum of each set, and all newcomers
+        members = self._term.members(record)
+        fewer = random.sample(enough, len(enough) - 1)
+        more = list(dict.fromkeys((*enough, random.choice(NODES))))
         newcomers = sorted(self._term.newcomers(record))
         signers = self._possible_signers(random.choice((enough, enough, enough, members, fewer, more, newcomers)))
-        for batch in random.choice(([signers], [signers], [[signer] for signer in signers])) if signers else ():
+        if not signers:
+            return
+        together, one_by_one = [signers], [[signer] for signer in signers]
+        for batch in random.choice((together, together, one_by_one)):
             self._deliver(APPROVALS, self._sign_approvals(record, batch))
 
     def _withdrawal(self) -> None:
+        """Send a withdrawal, preferably of a node that has withdrawn before."""
         random, past_withdrawers = self._random, self._checks.model.withdrawals
         record = random.choice(self._records)
         signer = random.choice(
@@ -189,12 +202,12 @@ class ApprovalTrial:
         ahead = sorted({time for time in self._checks.model.deadlines() if time > now})
         # Mostly avoid the deadlines that are days away, at which the ordinary approvals expire.
         near = [time for time in ahead if time < now + WEEK_S // 2] or self._random.choice((ahead, [], []))
-        deadline = self._random.choice(near[:2] or [now + 1])
+        deadline = self._random.choice(near[:2] or [now + 1])  # without one to go to, a second passes
         self._wait_until(deadline - 1)
         self._wait_until(deadline)
 
     def _wait_until(self, time: int) -> None:
-        """Set the clock to `time` (s), and give the engine an event: its periodic timer, or a neutral `Pending`."""
+        """Set the clock to `time` (s), and give the engine an event: its periodic timer, or any other (`Pending`)."""
         bench = self.bench
         bench.now = time * SECOND
         if TICK in bench.timers and self._random.chance(2, 3):
@@ -204,7 +217,9 @@ class ApprovalTrial:
 
     def _check_client_submission(self, approvals: Approvals) -> bool:
         """Check the answer to a client that submits the approvals; return whether they are accepted."""
-        bench, accepts = self.bench, self._checks.model.accepts(approvals, self._checks.now)
+        bench = self.bench
+        accepts = self._checks.model.accepts(approvals, self._checks.now)
+        # `verdict` calls a function that refuses by raising, and verifies the signatures (*claims*) that it returns.
         actual = verdict(lambda: bench.engine.check_approvals(approvals, bench.now))
         bench.expect(actual, ACCEPTED if accepts else REFUSED, "a client's approvals")
         return accepts
@@ -219,9 +234,8 @@ class ApprovalTrial:
         self._sent.append((prefix, approvals))
         is_next = (record.number, record.previous) == (term.number + 1, term.id)
         is_of_members = approvals.signers.issubset(term.members(record))
-        must_be_read = (
-            is_next and is_of_members and (len(approvals.signed) == 1 or approvals.signers & term.seats.keys())
-        )
+        validators = term.seats.keys()
+        must_be_read = is_next and is_of_members and (len(approvals.signed) == 1 or approvals.signers & validators)
         message = bench.engine.decode(prefix + approvals.encode())
         # The engine decodes a message that it drops as a *closed* placeholder.
         bench.expect(is_closed(message), not must_be_read, "whether the message is dropped unverified")
@@ -229,9 +243,8 @@ class ApprovalTrial:
         if prefix == APPROVALS:
             self._check_client_submission(approvals)
         # Pass approvals of another term without the decoder, as if they had been decoded before the term changed.
-        effects = bench.handle(
-            Received(bench.now, NON_VALIDATOR, message if is_next or prefix != APPROVALS else approvals)
-        )
+        skips_decoder = prefix == APPROVALS and not is_next
+        effects = bench.handle(Received(bench.now, NON_VALIDATOR, approvals if skips_decoder else message))
         if must_be_read and prefix == APPROVALS:
             checks.after_approvals(effects, approvals, is_local=False)
             return

@@ -1,12 +1,19 @@
 """Random input for the treasury's reference model: valid actions, conflicting ones, and boundary values.
 
-The *treasury* (spec/treasury.md) is a community's own money, issued from the account RESERVE. An *action* is a line of
-text sent to that account. A *ticket* is an invitation's key, with which a new member joins. A *recovery* moves an
-account to a new key, which can *claim* it once it is due. `listed` accounts are the members, also suspended ones; the
-keys of `successors` are retired accounts.
+Randomised tests give the same genesis (*setting*) and transactions (*orders*) to the ledger and to a model, and compare
+the results. Blind input would nearly always be refused. So `_Planner` reads the model's state, draws an order that is
+likely to succeed, and often pairs it with one that gets in its way.
 
-A *setting* is a genesis, and an *order* an unencoded transaction. `near` draws one of its arguments, sometimes off by
-one, and `some` a subset. Test accounts are numbered; `address` and `text_of` give their addresses.
+The *treasury* (spec/treasury.md) is a community's own money. Its roles are "admin", "issue" (a treasurer) and "send" (a
+member). An *action* is a line of text sent to the account RESERVE, which holds the money that is not issued:
+
+- "issue AMOUNT" takes money from the reserve.
+- "invite AMOUNT UNTIL TICKET..." registers one-time keys. Such a *ticket* sends "join NEW" to make NEW a member.
+- "recover OLD NEW [NOT_BEFORE]" starts a *recovery*, the move of an account to a new key. Once it is due, NEW completes
+  it by "claim OLD PUBLIC_KEY". Until then, OLD can "refuse" it, and an administrator can "cancel OLD".
+
+`near` draws one of its arguments, sometimes off by one, and `some` a subset. `chance(a, b)` is true in a of b cases;
+these odds only tune the search. Test accounts are numbered: `address` and `text_of` give an address as bytes and text.
 """
 
 from collections.abc import Callable, Iterable
@@ -39,7 +46,15 @@ _MISSPELLINGS: tuple[Callable[[bytes], bytes], ...] = (
 
 
 class TreasuryModel(TreasuryRules):
-    """The model of `community` with a treasury: the rules of its base class, and the drawing of input."""
+    """The model of `community` with a treasury: the rules of its base class, and the drawing of input.
+
+    The draws read this state of the base class:
+
+    - `listed`: the members, also suspended ones. `holders`: role -> its accounts.
+    - `invitations` by ticket, and `recoveries` by old account. `wait`: seconds until one is due; None if disabled.
+    - `successors`: *retired* account (a used ticket, or a recovered account) -> the one that replaced it.
+    - `balances` (in wei) and `nonces` by address, and the current `block`.
+    """
 
     blocks = (8, 14)  # the fewest and the most blocks of a drawn chain
 
@@ -51,7 +66,7 @@ class TreasuryModel(TreasuryRules):
     def draw_setting(cls, random: Random) -> Setting:
         """Draw a community with two administrators, a treasurer and a small reserve; rarely an invalid one."""
         decimals = random.choice((0, 2, 2, 17, 18))
-        unit = 10 ** (18 - decimals)
+        unit = 10 ** (18 - decimals)  # wei in the currency's smallest unit; valid amounts are multiples of it
         treasury = {"name": "Town", "currency": "Taler", "symbol": "T", "decimals": decimals}
         if random.chance(9, 10):
             treasury["recoverySeconds"] = random.choice((1, 2, 12, WAIT_MAX_S))
@@ -64,7 +79,7 @@ class TreasuryModel(TreasuryRules):
         roles = {"admin": [text_of(0), text_of(1)], "send": senders, "issue": [text_of(2)]}
         if random.chance(1, 2):
             roles["organise"] = some(random, [text_of(3)])
-        # (section of genesis, key, a value at or beyond the limit of validity)
+        # (section of genesis, key, a value at or beyond the limit of validity). Lengths count characters, not bytes.
         edge_cases: tuple[tuple[dict[str, Any], str, Any], ...] = (
             (treasury, "name", "é" * near(random, 1, 64)),
             (treasury, "currency", "é" * near(random, 1, 32)),
@@ -85,14 +100,14 @@ class TreasuryModel(TreasuryRules):
     def draw_block(self, random: Random) -> Block:
         """Draw a block without reward, often within a second of the next recovery's due time or ticket's expiry."""
         block, now = super().draw_block(random), self.block.timestamp
-        times = [record.due for record in self.recoveries.values()] + [
-            record.until for record in self.invitations.values()
-        ]
-        upcoming = [time for time in times if now < time <= now + WAIT_MAX_S]
+        due_times = [recovery.due for recovery in self.recoveries.values()]
+        expiries = [invitation.until for invitation in self.invitations.values()]
+        upcoming = [time for time in due_times + expiries if now < time <= now + WAIT_MAX_S]
         time = near(random, min(upcoming)) if upcoming and random.chance(2, 3) else now + random.below(2)
         return block._replace(timestamp=time, reward=0)
 
     def draw_order(self, random: Random) -> Order:
+        """Take the next planned order, add nonce and gas, and rarely spoil it. Its `data` is its `payload` in hex."""
         if not self._planned:
             self._planned = _Planner(self, random).plan()
         order = self._planned.pop()
@@ -111,7 +126,10 @@ class _Planner:
     """Source of orders without nonce and gas.
 
     The methods from `_payment` to `_refusal` are *scenes*. Each returns a main order, followed by its *rivals*:
-    variants, and orders that could make it fail.
+    variants, and orders that could make it fail. A scene needs at least one rival, and an entry in `plan`.
+
+    Every account comes from `_draw_account`, which sometimes picks an unsuitable one, or from `_draw_new_address`. So a
+    local named `admin` is only probably an administrator, and even a main order may be invalid.
     """
 
     def __init__(self, model: TreasuryRules, random: Random) -> None:
@@ -178,8 +196,9 @@ class _Planner:
 
     def _join(self) -> list[Order]:
         model = self._model
-        ticket, new = self._draw_account(self._usable_tickets() or model.invitations), self._draw_new_address()
-        inviter = model.invitations[ticket].inviter if ticket in model.invitations else ticket
+        ticket = self._draw_account(self._usable_tickets() or model.invitations)
+        new = self._draw_new_address()
+        inviter = model.invitations[ticket].inviter if ticket in model.invitations else ticket  # else any account
         return [
             self._action_order(ticket, "join", new),
             self._action_order(ticket, "join", self._draw_new_address()),
@@ -193,19 +212,20 @@ class _Planner:
         ]
 
     def _recovery(self) -> list[Order]:
-        model, admin, new = self._model, self._draw_holder("admin"), self._draw_new_address()
+        model, admin = self._model, self._draw_holder("admin")
+        new = self._draw_new_address()
         old = self._draw_account(account for account in model.listed if not model.has("issue", account))
         not_before = [self._draw_time()] if self._random.chance(1, 3) else []  # an optional argument
         recover = self._action_order(admin, "recover", old, new, *not_before)
         return [recover, self._transfer(old, admin), self._random.choice(self._invalidating_orders(admin, new))]
 
     def _claim(self) -> list[Order]:
-        old, admin = self._draw_account(self._due_accounts() or self._model.recoveries), self._draw_holder("admin")
+        old = self._draw_account(self._due_accounts() or self._model.recoveries)
+        admin = self._draw_holder("admin")
         recovery = self._model.recoveries.get(old)
         # A draw from one account usually gives that account, but sometimes a wrong one. A draw from none gives any.
-        proposer, new = (
-            (recovery.proposer, self._draw_account([recovery.new])) if recovery else (admin, self._draw_account([]))
-        )
+        proposer = recovery.proposer if recovery else admin
+        new = self._draw_account([recovery.new] if recovery else [])
         return [
             self._action_order(new, "claim", old, self._public_key(self._draw_account([new]))),
             self._transfer(old, admin),
@@ -240,7 +260,7 @@ class _Planner:
         ]
 
     def _invalidating_orders(self, admin: bytes, new: bytes) -> list[Order]:
-        """Return orders after which `admin` no longer administers, or `new` is no longer new."""
+        """Return orders after which `admin` no longer administers, or the address `new` is no longer unused."""
         as_ticket = self._action_order(self._draw_holder("admin"), "invite", 0, self._draw_time(), new)
         as_member = self._role_change("grant", "send", new)
         return [self._role_change("revoke", "admin", admin), self._random.choice((as_ticket, as_member))]

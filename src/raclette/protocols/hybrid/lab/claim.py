@@ -1,17 +1,27 @@
 """Run-time check of the assumptions under which `hybrid` claims its guarantees.
 
-The proof-of-work *snail chain* gives its miners the *seats* (votes) of a committee, which orders the *log* for one
-*day*. A day that fails to end is *cut* (its members stop signing), and `patience` snail blocks later *closed by force*
-at the highest log block that miners have recorded. A random run may break each assumption of spec/hybrid.md by chance:
+`hybrid` is safe only with high probability, so a random run can violate an invariant without any bug. This monitor
+recognises such runs, so that they are not reported as failures.
 
-- Honest nodes agree on every *stable* snail block: one that is `stable_depth` - 1 deep. A long partition breaks that.
-- Less than a third of every committee's seats belong to Byzantine nodes (*liars*).
-- What an honest node publishes reaches every honest miner within `patience` snail blocks. This matters only if a day is
-  closed by force. Whether the receivers accept and record it is left to the invariants. Liars that mine all blocks from
-  the cut to the closing break this assumption only if `patience` is below that of a new genesis file.
+There are two chains. The proof-of-work *snail chain* gives its miners the *seats* (votes) of a committee, which orders
+the *log*, the chain of transactions, for one term or *day*. A day that fails to end is *cut* (its members stop
+signing), and `patience` snail blocks later *closed by force* at the highest log block that miners have recorded.
+The assumptions of spec/hybrid.md (rules HYB-n) follow, each under the `reason` that names its failure:
+
+- "unstable": honest nodes agree on every *stable* snail block, one that is `stable_depth` - 1 deep. A long partition
+  breaks that.
+- "seats": less than a third of every committee's seats belong to Byzantine nodes (*liars*).
+- "late": what an honest node publishes reaches every honest miner within `patience` snail blocks. This matters only if
+  a day is closed by force. Whether the receivers accept and record it is left to the invariants.
+- "run": liars do not mine all blocks from a cut to its closing, which would let them record nothing. This is assumed
+  only if the run's `patience` is below that of `new_depths`.
 
 After an assumption fails, the checkers that depend on it report nothing more. The hunt (randomised testing) counts such
-runs by reason, and draws parameters that keep them rare. A *place* is a replica's index in the simulation.
+runs by reason, and draws parameters that keep them rare.
+
+Of the simulated network, `world.instances` are all replicas, `world.replicas` the honest ones, and `world.alive` the
+honest ones that are up. A replica's `place` is its index in `instances`, and its `height` that of its final log block.
+A block's `number` is its height: in the snail chain for a `Branch`, otherwise in the log.
 """
 
 from collections.abc import Set
@@ -29,15 +39,18 @@ from raclette.sim.harness.world import Checker, Replica
 
 
 def new_depths() -> dict[str, int]:
-    """Return `stable_depth` and `patience` of a new genesis."""
+    """Return the `stable_depth` and `patience` that a newly created network gets unless its operator chooses others."""
     written = Parameters.written_out({})
     return {name: written.get(name, Parameters.model_fields[name].default) for name in ("stable_depth", "patience")}
 
 
 class AssumptionMonitor(Checker):
-    """Monitor of the assumptions; it must be the first checker.
+    """Monitor of the assumptions. It reports no violation itself, and must run before the checkers that read `holds`.
 
-    `broken` describes the failed assumption and `reason` names it in one word; both are empty while all hold.
+    The simulator calls `after` for each event of any replica, `said` when an honest one sends a message, and
+    `finalized` when it finalises a log block. Other checkers judge in all three hooks, so each updates the verdict.
+
+    `broken` describes the first failed assumption and `reason` names it in one word; both are empty while all hold.
     """
 
     shared = True  # one object watches all nodes of a run
@@ -45,8 +58,8 @@ class AssumptionMonitor(Checker):
     def __init__(self) -> None:
         self.broken = self.reason = ""
         self.forced = 0  # the number of the latest day that was closed by force; 0 if none
-        self.rotations = 0  # days whose end is stable
-        self.reference = Reference()
+        self.rotations = 0  # the number of days whose end is stable at some honest replica
+        self.reference = Reference()  # computes days and seats from snail blocks, independently of the engine
         # Hashes of the log blocks that the checker `Days` has seen. It keeps them here to share them between nodes.
         self.final_blocks: set[bytes] = set()
         # place -> hash of its snail head at the last check.
@@ -102,7 +115,7 @@ class AssumptionMonitor(Checker):
             self.reason, self.broken = reason, detail
 
     def said(self, replica: Replica, message: Message) -> None:
-        """Handle a message that the replica sends."""
+        """Update the verdict before other checkers judge the message."""
         self._check_assumptions(replica)
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
@@ -115,7 +128,7 @@ class AssumptionMonitor(Checker):
         head = self.head_of(replica)
         self._final_heights[replica.place] = max(replica.height, self._final_heights.get(replica.place, 0))
         if self._heads.get(replica.place) == head.hash:
-            return
+            return  # the checks below run once for each new snail head
         self._heads[replica.place] = head.hash
         self._check_stable(replica, head)
         self._check_deliveries(replica, head)
@@ -128,7 +141,7 @@ class AssumptionMonitor(Checker):
         if before is not None and before.number <= head.number and head.at(before.number) is not before:
             self._note_broken("unstable", f"{replica.name} left a stable snail block {before.number}")
         stable = head.stable
-        if not stable.number:
+        if not stable.number:  # only genesis is stable so far
             return
         self._stable[replica.place] = stable
         for other in replica.world.alive:  # the honest replicas that are up
@@ -145,11 +158,11 @@ class AssumptionMonitor(Checker):
         if self._late_delivery:
             return
         patience: int = replica.world.parameters["patience"]
-        honest = replica.world.replicas  # without the liars, unlike `instances`
+        honest_replicas = replica.world.replicas
         final_height = replica.height
         highest_received = self._highest_received.get(replica.place, 0)
         for block_hash, (number, published_at) in list(self._published.items()):
-            if all(self._final_heights.get(other.place, 0) >= number for other in honest):
+            if all(self._final_heights.get(other.place, 0) >= number for other in honest_replicas):
                 del self._published[block_hash]
             elif number <= highest_received or published_at <= self._height_at_start.get(replica.place, 0):
                 # The replica has received this block or a higher one, or has started since it was published.
@@ -160,6 +173,7 @@ class AssumptionMonitor(Checker):
             # A replica whose clock is far behind lags because it refuses new blocks as future-dated. The protocol must
             # stay safe then (HYB-18), so that lag breaks no assumption.
             is_clock_behind = other.skew < -replica.world.parameters["future_limit_s"] * SECOND
+            # A restarted replica gets `patience` blocks from its start to catch up.
             other_height = max(self.head_of(other).number, self._height_at_start.get(other.place, 0))
             if head.number - other_height > patience and not is_clock_behind:
                 self._late_delivery = f"{other.name} has not heard of the last {patience} snail blocks"
@@ -168,14 +182,16 @@ class AssumptionMonitor(Checker):
         """Check the seats of the days that have not ended, and the circumstances of a closing by force."""
         world = replica.world
         # Count every seat that is not an honest node's as Byzantine, since a liar may mine under any node id.
-        honest = {one.node_id for one in world.instances} - {world.ids[number] for number in world.liars}
-        for day in stable.days[len(stable.ends) :]:
-            if day.has_third(set(day.seats) - honest):
+        liar_ids = {world.ids[index] for index in world.liars}
+        honest_ids = {one.node_id for one in world.instances} - liar_ids
+        open_days = stable.days[len(stable.ends) :]
+        for day in open_days:
+            if day.has_third(set(day.seats) - honest_ids):  # `seats` has the node id of each seat's owner
                 self._note_broken("seats", f"too many seats of day {day.number} lie")
         self.rotations = max(self.rotations, len(stable.ends))
         if stable.ends and stable.ends[-1].forced:
             self.forced = max(self.forced, len(stable.ends))
-            self._check_miners(replica, stable, honest)
+            self._check_miners(replica, stable, honest_ids)
         if self.forced and self._late_delivery:
             self._note_broken("late", f"a day was closed by force while {self._late_delivery}")
 
@@ -184,11 +200,13 @@ class AssumptionMonitor(Checker):
 
         With the `patience` of a new genesis or more, the protocol must survive such luck, so it excuses nothing.
         """
-        patience, day = replica.world.parameters["patience"], len(stable.ends)
+        patience = replica.world.parameters["patience"]
+        closed_day = len(stable.ends)
         if patience >= new_depths()["patience"]:
             return
-        cut_to_closing = islice(stable.at(stable.cut_height(day) + patience).downwards(), patience)
-        # A snail block's `claim` is the record that names its miner.
+        closing = stable.at(stable.cut_height(closed_day) + patience)
+        cut_to_closing = islice(closing.downwards(), patience)  # that block and its ancestors above the cut
+        # A snail block's `claim` is the record that names its miner. Only genesis has no `body`.
         if honest.isdisjoint(branch.body.claim.node_id for branch in cut_to_closing if branch.body is not None):
             self._note_broken(
                 "run", f"a day was closed by force after liars had mined {patience} snail blocks in a row"

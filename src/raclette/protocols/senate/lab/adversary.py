@@ -1,19 +1,20 @@
 """Byzantine behaviours of a `senate` stakeholder, which signs and draws lots with its own key only.
 
-They include two blocks for one ticket, invented tickets, proposals out of turn or against the lock, votes for another
-block or round, TIMEOUTs with a hidden or older lock, and certificates of one signer.
+To test honest nodes, one replica runs an unmodified engine while this class falsifies its messages. A *lie* replaces a
+message that the engine sends, a *retort* answers a received message, and a *forgery* is made on request.
 
-The replica's engine runs unmodified. A *lie* replaces a message that it sends, a *retort* answers a received message,
-and a *forgery* is made on request. The base class supplies `changed` (copy a message with other fields and sign it),
-`remember` (store in a bounded dictionary), `hashes` (the block hashes seen so far) and the generic lies.
+The protocol (spec/senate.md) decides a height as follows:
 
-A *lot* is an output of a verifiable random function (VRF) with its proof, for the input `alpha`. A *ticket* is the lot
-with which a holder competes to be the *director*, who writes a *candidate* block for the leader to propose. A *lock* is
-a quorum's PREPAREs, and a *justification* the TIMEOUTs that began a round. `core.work` is the engine's state at its
-current height, and `core.own_*` sign messages. A *claim* is a signature with its author and digest.
+1. Stakeholders draw *lots*: outputs of a verifiable random function (VRF) for an input `alpha`, with their proofs. A
+   `Lot` keeps proof and output in its field `signature`. An `Entry` announces a *ticket*, the lot with which its holder
+   competes to be the *director*, who writes and signs a `Candidate` block.
+2. The *senate* is the height's committee; its `owners` are (node id, seats) pairs. In each round its leader sends a
+   `Proposal` of a candidate, and the members vote PREPARE, then COMMIT. A quorum's PREPAREs are a *lock*.
+3. A round that fails ends with TIMEOUTs, which report their senders' locks and are the next proposal's *justification*.
+4. `Committed` announces the final block with its certificate, a quorum's COMMITs.
 
-An `Entry` announces a ticket. The *senate* is a height's committee: its `owners` are (node id, seats) pairs, and the
-header has their hash as `senate_root`. `core.statements` computes the digests to sign and the VRF's inputs.
+A header's `Extra` data has the director, its ticket, its lot for the next height's seed (`next_lot`), and the hash of
+the owners (`senate_root`). A *claim* is a signature with its author and digest.
 """
 
 from collections.abc import Mapping, Sequence
@@ -44,7 +45,8 @@ from raclette.protocols.senate.statements import Extra, read_extra
 from raclette.sim.harness.adversary import FAR, Adversary, rival_block
 
 _VOTES = ("prepare", "commit")
-# Name of each lie -> the kinds of messages that it can replace.
+# Name of each lie -> the kinds of messages that it can replace. `lies` implements them, or passes them on: a proposal's
+# to `_false_proposals`, a candidate's to `false_header`, and "repeat" and a vote's other blocks to the base class.
 LIES: Mapping[str, Sequence[str]] = {
     "other-block": ("candidate", "proposal", *_VOTES),
     "both-blocks": ("candidate", "proposal", *_VOTES),
@@ -64,7 +66,14 @@ LIES: Mapping[str, Sequence[str]] = {
 
 
 class SenateAdversary(Adversary[Core]):
-    """Adversary of a stakeholder."""
+    """Adversary of a stakeholder. Its public methods are hooks of `Adversary`, from which it also uses:
+
+    - `core`, the engine's protocol state: `me` is the node id, `work` the state of the current height, `own_*` make
+      signed messages, and `statements` computes the digests to sign and the VRF's inputs;
+    - `changed`, which copies a message with other fields and passes it through `signed`;
+    - `remember`, which stores an entry in a dictionary and evicts the oldest beyond a bound;
+    - `hashes`, the recorded block hashes, and `other_hashes`, those that compete with a message's block at its height.
+    """
 
     LIES = LIES
     RETORTS = ("echo-vote", "eager-commit", "out-of-turn", "hasty-timeout")
@@ -72,13 +81,13 @@ class SenateAdversary(Adversary[Core]):
     REFUSED = ("ticket-never-drawn", "vote-in-anothers-name")
     ACCEPTED = ("lock-of-one", "final-by-itself")
     PROPOSALS = (Candidate, Proposal)
-    votes = (*_VOTES, "timeout")
+    votes = (*_VOTES, "timeout")  # the base class's list, in the order cast; `_VOTES` has only the kinds of `Vote`
 
     def prepare(self) -> None:
         """Set up the adversary's state. This hook of the base class is unrelated to PREPARE votes."""
         # Block hash -> (block, its director's signature).
         self.blocks: dict[bytes, tuple[Block, bytes]] = {}
-        # By height and round.
+        # (height, round) -> a lock that a received message carried.
         self.locks: dict[tuple[int, int], Lock] = {}
 
     def overhear(self, message: Message) -> None:
@@ -165,6 +174,7 @@ class SenateAdversary(Adversary[Core]):
     # --- replacements of own messages ---------------------------------------------------------------------------------
 
     def lies(self, name: str, message: Any) -> Sequence[Message]:
+        """Return what to send in place of `message`, whose kind is one of `LIES[name]`."""
         random = self.random
         # Drawn for every vote, even if the lie does not use it: recorded runs depend on the sequence of draws.
         step = random.choice((-1, 1)) if isinstance(message, Vote) else 0
@@ -192,6 +202,7 @@ class SenateAdversary(Adversary[Core]):
         return super().lies(name, message)
 
     def false_header(self, name: str, header: Header) -> Header:
+        """Return a candidate's header under a lie: invalid for "false-...", valid for "other-block", "both-blocks"."""
         match name:
             case "false-ticket":
                 return _with_extra(header, ticket=_forge_winning_lot(read_extra(header).ticket))
@@ -204,7 +215,7 @@ class SenateAdversary(Adversary[Core]):
         return replace(header, beneficiary=self.random.bytes(20))  # another valid block with the same ticket
 
     def _false_proposals(self, name: str, proposal: Proposal) -> Sequence[Message]:
-        """Propose another known candidate of the height."""
+        """Propose another known candidate of the height; "own-block" prefers one that this node directed."""
         others = [self.blocks[known] for known in self.other_hashes(proposal) if known in self.blocks]
         if name == "own-block":
             others = [(block, signature) for block, signature in others if self._is_own_block(block.header)] or others
@@ -220,7 +231,7 @@ class SenateAdversary(Adversary[Core]):
         return None if is_malformed else mutant
 
     def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
-        """Return the fields to mutate: a number moves by one, and a lock becomes one of the listed values."""
+        """Map each field that `mutate` may change to its alternatives. A number has none, since it moves by one."""
         if isinstance(message, Timeout):
             return {"round": (), "lock": (None, *self.locks.values())}
         return super().steps(message)
@@ -230,15 +241,17 @@ class SenateAdversary(Adversary[Core]):
         return {"timestamp": (), "gas_used": (), "state_root": self.hashes()}
 
     def rival_block(self, header: Header, rivals: dict[bytes, Any]) -> Block | None:
-        """Return another valid block with the same parent and lots; only the block's director can create one.
+        """Return another valid block with the same parent and lots; None if there is none.
 
-        `rivals` has the headers of those made so far, by the hash of the original.
+        Only the block's director can create one, but its accomplices can reuse it: they share `rivals`, which maps an
+        original's hash to its rival's header.
         """
         can_create = header.hash in rivals or self._is_own_block(header)
+        # This is the imported function. `branch=False` keeps the parent, even if that has a rival too.
         return rival_block(self.core.chain, header, rivals, branch=False) if can_create else None
 
     def with_other_proof(self, message: Message) -> Message | None:
-        """Replace a TIMEOUT's lock by an older one, or none."""
+        """Replace a TIMEOUT's lock by any known one up to its round, or by none. Other messages give None."""
         if not isinstance(message, Timeout) or not self.is_own(message):
             return None
         return self.changed(message, lock=self.random.choice([None, *self._older_locks(message)]))
@@ -247,11 +260,11 @@ class SenateAdversary(Adversary[Core]):
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
         match name, message:
-            case "echo-vote", Vote():
+            case "echo-vote", Vote():  # cast the same vote in this node's name
                 return [self.signed(message)]
-            case "eager-commit", Proposal(round=round_number, header=header):
+            case "eager-commit", Proposal(round=round_number, header=header):  # without waiting for a lock
                 return [self.core.own_vote(Commit, header.number, round_number, header.hash)]
-            case "out-of-turn", Proposal(block=Block() as block) as proposal:
+            case "out-of-turn", Proposal(block=Block() as block) as proposal:  # sign it as if this node were the leader
                 return [self._proposal_with_block(proposal, block, proposal.director_signature)]
             case "hasty-timeout", Prepare(height=height, round=round_number):
                 return [self.core.own_timeout(height, round_number, lock=None)]
@@ -268,7 +281,7 @@ class SenateAdversary(Adversary[Core]):
                 return replace(vote, sender=random.choice(others))
             case "lock-of-one":
                 return self._timeout_with_own_lock(work.height, work.round, random.bytes(32))
-            case "final-by-itself" if core.stake:
+            case "final-by-itself" if core.stake:  # this node has stake, so it may direct a block
                 next_seed_lot = core.signer.draw(core.statements.seed_alpha(work.height, work.seed))
                 # Build the block with the false senate already in its header, so that `_self_certified` keeps its hash:
                 # peers ask this node's chain for the block's transactions that they lack.
@@ -299,8 +312,10 @@ class SenateAdversary(Adversary[Core]):
                 return core.own_timeout(height, round_number, lock=None)
             case 1:
                 return self._entry(height)
-            case kind:
-                return core.own_vote(Prepare if kind == 2 else Commit, height, round_number, random.bytes(32))
+            case 2:
+                return core.own_vote(Prepare, height, round_number, random.bytes(32))
+            case _:
+                return core.own_vote(Commit, height, round_number, random.bytes(32))
 
 
 def _with_extra(header: Header, **fields: bytes) -> Header:
@@ -312,4 +327,4 @@ def _forge_winning_lot(lot: bytes) -> bytes:
     return lot[:-64] + b"\xff" * 64
 
 
-ADVERSARY = SenateAdversary
+ADVERSARY = SenateAdversary  # the name that `find_adversary` looks up
