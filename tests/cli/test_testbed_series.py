@@ -162,8 +162,14 @@ def test_row_of_a_run_says_which_property_it_broke(
         (("quiet-pbft", "--over", "nods=4,7"), "nods"),
         (("senate-silent", "--over", "liars[0].nodes=1,3", "--beyond"), "a real node runs honest code"),
         (("quiet-pbft", "--over", "workload.mischief=0,5"), "only honest clients"),
-        (("quiet-pbft", "--over", "nodes=4,7", "--over", "machine.cpu=1ms,2ms"), "--over machine.cpu: different"),
-        (("quiet-pbft", "--over", "stop.warm_up=1,2"), "--over stop.warm_up: different"),
+        (
+            ("quiet-pbft", "--over", "nodes=4,7", "--over", "machine.cpu=1ms,2ms"),
+            "--over machine.cpu: a testbed of real processes ignores this setting",
+        ),
+        (
+            ("quiet-pbft", "--over", "stop.warm_up=1,2"),
+            "--over stop.warm_up: a testbed of real processes ignores this setting",
+        ),
         (("quiet-pbft", "--over", "network.model=lan,wan", "--wires", "loopback"), "emulates latency"),
         (("pbft-partition", "--over", "faults[0].for=1s,2s", "--wires", "loopback"), "emulates network faults"),
         (("hybrid-rotation", "--over", "faults[0].mode=clean,tear"), "done as a clean crash"),

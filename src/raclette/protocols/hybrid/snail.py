@@ -1,4 +1,4 @@
-"""Mining, gossip and sync of the hybrid protocol's proof-of-work chain (HYB-n are rules of spec/hybrid.md).
+"""Mining, gossip and sync of the hybrid protocol's proof-of-work chain (HYB-1 to HYB-6 of spec/hybrid.md).
 
 The protocol has two chains. A committee orders transactions on `core.chain`. The slow, mined *snail chain*,
 `Snail.chain`, elects that committee for each *day* (term of office). It is run by an ordinary `nakamoto` engine that

@@ -164,9 +164,9 @@ class Prober:
 
     def _draw_kind(self) -> Kind:
         """Draw the kind of a lie: any word of the protocol, or a note for which the victim has an `on_...` handler."""
-        engine = self._forger.victim
-        kinds: Sequence[Any] = engine.messages
-        handled = [cls for cls in kinds if issubclass(cls, Word) or hasattr(engine, "on_" + cls.kind.replace("-", "_"))]
+        victim = self._forger.victim
+        kinds: Sequence[Any] = victim.messages
+        handled = [cls for cls in kinds if issubclass(cls, Word) or hasattr(victim, "on_" + cls.kind.replace("-", "_"))]
         kind: Kind = self._random.weighted(handled, map(self._weight_of, handled))
         return kind
 
