@@ -1,8 +1,10 @@
 """Reference kernel for block relay in plain Python; the fast kernel must match it event by event.
 
-It is the network (the *wires*) under the mining engines of `relay.py`. `relay_network.py` defines its input (the
-*wiring*), its event kinds and its interface, `RelayKernel`. A block's *slot* is its number in order of creation, and a
-node's *place* is its region. Times are virtual ns.
+A *kernel* (or *wires*) is a discrete-event simulation of how blocks spread among miners. Its driver, `relay.py`, runs
+the miners' consensus *engines*. It calls `add` when one finds a block, `announce` when one publishes it, and `run` for
+the next *deliveries* of validated blocks to engines. The *wiring*, a `RelayNetwork`, has the graph, latencies and
+faults, and selects announced or pushed relay. A block's *slot* is its number in order of creation, a node's *place* is
+its region, and a *cut* is a period in which a link is down. Times are virtual ns.
 
 **Announced** relay is Bitcoin's before compact blocks. A node announces a block (INV); a neighbour that lacks it asks
 the first announcer (GETDATA), which sends it whole (BLOCK) after the blocks already queued for its uplink. A message
@@ -15,8 +17,8 @@ computed late, by an INV event at t + `RelayNetwork.lookahead`; the block cannot
 thus used in the same order, however far a kernel runs ahead of the engines. That event's receiver field holds an index
 into the sender's list of neighbours.
 
-**Ports.** A block occupies its sender's port and, overlapping with that, its receiver's (PORT). The receiving port
-takes blocks in the order in which they reach it. All blocks have one size, and other messages occupy no port.
+**Ports.** A block occupies its sender's *uplink* and, overlapping with that, its receiver's *port*. The port takes
+blocks in the order in which they reach it (PORT). All blocks have one size, and other messages occupy neither.
 
 **Order.** Events are ordered by (time, code), where the code is `pack(kind, slot, receiver, sender)`. Draws are
 functions of the code (and of the time where a message may be sent twice). Neither depends on the order of insertion.
@@ -116,8 +118,11 @@ class _BlockProgress:
     def __init__(self, nodes: int) -> None:
         # UNKNOWN, REQUESTED, RECEIVED (but not checked), HELD (and announced) or KEPT (mined here, not announced).
         self.state = bytearray(nodes)
-        self.arrivals = [-1] * nodes
-        # When the first announcement or pushed copy in flight arrives; with loss, when the requested block is expected.
+        self.arrivals = [-1] * nodes  # when the node mined the block or finished validating it; -1 until then
+        # The next expected arrival at the node, or NEVER. A run uses it in at most one of three ways:
+        # - pushed relay: the earliest copy in flight, so that later copies are not sent;
+        # - announced, with pruning: the earliest announcement, so that later ones are not queued;
+        # - announced, with loss or cuts: the requested block, so that a retry waits for it.
         self.earliest = [NEVER] * nodes
         # The peer that was asked for the block, and a second announcer to ask next; -1 for none.
         self.source = [-1] * nodes
@@ -132,9 +137,13 @@ class ReferenceRelay:
 
     def __init__(self, wiring: RelayNetwork, lookahead: int = 1) -> None:
         self.nodes = wiring.nodes
+        # How far `run` goes ahead of the engines. It affects only the size of batches, unlike `_push_lag`.
         self.lookahead = min(lookahead, wiring.lookahead, w.LOOKAHEAD_MAX_NS)
-        # `skipped` counts redundant announcements, and `incomplete` the blocks that some node lacks.
-        self.now = self.events = self.skipped = self.lost = self.incomplete = 0
+        self.now = 0  # the time of the last event
+        self.events = 0  # all announcements, also skipped ones, plus the other events that had an effect
+        self.skipped = 0  # redundant announcements and pushes
+        self.lost = 0  # messages lost at random or in cuts
+        self.incomplete = 0  # blocks that some node lacks
         self._wiring = wiring
         self._prune = wiring.is_pruned
         self._impaired = wiring.is_impaired  # whether messages can be lost, at random or by cuts
@@ -144,25 +153,23 @@ class ReferenceRelay:
         self._delay_key = draw64(wiring.seed, w.STREAM_DELAY, 0)
         self._fault_key = draw64(wiring.seed, w.STREAM_FATE, 0)
         # A uniform 64-bit draw below its threshold loses or duplicates the message.
-        self._loss_threshold, self._duplicate_threshold = (
-            w.threshold(wiring.loss_ppm),
-            w.threshold(wiring.duplicate_ppm),
-        )
+        self._loss_threshold = w.threshold(wiring.loss_ppm)
+        self._duplicate_threshold = w.threshold(wiring.duplicate_ppm)
         self._uplink_free_at = [0] * self.nodes
         self._port_free_at = [0] * self.nodes
-        self._transfer_times = wiring.transfers()
+        self._transfer_times = wiring.transfers()  # a block's ns (on the uplink, at the port, on the whole idle path)
         self._pushed = wiring.is_pushed
-        self._push_lag = wiring.lookahead
+        self._push_lag = wiring.lookahead  # how long after its nominal time a push is computed
         # With `eager_retry`, a node repeats a request even while the block is under way.
         self._postpones_retries = wiring.is_impaired and not (wiring.eager_retry or wiring.is_pushed)
         self._cpu_free_at = [0] * self.nodes
         self._heap: list[tuple[int, int]] = []  # (time, code)
-        self._blocks = [_BlockProgress(0)]  # genesis is everywhere
+        self._blocks = [_BlockProgress(0)]  # by slot; slot 0 is a placeholder for genesis, which is never relayed
         self._trace = Trace()
         # The batch that `run` is collecting: its end time, and its deliveries as (time, node, sender, slot).
         self._batch_end = 0
         self._deliveries: list[tuple[int, int, int, int]] = []
-        self._cuts: dict[tuple[int, int], list[w.Cut]] = {}
+        self._cuts: dict[tuple[int, int], list[w.Cut]] = {}  # by (lower node, higher node)
         for cut in wiring.cuts:
             low, high = sorted((cut.a, cut.b))
             self._cuts.setdefault((low, high), []).append(cut)
@@ -195,11 +202,13 @@ class ReferenceRelay:
         return Batch(self._batch_end, self._deliveries)
 
     def finish(self) -> None:
+        """Let all that is under way arrive, without returning the deliveries."""
         self._batch_end = NEVER
         while self._heap:
             self._step(*heappop(self._heap))
 
     def _step(self, time: int, code: int) -> None:
+        """Run one event at its receiver, `node`. A handler returns whether it had an effect, and so is hashed."""
         kind = code >> KIND_SHIFT
         slot = code >> SLOT_SHIFT & SLOT_MASK
         node = code >> NODE_BITS & NODE_MASK
@@ -223,11 +232,13 @@ class ReferenceRelay:
             is_traced = self._on_link(time, node, peer)
         if is_traced:
             self._trace.add(time, code)
-            self.events += kind != INV  # an announcement was counted when it was made
+            if kind != INV:  # an announcement was counted when it was made
+                self.events += 1
 
-    # Messages. Each handler runs at `node` for a message from `peer`, and returns whether the event is traced.
+    # Messages. `node` is the one that acts: the receiver in an `_on_*` handler, and the sender in a method that sends.
 
     def announce(self, time: int, slot: int, node: int) -> None:
+        """Offer a block to all neighbours of `node`. That counts as one event for each, even if nothing is sent."""
         neighbours = self._wiring.graph[node]
         block = self._blocks[slot]
         if block.held == self.nodes:
@@ -299,9 +310,10 @@ class ReferenceRelay:
         wiring = self._wiring
         _, _, path_ns = self._transfer_times[wiring.places[node]][wiring.places[peer]]
         arrival = start + path_ns + self._draw_delay(pack(BLOCK, slot, peer, node))
-        return arrival + (0 if wiring.stop_and_wait else wiring.overhead) + self._check_ns()
+        # `overhead` is a fixed time for each message. The `stop_and_wait` model (SimBlock's) exempts blocks from it.
+        return arrival + (0 if wiring.stop_and_wait else wiring.overhead) + self._validation_delay_ns()
 
-    def _check_ns(self) -> int:
+    def _validation_delay_ns(self) -> int:
         """Return the validation time to add to a block's arrival. With `serial` validation, `_on_block` adds it."""
         return 0 if self._wiring.serial else self._wiring.processing
 
@@ -311,7 +323,9 @@ class ReferenceRelay:
         sending_ns, receiving_ns, _ = self._transfer_times[wiring.places[node]][wiring.places[peer]]
         # With `stop_and_wait`, a node sends its next block only when this one has arrived.
         self._uplink_free_at[node] = arrival if wiring.stop_and_wait else start + sending_ns
-        port_lead_ns = receiving_ns + self._check_ns() if receiving_ns else 0
+        # `arrival` includes the time at the port and the validation, which `_on_port` adds again after any queueing.
+        # `receiving_ns` is 0 if the wiring models no ports; then there is no PORT event.
+        port_lead_ns = receiving_ns + self._validation_delay_ns() if receiving_ns else 0
         return self._send(start, arrival, pack(BLOCK, slot, peer, node), port_lead_ns)
 
     def _on_port(self, time: int, slot: int, node: int, peer: int) -> bool:
@@ -319,7 +333,7 @@ class ReferenceRelay:
         places = self._wiring.places
         _, receiving_ns, _ = self._transfer_times[places[peer]][places[node]]
         self._port_free_at[node] = max(time, self._port_free_at[node]) + receiving_ns
-        arrival = self._port_free_at[node] + self._check_ns()
+        arrival = self._port_free_at[node] + self._validation_delay_ns()
         self._postpone_retry(slot, node, arrival)
         heappush(self._heap, (arrival, pack(BLOCK, slot, node, peer)))
         return False
@@ -338,7 +352,7 @@ class ReferenceRelay:
             # Here `peer` is the pushing node, and `node` an index into its neighbours.
             self._push_round(time, slot, node=peer, first=node)
         elif kind == RETRY:
-            self._push(time, slot, peer, node)
+            self._push(time, slot, node=peer, peer=node)  # the sender of the lost block tries again
         else:  # LINK: both ends of the restored link push the blocks that they have
             for block_slot in range(1, len(self._blocks)):
                 block = self._blocks[block_slot]
@@ -354,10 +368,11 @@ class ReferenceRelay:
             if state[neighbours[position]] == UNKNOWN and self._uplink_free_at[node] > time:
                 heappush(self._heap, (self._uplink_free_at[node] + self._push_lag, pack(INV, slot, position, node)))
                 return
-            self.skipped += not self._push(time, slot, node, neighbours[position])
+            if not self._push(time, slot, node, neighbours[position]):
+                self.skipped += 1
 
     def _push(self, time: int, slot: int, node: int, peer: int) -> bool:
-        """Send the block unless `peer` has it or gets it sooner; return whether it was sent."""
+        """Send the block unless `peer` has it or gets it sooner; return whether it was sent, even if it is lost."""
         block = self._blocks[slot]
         if block.state[peer] != UNKNOWN:
             return False
@@ -408,7 +423,7 @@ class ReferenceRelay:
         block.held += 1
         if block.held == self.nodes:
             self.incomplete -= 1
-            block.earliest = block.source = block.other = []
+            block.earliest = block.source = block.other = []  # read only for nodes that lack the block
 
     # Faults
 
@@ -472,6 +487,7 @@ class ReferenceRelay:
         places = self._wiring.places
         receiver, sender = code >> NODE_BITS & NODE_MASK, code & NODE_MASK
         delay, quantiles = self._delays[places[sender]][places[receiver]]
+        # Output number `code` of the generator splitmix64, whose increment is GOLDEN.
         draw = mix64((self._delay_key + code * GOLDEN) & _MASK)
         index = draw >> _TAIL_SHIFT
         return quantiles[index] if index else delay.exact(draw)

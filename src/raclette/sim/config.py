@@ -1,11 +1,13 @@
 """Configuration of a simulated run, and the genesis derived from it.
 
-`simulate.Simulation` builds a run from a `SimConfig` with the functions here. Nodes are numbered from 0, and times are
-virtual ns unless a name gives another unit. A *liar* is a Byzantine node, and its *lie* is its behaviour. *Sample
-accounts* are funded test accounts with fixed keys. A *term* is the period of one validator set (TERM-n are rules of
-spec/terms.md). A run has *settled* when the honest nodes share one head, whose chain has the clients' transactions.
+A `SimConfig` describes the nodes, network, clients and faults. `simulate.Simulation` derives the keys, genesis and hash
+rates from it with the functions here. Nodes are numbered from 0, and times are virtual ns unless a name gives a unit.
 
-A protocol that `seals` uses proof of work, and one that `enrolls` weighs votes by stake.
+- The *protocol* is the consensus algorithm. One that `seals` uses proof of work; one that `enrolls` weighs by stake.
+- The *ledger* is the application that executes transactions. *Sample accounts* are test accounts with fixed keys.
+- "Genesis' `config.protocol`" and "`config.ledger`" are sections of the genesis file, not the fields of `SimConfig`.
+- A *liar* is a Byzantine node. A *term* is the period of one validator set (TERM-n are rules of spec/terms.md).
+- A run has *settled* when the honest nodes share one head, whose chain has the clients' transactions.
 """
 
 from collections.abc import Mapping
@@ -54,7 +56,7 @@ MINING_INTERVAL_S = 5
 _STREAM_ARRIVALS, _STREAM_AMOUNTS = 9, 10
 # Ratio of the largest to the smallest amount of a Pareto workload.
 _PARETO_SPAN = 1_000
-# The shape 1.16, as numerator and denominator.
+# The Pareto distribution's shape, 1.16, as numerator and denominator.
 _PARETO_SHAPE = (116, 100)
 
 
@@ -137,34 +139,33 @@ class SimConfig:
     protocol: str = DEFAULT_PROTOCOL
     ledger: str = "bank"
     nodes: int = 4
-    observers: int = 0
+    observers: int = 0  # how many of the `nodes`, the last ones, do not vote
     seed: int = 1
     network: str | NetworkSpec = "lan"
     topology: str = "full"
     degree: int = 8
     parameters: Mapping[str, Any] = field(default_factory=dict)
-    accounts: int = 100
-    balances: tuple[int, ...] = ()
+    accounts: int = 100  # how many sample accounts are funded for the workload
+    balances: tuple[int, ...] = ()  # the wei of each; empty: SAMPLE_BALANCE
     contracts: tuple[bytes, ...] = ()
     workload: Workload = Workload()
-    faults: tuple[Fault, ...] = ()
+    faults: tuple[Fault, ...] = ()  # scheduled incidents, including operators' actions such as `Join` and `Move`
     liars: Mapping[int, LiarSpec] = field(default_factory=dict)
-    hash_shares: tuple[int, ...] = ()
+    hash_shares: tuple[int, ...] = ()  # relative hash power by node; empty: equal, but none for observers
     checkers: tuple[str, ...] = ()
     duration: int = 10 * SECOND
     blocks: int = 0
     final_blocks: int = 0
     limit: int = HOUR
     settle: int = 120 * SECOND
-    # Microseconds that one fsync takes, and that a node is busy with each event.
-    fsync_us: int = 200
-    cpu_us: int = 0
+    fsync_us: int = 200  # the time that one fsync takes
+    cpu_us: int = 0  # a fixed time for which each event keeps a node busy
     slowness: tuple[int, ...] = ()
     real_keys: bool = False
     patient: bool = False
-    beyond: bool = False
+    beyond: bool = False  # declares more liars than the protocol tolerates; affects only how the run is judged
     changes: tuple[ValidatorChange, ...] = ()
-    settings: tuple[Setting, ...] = ()
+    settings: tuple[Setting, ...] = ()  # overrides of the local settings that a deployed node has
     rejoins: bool = False
     core: tuple[int, ...] = ()
     usage: Usage = NO_USAGE
@@ -193,7 +194,8 @@ class SimConfig:
     @property
     def returns_without_loss(self) -> list[OldMachine]:
         """The invalid `OldMachine` faults: no earlier `Restore` or `Move` has left the machine that they name."""
-        # Each such fault leaves one old machine behind. A node's old machines are numbered from 0.
+        # Each `Restore` or `Move` gives a node a new machine and leaves the old one behind. Those are numbered from 0.
+        # An `OldMachine` fault brings one of them back.
         losses = [fault for fault in self.faults if isinstance(fault, Restore | Move)]
         return [
             fault
@@ -309,6 +311,7 @@ def planned_terms(config: SimConfig) -> list[PlannedTerm]:
         accepted = ", ".join(name for name in PROTOCOLS if has_terms(find_protocol(name)))
         problem = f"the validators of {protocol.name} cannot be changed by approvals"
         raise ConfigError(f"changes: {problem}; use {accepted} or a protocol built with the kit")
+    # The plan names nodes by number, so dummy ids and an empty chain's genesis suffice for term 0.
     genesis_terms = Terms.first(
         protocol, protocol_parameters(config, ids), CHAIN_ID_DEFAULT, LightChain(CHAIN_ID_DEFAULT).genesis
     )
@@ -320,6 +323,7 @@ def _with_renewal_codes(change: ValidatorChange, config: SimConfig, path: str) -
     """Return the change with the parameter `renewal` for the nodes that it renews. Raises ConfigError.
 
     A validator that has lost its voting record in a `Restore` signs again only after a change that names its code.
+    Otherwise it might contradict votes that it has forgotten. `path` names the change in error messages.
     """
     # A code is derived from the node's key and the random salt of its latest restore.
     salts = {restore.node: salt_of(restore.random) for restore in config.restores if restore.at <= change.at}
@@ -347,7 +351,7 @@ def demand_of(config: SimConfig) -> Demand:
 def make_alloc(config: SimConfig) -> dict[str, Any]:
     """Return genesis' `alloc`: sample accounts, accounts of malicious clients and liars, and contracts."""
     alloc = even_alloc(config.accounts + accounts_of(config.workload.mischief), SAMPLE_BALANCE)
-    for entry, balance in zip(alloc.values(), config.balances, strict=False):
+    for entry, balance in zip(alloc.values(), config.balances, strict=False):  # malicious clients keep the default
         entry["balance"] = str(balance)
     # `purses` funds one account for each pool of liars that mines a private chain.
     return alloc | purses(config.liars) | deploy_to_alloc(config.contracts)
@@ -364,7 +368,7 @@ def make_ledger_parameters(config: SimConfig) -> dict[str, Any]:
     """Return genesis' `config.ledger` as the clients and front-running liars need it."""
     accounts = config.accounts
     if any(spec.name == front_run.NAME for spec in config.liars.values()):
-        accounts += accounts_of(config.workload.mischief) + 1  # the last account is the front-runners'
+        accounts += accounts_of(config.workload.mischief) + 1  # the last account is for the liars that front-run
     # Add the ledger's recommended parameters, except those that simulations omit (`unsimulated`).
     parameters = written_out(config.ledger, workload_parameters(config, accounts))
     for name in traits_of(config.ledger).unsimulated:

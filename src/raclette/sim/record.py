@@ -1,14 +1,15 @@
 """Record of a run for reports and live views: the block tree, arrival times and traffic.
 
-A `RunRecord` holds only integers, strings and lists; times are virtual ns, blocks and nodes are numbers. A block enters
-the tree when any node adopts it, so withheld blocks are included; blocks never adopted are added at the end.
+`Recorder` watches a simulation and fills a `RunRecord`: plain data that can be saved as JSON, and from which
+`measures.py` computes metrics. Recording costs memory per event and a few percent of time, but does not change the run.
 
-Recording costs memory per event and a few percent of time, and does not change the hash of the run's events.
+Times are virtual ns. A record refers to a block by its index in `RunRecord.blocks`; `Header.number` is a height. A node
+*adopts* a block when that becomes part of the branch of its head. A block enters the record when any node adopts it, so
+withheld blocks are included; blocks never adopted are added at the end.
 
-`Recorder` fills the record during a simulation, and `measures.py` computes metrics from it. A block's number (or
-*place*) is its index in `RunRecord.blocks`, not its height. An *order* is a client's transaction, a *liar* a Byzantine
-node, and a *frame* an encoded message. A *term* is the period of one validator set, and *seats* are voting weight.
-*Fidelity* says what ran: whole simulated nodes ("full"), only consensus engines, or real "processes" (the testbed).
+Other runners fill records too, and `RunRecord.fidelity` says what ran: whole simulated nodes ("full"), only their
+consensus engines, or real "processes" (the testbed). An *order* is a client's transaction, a *liar* a Byzantine node,
+and a *frame* an encoded message. A *term* is the period of one validator set, and *seats* are voting weight.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -42,27 +43,20 @@ UNKNOWN = -1
 
 @dataclass(slots=True)
 class BlockRecord:
-    """A block of the tree. `parent` is its place in `RunRecord.blocks` (-1 for genesis, which is block 0).
-
-    `miner`: number of the node that made it, -1 if unknown (genesis). `born`: virtual time (ns) at which it was first
-    sent, or first some node's head. `bytes` is header and body; `work` its difficulty; `canonical`: on the branch of
-    the head at the end; `final`: called final by an honest node. `timed` is False if the record cannot tell when the
-    block was proposed: no message carried it or named it, and `born` is its first adoption.
-    `orders` has the places of its transactions in `RunRecord.orders`, for simulated whole nodes.
-    """
+    """A block of the tree. Genesis has index 0."""
 
     hash: str
-    parent: int
+    parent: int  # its index; UNKNOWN for genesis, or if the parent was not found
     height: int
-    miner: int
-    born: int
-    bytes: int
+    miner: int  # the node that made it, or UNKNOWN
+    born: int  # when it was first sent or adopted; failing both, its timestamp
+    bytes: int  # size of header and body; of the header alone if no honest node has the body
     transactions: int
-    work: int
-    canonical: bool = False
-    final: bool = False
-    timed: bool = True
-    orders: list[int] = field(default_factory=list)
+    work: int  # its difficulty
+    canonical: bool = False  # whether it is on the main chain at the end
+    final: bool = False  # whether an honest node has finalised it
+    timed: bool = True  # False if its proposal was not seen, so that `born` is not the time of proposing
+    orders: list[int] = field(default_factory=list)  # indexes into `RunRecord.orders`; only at fidelity "full"
 
 
 class HeadChange(NamedTuple):
@@ -161,7 +155,7 @@ class RunRecord:
     nodes: int
     fidelity: str = "full"
     version: int = RECORD_VERSION
-    end: int = 0
+    end: int = 0  # when the run ended
     by_node: bool = True  # if False, each row of `reached` is sorted and identifies no node
     regions: list[str] = field(default_factory=list)
     honest: list[bool] = field(default_factory=list)
@@ -186,14 +180,15 @@ class RunRecord:
     # The committees, also during the warm-up: `holders` (by node) if stake draws them, `days` if mining elects them.
     holders: list[HolderRecord] = field(default_factory=list)
     days: list[DayRecord] = field(default_factory=list)
-    rates_until: int = NEVER  # if set, throughput and traffic end at this time instead
+    rates_until: int = NEVER  # if set, throughput and `traffic` are measured up to this time, not to the last block
     conditions: Conditions = field(default_factory=Conditions)
 
     @property
     def has_all_blocks(self) -> bool:
         """Whether the record includes the proposals that did not reach the chain.
 
-        Runs of voting engines without nodes keep none of these, and a testbed sees only the nodes' heads.
+        Engine-only runs of voting protocols (`by_node` is False) keep none of these. A testbed sees only the nodes'
+        heads, which is enough only under proof of work, where each block is first its miner's head.
         """
         return self.by_node and (self.fidelity != "processes" or declaration_of(self.protocol).final_by_work)
 
@@ -256,9 +251,10 @@ class RunRecord:
 
     def finalisations(self) -> Iterator[tuple[int, int, BlockRecord]]:
         """Yield (time, node, block) for each block that becomes final at a node, also through a descendant."""
-        heights = [0] * self.nodes
+        final_heights = [0] * self.nodes
         for time, node, index in self.finals:
-            previous, heights[node] = heights[node], max(heights[node], self.blocks[index].height)
+            previous = final_heights[node]
+            final_heights[node] = max(previous, self.blocks[index].height)
             while index > 0 and self.blocks[index].height > previous:
                 yield time, node, self.blocks[index]
                 index = self.blocks[index].parent
@@ -273,6 +269,7 @@ class RunRecord:
         """Sample (time, lowest honest head, highest honest head, highest final) at equal intervals.
 
         Without head changes in the record (engine fidelity), a node's head is the highest block that it has had.
+        Liars then count too, and the final height is given as 0.
         """
         sample_times = [self.end * i // max(1, points) for i in range(points + 1)]
         if not self.heads:
@@ -285,9 +282,8 @@ class RunRecord:
                 head_heights[change.node] = self.blocks[change.block].height
                 change = next(heads)
             while finality is not None and finality.time <= sample_time:
-                final_height = max(
-                    final_height, self.blocks[finality.block].height if self.honest[finality.node] else 0
-                )
+                if self.honest[finality.node]:
+                    final_height = max(final_height, self.blocks[finality.block].height)
                 finality = next(finals)
             honest_heads = [height for node, height in enumerate(head_heights) if self.honest[node]] or [0]
             curve.append((sample_time, min(honest_heads), max(honest_heads), final_height))
@@ -305,7 +301,11 @@ class RunRecord:
 
 
 class Recorder:
-    """Observer of a world and its network that fills a `RunRecord`."""
+    """Observer that fills a `RunRecord` from a `World`, the simulation in which each `Host` runs one node.
+
+    The world calls `observe` with each notice of a node, and its network calls `_on_sent` with each frame. The owner
+    calls `finish` once, after the run.
+    """
 
     def __init__(
         self,
@@ -315,11 +315,12 @@ class Recorder:
         miners: Sequence[bytes],
         warm_up: WarmUp = NO_WARM_UP,
     ) -> None:
-        """Start recording. `miners` has the beneficiary of each node's blocks."""
+        """Start recording. `view_of` reads a host's chain; `miners` has the reward address in each node's blocks."""
         self._warm_up = warm_up
         # Running totals of (messages, bytes) sent: now, and when an honest node last adopted or finalised a block.
         self._traffic = self._traffic_at_progress = (0, 0)
-        # The same totals just before each time at which a measurement may begin or end.
+        # Time -> the totals just before it. A warm-up in blocks ends at the birth of a block that is known only after
+        # the run, so there is an entry for every birth, besides those for `warm_up.time` and `rates_until`.
         self._traffic_before: dict[int, tuple[int, int]] = {}
         # When each proposal was first sent, by the digest that its author signed.
         self._proposed_at: dict[bytes, int] = {}
@@ -352,6 +353,7 @@ class Recorder:
                 row = self.record.reached[index]
                 if row[host.index] == NEVER:
                     row[host.index] = now
+            # `added` ends with the new head, so `index` is now the head's.
             self.record.heads.append(HeadChange(now, host.index, index, len(notice.removed)))
         elif isinstance(notice, NewFinal):
             index = self._index_of(notice.header, now)
@@ -378,19 +380,18 @@ class Recorder:
             if host.honest and host.alive:
                 self._committees.read(self._view_of(host))
         record.holders, record.days = self._committees.holders, list(self._committees.days.values())
-        # Mined blocks are always `timed`, since a miner adopts its block at the moment it finds it.
+        # Blocks stay `timed` with a single node, which sends nothing, and with miners, which adopt their own at once.
         if record.nodes > 1 and not any(record.hash_power):
             for header, entry in zip(self._headers[1:], record.blocks[1:], strict=True):
                 entry.timed = header.hash in self._first_sent or header.mix_hash in self._proposed_at
         record.down = [host.index for host in world.hosts if not host.alive]
         record.warm_up = self._warm_up.end(record)
+        # A time has no entry if nothing was sent from then on, so the final totals stand in for it.
         before = self._traffic_before.get(record.warm_up, self._traffic)
-        measures_to_end = record.rates_until == NEVER
-        after = (
-            self._traffic_at_progress
-            if measures_to_end
-            else self._traffic_before.get(record.rates_until, self._traffic)
-        )
+        if record.rates_until == NEVER:
+            after = self._traffic_at_progress
+        else:
+            after = self._traffic_before.get(record.rates_until, self._traffic)
         record.traffic = [max(0, late - early) for late, early in zip(after, before, strict=True)]
         return record
 
@@ -422,7 +423,7 @@ class Recorder:
                 index = blocks[index].parent
 
     def _index_of(self, header: Header, born: int) -> int:
-        """Return a block's number, adding it after its unknown ancestors if needed."""
+        """Return a block's index. A new one is added after its new ancestors; `born` is for those not yet sent."""
         index = self._indexes.get(header.hash)
         if index is not None:
             return index
@@ -471,7 +472,7 @@ class Recorder:
                     if block_hash not in self._indexes and block_hash not in unadopted:
                         unadopted[block_hash] = Header.decode(raw)
         for header in sorted(unadopted.values(), key=lambda each: (each.number, each.hash)):
-            # This adds the block. If it was never seen in a message, its timestamp gives its time of birth.
+            # Add the block. If no message carried it, it is born at its timestamp; `epoch` is the clock at time 0.
             self._index_of(header, max(0, header.timestamp * SECOND - self._world.epoch))
 
     def _any_view(self) -> NodeView:
@@ -493,7 +494,8 @@ class Recorder:
 
     def _on_sent(self, frame: Frame) -> None:
         """Count a frame's traffic, and note any block that it proposes."""
-        record, (sender, _, payload, kind, _, _, _, _) = self.record, frame
+        record = self.record
+        sender, _, payload, kind, _, _, _, _ = frame
         counts = record.sent.get(kind)
         if counts is None:
             counts = record.sent[kind] = [0] * record.nodes
@@ -516,7 +518,7 @@ class Recorder:
         proposal that it follows from: its `mix_hash` is the digest under that message's first signature (claim).
         """
         opened = self._world.open_frame(self._world.hosts[frame.sender].node, frame.payload)
-        if isinstance(opened, PeerFault):
+        if isinstance(opened, PeerFault):  # the frame is invalid, even to its own sender
             return
         message = opened.content.message if isinstance(opened.content, ConsensusMessage) else None
         if message is not None and is_closed(message):

@@ -1,12 +1,15 @@
-"""Engine exam: protocol-independent properties of header rules, certificates and parameters.
+"""Conformance checks of header validation, certificates and parameters, for the engine of any consensus protocol.
 
-All engines judge a header alike, whatever their history; a later clock rejects nothing more; no signature counts twice,
-and a single node proves nothing. Engines must also work with all parameters that the protocol's model accepts; the exam
-tries range limits and small odd numbers.
+An *engine* is a node's consensus state machine. The checks do not know its rules, so they vary valid input and test
+what must hold under any rules:
 
-A *world* is a simulated network of engines; `exam` is one that has run without faults, and `exam[i]` its i-th replica.
-A *claim* is a signature with its author and digest. To *seal* a header is to find its proof of work. `fail_requirement`
-raises InvariantBroken with the property that should have held.
+- `check_headers`: engines with different histories judge a header alike, and an accepted header stays accepted.
+- `check_certificates`: in a block's proof of finality, no signature counts twice, and a single one is not enough.
+- `check_boundary_values`: engines work with whatever the protocol's parameter class (`model`) accepts.
+
+An `ExamWorld` is a simulated network. The argument `exam` is one that has already run without faults, and `exam[i]` is
+its replica i, an engine with its chain. Its clock `now` is in ns; header timestamps are in seconds. To *seal* a header
+is to find its proof of work. `fail_requirement` raises InvariantBroken with the property that should have held.
 """
 
 from collections import Counter
@@ -30,11 +33,13 @@ from raclette.primitives.rlp import Item
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.primitives.units import HOUR, SECOND
 
-MUTATED_BLOCKS = 3
+MUTATED_BLOCKS = 3  # `check_headers` mutates the headers of heights 1 to this
 # Offsets (s) of the timestamps that are tried, from the parent's timestamp and from the clock.
 TIME_OFFSETS_S = (-1, 0, 1, 2, 5, 15, 16, 60, 3_601)
 # Besides the range limits, `check_boundary_values` tries random sets of parameters, each in a short run.
-RANDOM_SETS, CHANGES_PER_SET, EVENTS_PER_SET = 4, 2, 300
+RANDOM_SETS = 4
+CHANGES_PER_SET = 2
+EVENTS_PER_SET = 300
 # More events of one engine at one instant indicate a loop of zero-delay timers.
 AT_ONCE_MAX = 60
 # The highest difficulty (expected number of hashes) for which these checks compute a proof of work.
@@ -44,14 +49,15 @@ TRIES_MAX = 1 << 10
 def check_headers(exam: ExamWorld) -> None:
     """Mutate each field of valid headers and compare the engines' verdicts. Raises InvariantBroken."""
     chain = exam[0].chain
-    # An engine without a past: it has an empty chain and no stored records. It borrows the id of replica 3.
-    new_node = exam.new_engine(exam[3].node_id, exam.new_chain(), records={})
-    engines = [exam[0].engine, exam[1].engine, new_node]
+    # Compare two engines that took part in the run with a fresh one, which has another replica's id but no history.
+    fresh_engine = exam.new_engine(exam[3].node_id, exam.new_chain(), records={})
+    engines = [exam[0].engine, exam[1].engine, fresh_engine]
     for number in range(1, min(chain.head.number, MUTATED_BLOCKS) + 1):
         header, parent = chain.canonical(number), chain.canonical(number - 1)
         if header is None or parent is None:
             return
         for field_name, changed in _mutated_headers(header, parent, exam.now // SECOND):
+            # A change spoils the proof of work. Redo it where that is cheap, so that the changed field decides.
             mutated = exam.sealed_again(changed) if changed.difficulty <= TRIES_MAX else changed
             # For every second block, set the clock to the header's own time, so that it is not refused for being ahead.
             now = exam.now if number % 2 else mutated.timestamp * SECOND
@@ -61,12 +67,10 @@ def check_headers(exam: ExamWorld) -> None:
                     f"all engines judge a header alike: "
                     f"with a changed {field_name}, their verdicts are {', '.join(verdicts)}"
                 )
-            if (
-                verdicts[0] == "taken"
-                and header_verdict(new_node, mutated, parent, chain.header, now + HOUR) != "taken"
-            ):
+            is_accepted = verdicts[0] == "taken"
+            if is_accepted and header_verdict(fresh_engine, mutated, parent, chain.header, now + HOUR) != "taken":
                 fail_requirement(f"an accepted header is still accepted an hour later (changed field: {field_name})")
-            _check_refusal(new_node, header, mutated, field_name, is_accepted=verdicts[0] == "taken")
+            _check_refusal(fresh_engine, header, mutated, field_name, is_accepted=is_accepted)
 
 
 def _mutated_headers(header: Header, parent: Header, now: int) -> Iterator[tuple[str, Header]]:
@@ -84,13 +88,14 @@ def _mutated_headers(header: Header, parent: Header, now: int) -> Iterator[tuple
 
 
 def _with_field(header: Header, name: str, value: Any) -> Header:
+    """Return a copy with one field replaced. `Any` lets the type checker accept a field that is chosen at run time."""
     return replace(header, **{name: value})
 
 
 def header_verdict(
     engine: Engine, header: Header, parent: Header, lookup: Callable[[bytes], Header | None], now: int
 ) -> str:
-    """Return "taken", or the reason for which the engine refuses the header."""
+    """Return "taken" if the engine accepts the header, or else its reason. `lookup` finds ancestors by their hash."""
     try:
         engine.check_header(header, parent, lookup, now)
     except InvalidHeader as fault:
@@ -122,7 +127,8 @@ def check_certificates(exam: ExamWorld) -> None:
         return
     if not _accepted_signers(exam, block, next_certificate):
         fail_requirement("a syncing node accepts a final block with its certificate")
-    # Each pass tries all variants, and the next continues with one that is still valid with fewer signers.
+    # Spare signatures would hide a miscount, so work down to a minimal certificate: each pass tries all variants, and
+    # the next continues with the last one that was still valid with fewer signers.
     while next_certificate:
         certificate, next_certificate = next_certificate, None
         signer_count = len(_accepted_signers(exam, block, certificate))
@@ -130,6 +136,7 @@ def check_certificates(exam: ExamWorld) -> None:
             signers = _accepted_signers(exam, block, changed)
             if _has_duplicates(signers) and _is_proved_by_repeating(exam, block, certificate):
                 fail_requirement("a certificate counts no signature twice")
+            # With unequal weights, one validator may rightly be a quorum.
             if len(signers) == 1 and _has_equal_weights(exam):
                 fail_requirement("a single signature is not a certificate if one node may be Byzantine")
             if 0 < len(signers) < signer_count:
@@ -154,7 +161,10 @@ def _is_proved_by_repeating(exam: ExamWorld, block: Block, certificate: bytes) -
 
 
 def _accepted_signers(exam: ExamWorld, block: Block, certificate: bytes) -> list[bytes]:
-    """Return the signers with which a new node finalises the block; empty if it does not."""
+    """Return the certificate's signers, including repeats, if a fresh engine finalises the block with it; else [].
+
+    An engine verifies no signature. It returns *claims*, each (author, digest, signature), for its caller to verify.
+    """
     chain = exam.new_chain()
     # Deliver the block from replica 0 to an engine without a past, as during sync.
     engine = exam.new_engine(exam[3].node_id, chain, records={})
@@ -170,7 +180,7 @@ def _accepted_signers(exam: ExamWorld, block: Block, certificate: bytes) -> list
 
 
 def _signers(claims: Sequence[Claim]) -> list[bytes]:
-    """Return the authors of the signatures over the most common digest."""
+    """Return the authors of the signatures over the most common digest, which are taken to be the block's votes."""
     # Claims of another length are lottery (VRF) proofs.
     signed = [claim for claim in claims if len(claim.signature) == SIGNATURE_BYTES]
     commonest = Counter(claim.digest for claim in signed).most_common(1)
@@ -187,7 +197,11 @@ def _has_equal_weights(exam: ExamWorld) -> bool:
 
 
 def _certificate_variants(certificate: bytes) -> Iterator[bytes]:
-    """Yield variants of an RLP certificate: a list item removed or duplicated, or a signer's bit cleared."""
+    """Yield the certificate with one change each; nothing unless it is an RLP list.
+
+    Its layout is unknown, so two are tried: votes as a nested list, and a bit field of signers followed by their
+    concatenated signatures. For example, [round, [a, b]] gives [round, [b]] and [round, [a, a, b]], among others.
+    """
     try:
         whole = rlp.decode(certificate)
     except DecodeError:
@@ -198,7 +212,7 @@ def _certificate_variants(certificate: bytes) -> Iterator[bytes]:
 
 
 def _list_variants(items: list[Item]) -> Iterator[list[Any]]:
-    """Yield copies of a decoded RLP list with one change each, at any depth."""
+    """Yield copies of a decoded RLP list with one change each. Only its nested lists change their length."""
     for index, item in enumerate(items):
         before, after = items[:index], items[index + 1 :]
         if isinstance(item, list):
@@ -214,6 +228,7 @@ def _list_variants(items: list[Item]) -> Iterator[list[Any]]:
 
 def _without_one_signer(bits: int, joined: bytes) -> Iterator[tuple[bytes, bytes]]:
     """Yield the signer bit field and the joined signatures without each signer in turn."""
+    # The signatures are taken to be in the order of the set bits, lowest first.
     signers = [bit for bit in range(bits.bit_length()) if bits >> bit & 1]
     for index, bit in enumerate(signers):
         rest = bits ^ (1 << bit)
@@ -252,6 +267,7 @@ def check_boundary_values(exam: ExamWorld, model: type[BaseModel]) -> None:
 
 def _bounded_sealer(sealer: Sealer) -> Sealer:
     """Return a sealer that gives up at once if the target needs more than TRIES_MAX hashes on average."""
+    # A 256-bit hash is at most `target` once in 2**256 / (target + 1) tries. None means that no proof was found.
     return lambda header, target: sealer(header, target) if (target + 1) * TRIES_MAX >= 1 << 256 else None
 
 
@@ -273,6 +289,7 @@ def _check_world(world: ExamWorld, changes: Mapping[str, Any]) -> None:
                 answer = header_verdict(other.engine, header, parent, replica.chain.header, world.now)
                 if answer != "taken":
                     fail_requirement(f"engines accept each other's blocks: one is refused ({answer}) with {changes}")
+    # Without certificates, as in mining, replicas may rightly be on different forks.
     first_blocks = [world[0].chain.canonical(1), world[1].chain.canonical(1)]
     if world[0].engine.needs_certificate and None not in first_blocks and first_blocks[0] != first_blocks[1]:
         fail_requirement(f"all engines agree on block 1, also with {changes}")

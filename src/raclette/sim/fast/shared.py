@@ -1,16 +1,20 @@
 """Memoisation of engine calls across simulated miners, with the same events and digest as `sim.relay.Relay`.
 
-An *engine* is a node's consensus state machine: it answers an event with effects. Its *likeness* is a fingerprint of
-its state. The compiled loop in `reactions` replays known answers, and defines the encoding of events, effects and the
-log; this module calls engines for the rest. A block's *slot* is its serial number. A *search* is the mining of a block.
+Each miner has an *engine*, a consensus state machine in Python that answers an event with a list of effects. Calling
+thousands of them is slow, and mostly redundant: most nodes get the same blocks in the same order. So engines with the
+same class, chain contents and *likeness* (a fingerprint; see `Comparable`) share a *state* number, and a table of
+*moves* memoises (state, event) -> (effects, next state).
 
-Most nodes receive the same blocks in the same order, and deterministic engines in one state (`Comparable` and
-equal chain contents) return the same effects. Engines without a likeness, and those that find or publish a block, are
-always called. Results must not depend on the time of the call; an engine that waits for a time has no likeness.
+1. The compiled loop `reactions.drive` logs each event. If it finds a move, it applies that without calling the engine,
+   so the node's engine object falls behind.
+2. Otherwise it returns to Python. `_replay_missed` gives the engine its logged events, with their original times, and
+   the answer to the last one becomes a new move. An earlier answer that differs from the log raises InvariantBroken.
+3. After a long replay, the engine is copied. This one *spare* answers the next miss of any node in its state, which
+   saves that node's replay, and thereby advances to the next state. That halves the calls.
 
-Before an engine is called, the events that it skipped are replayed to it in order, with their original times. If its
-results differ from the memoised ones, `InvariantBroken` is raised; `catch_up` checks all engines. After a long replay
-the engine is copied, and this *spare* is called in place of other engines in its state, which halves the calls.
+Nothing is memoised for an engine without a likeness (state UNSHARED), nor for finding or publishing a block.
+A block's *slot* is its serial number, and a *search* is the mining of one block. An event is encoded as an integer:
+0 for the start, the slot for an arriving block, and -1 - t for timer number t.
 
 The log takes 24 bytes an event. If most nodes see blocks in different orders, a run is up to 1.7 times slower.
 """
@@ -56,7 +60,7 @@ _EVENT_MASK = (1 << reactions.EVENT_BITS) - 1
 # An engine is copied as the spare only after a replay of more events than this. Copying costs as much as twenty events,
 # plus one for each block in the engine's tree.
 COPY_AFTER_EVENTS = 20
-# An encoded effect: (kind, operand, delay).
+# (kind, operand, a timer's delay in ns). The operand is a slot, or the number of a timer or target. Unused parts are 0.
 EncodedEffect = tuple[int, int, int]
 
 
@@ -77,6 +81,10 @@ class Comparable(Protocol):
 class SharedRelay(Relayed):
     """Network of miners that memoises engine calls. It runs once.
 
+    From `Relayed` come the lists by node `_engines`, `_chains`, `_ids` (all filled by `join`), `_hash_power` and
+    `_candidates` (the header being mined). So do `register` (all blocks by slot), `_seal` (simulated proof of work),
+    `_epoch` (the engines' clock at virtual time 0, in ns) and `calls` (the number of real engine calls).
+
     `wires` carries the blocks between nodes, and `_storage` owns its arrays. `_arrays` is the state of the compiled
     loop: `meta` has its scalars, and `nodes[field, node]` the values of each node. Growing an array replaces `_arrays`.
     """
@@ -95,7 +103,7 @@ class SharedRelay(Relayed):
         self._storage = wires.rows
         self._arrays = reactions.make_engines(seed, wires.nodes, blocks=0)  # `run` sets the number of blocks
         self._trace = FiredDigest()  # hashes the fired timers and finished searches
-        self._full_logs: list[npt.NDArray[np.int64]] = []
+        self._full_logs: list[npt.NDArray[np.int64]] = []  # earlier chunks of the log; `_arrays.log` is the current one
         # The engine classes that are `Comparable`, cached because that test is slow.
         self._comparable: frozenset[type] = frozenset()
         self._states: dict[Hashable, int] = {}  # (engine class, chain contents, likeness) -> state
@@ -112,6 +120,7 @@ class SharedRelay(Relayed):
         self._targets: dict[int, int] = {}  # proof-of-work target -> row of the array `means`
 
     def run(self, blocks: int) -> None:
+        """Start all engines, and run until this many blocks are mined and have spread."""
         self._arrays.meta[BLOCKS_WANTED] = blocks
         with gc_disabled():
             kinds = {type(engine) for engine in self._engines}
@@ -126,7 +135,7 @@ class SharedRelay(Relayed):
                     self._finish_search()
                 elif reason == reactions.LOG_FULL:
                     self._new_log()
-                else:
+                else:  # another array is full
                     self._arrays = make_room(reason, self._storage, self._arrays, self._trace)
             self._trace.flush_trace(self._arrays)
         self.now = int(self._arrays.meta[reactions.CLOCK])
@@ -137,6 +146,7 @@ class SharedRelay(Relayed):
 
     @property
     def happened(self) -> int:
+        """The number of events at engines, memoised or not. All but the finding of a block are in the log."""
         meta = self._arrays.meta
         return int(meta[reactions.LOGGED_BEFORE] + meta[reactions.LOGGED] + meta[BLOCKS_MINED])
 
@@ -157,7 +167,7 @@ class SharedRelay(Relayed):
     def _handle_memo_miss(self, node: int) -> None:
         """Call an engine for an event that has no memoised result in its state."""
         state = int(self._arrays.nodes[reactions.STATE, node])
-        if self._spare is not None and state == self._spare_state != reactions.UNSHARED:
+        if self._spare is not None and state == self._spare_state and state != reactions.UNSHARED:
             event, effects = self._call_spare(node, *self._spare)
             list_number = self._queue_effects(effects)
             next_state = self._spare_state = self._state_of(*self._spare)
@@ -178,20 +188,22 @@ class SharedRelay(Relayed):
             self._memoise(state, event, list_number, next_state)
 
     def _call_spare(self, node: int, engine: Engine, chain: LightChain) -> tuple[int, tuple[EncodedEffect, ...]]:
-        """Return the node's latest event and the spare's effects for it."""
+        """Give the spare the node's latest event; return it and the effects. The node's own engine stays behind."""
         log, index = self._locate_log_row(int(self._arrays.nodes[reactions.LAST_LOG_ROW, node]))
         time, packed, _ = log[index].tolist()
         event = (packed >> reactions.EVENT_SHIFT & _EVENT_MASK) - reactions.TIMERS_MAX
         self.spare_calls += 1
         answer = self._call_engine(node, self._decode_event(time, event, packed & NODE_MASK), engine, chain)
         # Log the spare's answer, so that a later replay can check the node's own engine against it.
+        # After a miss, the bits for the list's number are still 0.
         log[index, reactions.PACKED] = self._intern_effects(answer) << reactions.LIST_SHIFT | packed
         return event, answer
 
     def _make_spare(self, node: int, state: int) -> None:
         """Make a copy of the node's engine the spare, unless it is nested too deeply for `deepcopy`."""
         self._spare = None  # `twin` copies the chain, and invalidates the previous copy
-        # The minimum estimates the number of blocks in the engine's tree, and so the cost of this copy.
+        # A copy costs about one call for each block that the engine has in memory. It keeps `WINDOW` blocks below its
+        # head, and twice that serves as the estimate for a long chain.
         self._next_copy = self.calls + min(len(self.register.blocks), 2 * WINDOW)
         chain = self._chains[node].twin()
         # Make `deepcopy` give the new engine the copied chain, and share the seal.
@@ -210,7 +222,7 @@ class SharedRelay(Relayed):
         time, node = int(arrays.meta[FIRST_END]), int(arrays.meta[FIRST_NODE])
         self._replay_missed(node)
         header, slot = self._make_block(time, node)
-        if slot != storage.allocate_slot():
+        if slot != storage.allocate_slot():  # the registry and the network each number the blocks
             raise Misuse(
                 "two parts of the simulator gave one block different numbers; please report this bug in Raclette"
             )
@@ -225,6 +237,7 @@ class SharedRelay(Relayed):
         """Replay an engine's skipped events; return the last event and its effects.
 
         The effects are checked against the log, except for the last event, which may have no memoised result.
+        The node's list of skipped events is then empty. If it was already, the result is (START, ()).
         """
         missed: list[tuple[int, int]] = []
         row = int(self._arrays.nodes[reactions.LAST_LOG_ROW, node])
@@ -241,7 +254,8 @@ class SharedRelay(Relayed):
             event = (packed >> reactions.EVENT_SHIFT & _EVENT_MASK) - reactions.TIMERS_MAX
             decoded = self._decode_event(time, event, packed & NODE_MASK)
             answer = self._call_engine(node, decoded, self._engines[node], self._chains[node])
-            if index < len(missed) and self._list_numbers.get(answer) != packed >> reactions.LIST_SHIFT:
+            logged_list_number = packed >> reactions.LIST_SHIFT
+            if index < len(missed) and self._list_numbers.get(answer) != logged_list_number:
                 raise InvariantBroken(f"node {node} answers differently from engines with the same likeness")
         return event, answer
 
@@ -251,7 +265,7 @@ class SharedRelay(Relayed):
             return Started(now)
         if event < 0:  # timer t is encoded as -1 - t; a positive event is a block's slot
             return TimerFired(now, self._timers[-1 - event])
-        return BlockReceived(now, self._ids[peer], self.register.blocks[event], b"")
+        return BlockReceived(now, self._ids[peer], self.register.blocks[event], b"")  # mined blocks have no certificate
 
     def _call_engine(self, node: int, event: Event, engine: Engine, chain: LightChain) -> tuple[EncodedEffect, ...]:
         """Call the engine, update its head and candidate, and return the encoded effects."""
@@ -260,7 +274,7 @@ class SharedRelay(Relayed):
         return tuple([row for row in encoded if row is not None])
 
     def _encode_effect(self, node: int, chain: LightChain, effect: Effect) -> EncodedEffect | None:
-        """Encode an effect; return None if it needs no action."""
+        """Encode an effect, or return None if the loop can ignore it. Also set `chain.head` or the node's candidate."""
         if isinstance(effect, Adopt):
             slot = self.register.slots[effect.block_hash]
             chain.head = self.register.blocks[slot].header
@@ -306,10 +320,11 @@ class SharedRelay(Relayed):
     # Arrays
 
     def _queue_effects(self, effects: tuple[EncodedEffect, ...]) -> int:
-        """Queue effects for the current node; return the number of their list."""
+        """Leave effects for the next `drive` to apply at `CURRENT_NODE`; return the number of their list."""
         storage = self._storage
         published = sum(kind == reactions.PUBLISH for kind, _, _ in effects)
-        # Each published block may add up to `HEAP_RESERVE` entries to the heap of network events.
+        # Each published block may add up to `HEAP_RESERVE` entries to the heap of network events. Compiled code cannot
+        # grow the heap, so make room now, with one reserve left over for the next event.
         while storage.net.meta[HEAP_SIZE] + (1 + published) * storage.net.const[HEAP_RESERVE] > len(storage.net.heap):
             storage.grow_heap()
         number = self._intern_effects(effects)
@@ -326,7 +341,8 @@ class SharedRelay(Relayed):
                     f"engines gave over {reactions.LIST_MAX:,} different answers in {len(self.register.blocks):,} "
                     "blocks, the limit of the fast kernel; use fewer blocks or the reference kernel"
                 )
-            arrays, first, last = self._arrays, self._effect_count, self._effect_count + len(effects)
+            arrays = self._arrays
+            first, last = self._effect_count, self._effect_count + len(effects)  # `last` is exclusive
             while last > len(arrays.effects):
                 arrays = arrays._replace(effects=grown(arrays.effects, 2 * len(arrays.effects)))
             if number == len(arrays.spans):

@@ -1,18 +1,21 @@
 """Drawing of the forged messages (*lies*) of a Byzantine replica (the *liar*), from what it has heard in a run.
 
-Fields that are drawn alone seldom fit together, and the first check refuses them. So all fields of a message are filled
-around one *rival* block, and a field departs from it only rarely. `falsified` may then replace any one value.
+The liar tries to make honest replicas decide a *rival*: a block that competes with the decided branch. It knows the
+protocol only by the type annotations of its messages. Independent random fields would fail the receiver's first check,
+so all fields of a message are drawn to fit one block, with a few departures. All odds are tuning choices.
 
-A *word* is a signed message, a *note* an unsigned one, and a `BlockWord` a proposal. A *report* is a word that states
-what its sender knows, as in a view change. A `Quorum`, or *proof*, holds a quorum's signatures of its `word`. A *phase*
-is the name of a message class, which the class has in its attribute `kind`.
+- A `Word` is a signed message. It is a proposal (`BlockWord`), a vote, or a *report* of what its sender knows, as in
+  a view change. A `Note` is unsigned, but may carry words.
+- A `Quorum`, or *proof*, holds a quorum's signatures of its `word`. The liar can only use those that it has collected.
+- A variable `kind` is a message class or a field's type. A message class's attribute `.kind` is its name, or *phase*.
 
-The results are `Say` steps of a *schedule*, the run's input: JSON values that refer to blocks, quorums and honest words
-by names such as "block 2" (see `knowledge`). A schedule counts rounds from 1; the protocol's rounds are `rounds_before`
-higher.
+A lie is a `Say` step of the *schedule*, the run's script; the caller signs and sends it. Its fields are JSON, such as
+{"header": "child of block 2", "justify": "quorum of vote 2"}. These names are keys of `liar.knowledge`, whose dicts
+have all that the liar has heard, oldest first. Names and `step.round` count rounds from 1. Every other `round` here is
+the protocol's own, which is `rounds_before` higher.
 
-`probes.forger` cannot replace this generator. The step `propose` of replay files and written attacks stores only seeds,
-so every draw here and in `falsify` is part of that format, and must keep its order. Add new kinds of lies to `probes`.
+Saved `Propose` steps hold only seeds, so adding or reordering a draw here or in `falsify` changes what they replay.
+Add new kinds of lies to the separate generator `probes.forger` instead.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -35,7 +38,7 @@ T = TypeVar("T")
 
 
 def draw_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Iterator[Say]:
-    """Yield the messages for the replicas `step.places`, about blocks outside the branch that the liar `avoids`.
+    """Yield the messages for the replicas `step.places`, where `avoids(hash)` excludes a block as parent or rival.
 
     Fields are drawn from the seed `step.choice`. Messages of the phase `step.false` then get one false value, drawn
     from the seed `step.falsehood`.
@@ -43,6 +46,7 @@ def draw_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Ite
     for lie in _draw_consistent_lies(liar, step, avoids):
         kind, fields = liar.message_classes[lie.phase], dict(lie.fields)
         if lie.phase == step.false:
+            # A word's round is normally implied by its step. Spell it out, so that it can be the false value.
             round_field = {"round": f"round {step.round}"} if issubclass(kind, Word) else {}
             fields = falsified(liar, Random(step.falsehood), kind, round_field | fields)
         yield replace(lie, fields=fields)
@@ -65,10 +69,11 @@ def _draw_consistent_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], b
     parent = _choose_mostly_last(random, parents)
     if engine.may_propose(liar.replica.number, round):
         for kind in _proposal_kinds(liar, random, parent):
+            # Propose once, with the first class whose required quorums the liar has.
             with suppress(CannotForge):
                 yield Say(step.round, kind.kind, step.places, _FieldDraw(liar, random, round, parent).fields(kind))
                 break
-    # Read the blocks again: the latest may be the one that the liar has just proposed. It need not have a quorum.
+    # The caller forges each lie before this generator resumes, so the latest block may now be the one just proposed.
     latest = [name for name, header in liar.knowledge.blocks.items() if not avoids(header.hash)][-1]
     rival = random.choice((parent, latest))
     for phase in step.also:
@@ -106,12 +111,17 @@ def _needs_quorum(kind: type) -> bool:
 def _draw_about_rival(liar: Liar, random: Random, round: int, rival: str, kind: type) -> dict[str, Any]:
     """Draw a message about the rival. Half of the reports deny knowing any block instead."""
     if issubclass(kind, Note):
-        return _CertificateDraw(liar, random, round, rival).fields(kind)
-    return _ReportDraw(liar, random, round, GENESIS if is_report(kind) and random.chance(1, 2) else rival).fields(kind)
+        return _NoteDraw(liar, random, round, rival).fields(kind)
+    denies_knowledge = is_report(kind) and random.chance(1, 2)
+    return _VoteOrReportDraw(liar, random, round, GENESIS if denies_knowledge else rival).fields(kind)
 
 
 class _FieldDraw:
-    """Draws of the fields of a proposal for the protocol's `round`, on the block with the name `block`."""
+    """Draws of message fields for `round` that fit the block named `block`, whose header is `header`.
+
+    Used directly, it draws a proposal: of a new child of that block, or of the block again. `fields` calls `value` for
+    each field, and `value` recurses into nested types. The two subclasses adapt this to other messages.
+    """
 
     def __init__(self, liar: Liar, random: Random, round: int, block: str) -> None:
         self.liar, self.knowledge, self.random, self.round = liar, liar.knowledge, random, round
@@ -127,7 +137,7 @@ class _FieldDraw:
         return fields
 
     def value(self, name: str, kind: Any) -> Any:
-        """Draw the value of the field `name`, whose type annotation is `kind`."""
+        """Draw the JSON value of the field `name`, whose type annotation is `kind`. Raises CannotForge."""
         origin, arguments = get_origin(kind), get_args(kind)
         if kind == Hash:
             return self.block
@@ -145,6 +155,7 @@ class _FieldDraw:
                 return [] if origin is tuple else None
             return [item] if origin is tuple else item
         if issubclass(kind, Word):
+            # One nested word. If there is none to forward, the liar makes its own.
             return self.random.choice(self._draw_forwarded_words(kind) or [self.fields(kind)])
         if issubclass(kind, Note):
             return self.fields(kind)
@@ -156,13 +167,13 @@ class _FieldDraw:
         choices_by_type: dict[type, tuple[Any, ...]] = {
             int: numbers,
             bool: (False, True),
-            bytes: ("",),
+            bytes: ("",),  # no bytes, in hex
             Header: (self.block,),
         }
         return self.random.choice(choices_by_type[kind])
 
     def round_name(self, round: int) -> str | int:
-        """Return a round of the protocol as a schedule writes it."""
+        """Return a round of the protocol as a schedule writes it, such as "round 3". Round 0 stays the number 0."""
         return f"round {round - self.knowledge.rounds_before}" if round else 0
 
     def _draw_quorum(self, kind: type) -> str:
@@ -176,8 +187,13 @@ class _FieldDraw:
         return _choose_mostly_last(self.random, list(known))
 
     def _draw_forwarded_words(self, kind: type[Word]) -> list[Any]:
-        """Draw words of one round to forward: the liar's own, then those that report least."""
-        random, committee, heard = self.random, self.liar.replica.engine.committee, self.knowledge.words_of(kind)
+        """Draw words of one round to embed in a message, such as the view changes that justify a proposal.
+
+        The liar's own comes first, then honest ones by rising `_report_rank`. Cutting the list short thus hides the
+        reports of the latest quorums, which could forbid the rival.
+        """
+        random, committee = self.random, self.liar.replica.engine.committee
+        heard = self.knowledge.words_of(kind)
         # Votes must be for the block, and reports need not be; the types do not say which these are.
         for_block = {name: word for name, word in heard.items() if block_hash_of(word) == self.header.hash}
         heard = for_block if for_block and random.chance(1, 2) else heard
@@ -201,7 +217,7 @@ class _FieldDraw:
         return random.choice(selections)
 
 
-class _ReportDraw(_FieldDraw):
+class _VoteOrReportDraw(_FieldDraw):
     """Draws of the fields of a word that votes for the block or reports it; genesis stands for no block."""
 
     def fields(self, kind: type) -> dict[str, Any]:
@@ -217,11 +233,11 @@ class _ReportDraw(_FieldDraw):
         for name in fields:
             # A few numbers keep their free draw, since they may be neither height nor round.
             if field_types(kind)[name] is int and self.random.chance(7, 8):
-                fields[name] = (
-                    self.knowledge.height
-                    if self.knowledge.field_is_height.get(name)
-                    else self.round_name(claimed_round)
-                )
+                # A field counts as a height if, in all honest words so far, it has equalled its sender's height.
+                if self.knowledge.field_is_height.get(name):
+                    fields[name] = self.knowledge.height
+                else:
+                    fields[name] = self.round_name(claimed_round)
         return fields
 
     def value(self, name: str, kind: Any) -> Any:
@@ -232,10 +248,11 @@ class _ReportDraw(_FieldDraw):
         return [*proofs][-1] if proofs and self.random.chance(1, 3) else super().value(name, kind)
 
 
-class _CertificateDraw(_ReportDraw):
+class _NoteDraw(_VoteOrReportDraw):
     """Draws of the fields of a note that says how the last round ended, whether or not an honest replica agrees."""
 
     def _draw_forwarded_words(self, kind: type[Word]) -> list[Any]:
+        """Return the liar's own word for the previous round, and the names of all honest ones of that round."""
         round = self.round - 1
         own = {"round": self.round_name(round), **_draw_about_rival(self.liar, self.random, round, self.block, kind)}
         return [own, *(name for name, word in self.knowledge.words_of(kind).items() if word.round == round)]

@@ -1,11 +1,15 @@
-"""Schedule of the tactic `nodes`, with its shrinking and its JSON form.
+"""The input (*schedule*) of one randomised fault test of whole simulated nodes, with its shrinking and its JSON form.
 
-The *hunt* is randomised fault testing, and a *tactic* is one kind of its runs, here of whole nodes in the simulator. A
-*schedule* determines one run. Shrinking minimises a failing one by removing its `parts` and trying `simpler` forms.
+When a run fails, the shrinker looks for a smaller schedule that still fails. It removes `parts` through `with_parts`,
+and tries the variants from `simpler`. A variant must not fail for a new reason, which explains the exceptions here.
 
-*Liars* are Byzantine nodes, and `config.changes` are changes of the validator set. A *restore* is a fault in which a
-node loses its database; it signs again only after a *renewal*, which is a change that names it. If a run has a *core*,
-only those nodes must finish. A `path` is a position in the JSON, for error messages.
+- *Liars* are Byzantine nodes, *observers* are nodes that do not vote, and an *engine* is a node's consensus code.
+- `config.changes` are the planned changes of the validator set.
+- A *restore* is a fault in which a node loses its database, and with it the record of its votes. It signs again only
+  after a *renewal*, a change that names it. A later fault may bring its old machine back (a *return*).
+- If `config.core` lists nodes, only those must have caught up at the end.
+
+Times are in ns. A `path` is a position in the JSON, such as "schedule.faults.0", for error messages.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -31,7 +35,10 @@ _SPECIAL_FIELDS = ("faults", "liars", "workload", "network", "changes", "usage",
 
 @dataclass(frozen=True)
 class NodeSchedule(Schedule):
-    """A `SimConfig` as a schedule, with the `errors` that are injected into its engines."""
+    """A simulation's `config`, and the exceptions (`errors`) to inject into its engines.
+
+    All public methods implement the interface `Schedule`. `places` and `lies` describe the nodes for reports.
+    """
 
     config: SimConfig
     errors: tuple[EngineError, ...] = ()
@@ -56,7 +63,7 @@ class NodeSchedule(Schedule):
 
     @property
     def _has_operator_procedure(self) -> bool:
-        """Whether an operator runs `db sign-again` or moves a node to another machine.
+        """Whether an operator lets a node sign again by hand (`db sign-again`), or moves a node to another machine.
 
         Such a run is not shrunk, since a part of the procedure may fail even without a bug.
         """
@@ -68,12 +75,14 @@ class NodeSchedule(Schedule):
         return () if self._has_operator_procedure else (*self.config.faults, *self.errors, *sorted(self.config.liars))
 
     def with_parts(self, kept: Sequence[Any]) -> "NodeSchedule":
+        """Return a copy with only these `parts`, which are told apart by type, and without what needs the others."""
         if self._has_operator_procedure:
             return self
         faults = tuple(part for part in kept if not isinstance(part, int | EngineError))
         liars = {part: self.config.liars[part] for part in kept if isinstance(part, int)}
         errors = (part for part in kept if isinstance(part, EngineError))
-        # An error that is not transient makes the others ignore `error.node`, so keep it only if that node is a liar.
+        # A TRANSIENT error strikes at `error.node`. Any other is caused by that node's messages, and makes the honest
+        # nodes ignore it, so it is kept only while that node is a liar.
         kept_errors = tuple(error for error in errors if error.how in TRANSIENT or error.node in liars)
         config = replace(self.config, faults=faults, liars=liars)
         # A renewal, or the return of a node's old machine, is valid only after its restore, and is removed with it.
@@ -88,6 +97,7 @@ class NodeSchedule(Schedule):
             return iter(())
         valid = (schedule for schedule in self._simpler_candidates() if is_valid(schedule.config))
         # Removing a renewal may let a later restore cost the quorum. That halt would not be the failure being shrunk.
+        # `survives_losses` predicts whether enough validators can still sign at all times.
         if self.config.restores and self.config.changes and survives_losses(self.config):
             return (schedule for schedule in valid if survives_losses(schedule.config))
         return valid
@@ -95,8 +105,8 @@ class NodeSchedule(Schedule):
     def _simpler_candidates(self) -> Iterator["NodeSchedule"]:
         """Yield schedules that are simpler in one way each; some may be invalid."""
         config, load = self.config, self.config.workload
-        # Drop the last change, unless it may be half of a pair: a switch to unknown `rules` halts the nodes, and the
-        # change after it lets them continue.
+        # Drop the last change, unless it may be half of a pair: a change whose `rules` names a version that the nodes
+        # do not know halts them, and the change after it lets them continue.
         if config.changes and not any(change.rules for change in config.changes[-2:]):
             yield self._with_config(changes=config.changes[:-1])
         # The retention windows of pruning and snapshots depend on each other, so none of them is removed.
@@ -113,10 +123,11 @@ class NodeSchedule(Schedule):
             yield self._with_config(workload=replace(load, count=load.count // 2))
         if load.poisson or load.values != "uniform":
             yield self._with_config(workload=replace(load, poisson=False, values="uniform"))
-        if load.outputs != ONE_OUTPUT:
+        if load.outputs != ONE_OUTPUT:  # payments with several receivers
             yield self._with_config(workload=replace(load, outputs=ONE_OUTPUT))
         if config.ledger != DEFAULT_LEDGER and config.usage == NO_USAGE:
             yield self._with_config(ledger=DEFAULT_LEDGER, workload=replace(load, outputs=ONE_OUTPUT))
+        # Reset one field at a time to its default in `SimConfig`.
         for name, simplest in (
             ("network", "lan"),
             ("topology", "full"),
@@ -139,15 +150,15 @@ class NodeSchedule(Schedule):
         return NodeSchedule(replace(self.config, **overrides), self.errors)
 
     def _fewer_nodes(self) -> Iterator["NodeSchedule"]:
-        """Yield a copy with one observer fewer, and one without the last node if that node can be spared."""
+        """Yield a copy with one observer made a voter, and one without the last node if nothing refers to it."""
         config = self.config
-        if config.changes or config.core:
+        if config.changes or config.core:  # both name nodes by number
             return
         last = config.nodes - 1
         referenced_nodes = {node for fault in config.faults for node in fault.involved}
         referenced_nodes |= {error.node for error in self.errors}
         referenced_nodes |= {setting.node for setting in config.settings}
-        referenced_nodes |= {restore.source for restore in config.restores}
+        referenced_nodes |= {restore.source for restore in config.restores}  # the node whose data is copied
         if config.observers:
             yield self._with_config(observers=config.observers - 1)
         # `last` is also the number of nodes that remain. They must be at least 4, and at least 3f + 1 for f liars.
@@ -201,7 +212,9 @@ class NodeSchedule(Schedule):
         out["network"] = str(config.network)
         out["workload"] = codec.write(config.workload)
         out["faults"] = [fault_to_json(fault) for fault in config.faults]
-        out["liars"] = {str(n): {"kind": s.name, **dict(s.parameters)} for n, s in sorted(config.liars.items())}
+        out["liars"] = {
+            str(node): {"kind": spec.name, **dict(spec.parameters)} for node, spec in sorted(config.liars.items())
+        }
         if config.changes:
             out["changes"] = [codec.write(change) for change in config.changes]
         if config.settings:
@@ -216,6 +229,7 @@ class NodeSchedule(Schedule):
     def from_json(cls, protocol: str, values: Mapping[str, Any], path: str) -> Self:
         if not isinstance(values, Mapping):
             raise ConfigError(f"{path}: must be a JSON object")
+        # `codec` reads a dataclass by its fields' types. Faults and liars have a "kind", and readers of their own.
         plain = {key: value for key, value in values.items() if key not in ("faults", "liars", "engine_errors")}
         config = codec.read(SimConfig, plain, path)
         if config.protocol != protocol:
@@ -253,6 +267,7 @@ def _read_errors(values: Any, nodes: int, path: str) -> tuple[EngineError, ...]:
 
 
 def _with_half_duration(fault: Any) -> list[Any]:
+    """Return a fault's simpler forms: itself at half its duration (`lasting`), or none if that is 2 ms or less."""
     return [replace(fault, lasting=fault.lasting // 2)] if fault.lasting > 2 * MILLISECOND else []
 
 

@@ -1,17 +1,24 @@
-"""The trial `borders`: a node follows a history of borders and resets, by every way in which blocks reach it.
+"""Randomised test that a node follows changes of the validator set, in whichever way the blocks reach it.
 
-The node runs alone on a `Bench`, whose `require` and `expect` report violations of the rules in spec/terms.md.
-`bench.step` only names the current input for those reports. `bench.engine` is the *outer* engine, which changes terms,
-and `bench.records` is its database. `verdict` runs a check and returns ACCEPTED, REFUSED or POSTPONED.
+The test prepares a chain with several changes, feeds it to one node, and checks the rules TERM-n of spec/terms.md.
 
-A *term* is the period of one validator set, in which one *instance* of the consensus protocol runs. It starts above its
-`base` block. It ends at a *border*, a block that names the approved *record* of the next set, or at a *reset* that the
-operator orders. *Fillers* above a border only help to certify it. A *handover* is a message with a border and its
-certificate. A *label* is the prefix that assigns a message or certificate to its term.
+- A *term* is the period of one validator set, which its `record` describes. It starts above its `base` block.
+- The node's *outer* engine runs a new *instance* of the consensus protocol for each term.
+- A term ends at a *border*, a block that names the next record and needs signed *approvals* of both sets. Or it ends
+  by a *reset*, which the operator orders at some block. The class `Border` stands for either end.
+- A *filler* is an empty block above a border, which only helps to certify it. The header's nonce marks both kinds.
+- A *handover* is a message with a border and its certificate.
+- A *label* is the prefix that assigns a message or certificate to its term. An `inner` certificate has none yet.
+- A *proven ancestor* is a block without a certificate, which sync has verified by that of a descendant.
 
-A `Stage` is one prepared term: its `ordinary` blocks, the block `marked` as border, the blocks `above` that (a true
-filler, then invalid ones), and its actual `end`: that border, or a reset below it. A block's `inner` certificate is the
-protocol's own, without a label. A *proven ancestor* is a block that sync has verified by a descendant's certificate.
+A `Stage` has the certified blocks of one term, in this order: `ordinary` ones, the one `marked` as border, and up to
+five `above` it (its filler, a filler of another border, then other invalid blocks). `above` may be empty, so it is read
+by slices. The stage's `end` is the marked block, or a reset below it.
+
+`Bench` hosts the node: `engine` is the outer engine, and `records` the key-value database (not the terms' records).
+`require(condition, fault)` and `expect(actual, expected, what)` report violations, quoting `step` as the last input.
+`verdict` runs a check and returns ACCEPTED, REFUSED or POSTPONED (cannot be judged yet). `check_case` compares the
+verdict on a certificate with the expected one. Most inputs come from NON_VALIDATOR, a peer outside all sets.
 """
 
 from collections.abc import Sequence
@@ -44,7 +51,11 @@ ANSWER_INTERVAL_NS = 2 * SECOND
 
 
 class BorderTrial:
-    """Test of a node that only receives blocks. `_final_height` is the height that it must have finalised so far."""
+    """One run of the test. `adapter` supplies the consensus protocol and its parameters.
+
+    The methods that give the node an input also update what is expected of it: `_final_height` and `_ordered_resets`.
+    From these two, `_expected_terms` derives the term in which the node must be.
+    """
 
     def __init__(self, adapter: Adapter, random: Random) -> None:
         self._adapter, self._random, self._parameters = adapter, random, adapter.draw_parameters(random)
@@ -54,12 +65,12 @@ class BorderTrial:
         # A proven ancestor without a certificate becomes final once it is `descendants_max` blocks deep (TERM-36).
         bench.setup = bench.setup._replace(descendants_max=random.choice((0, 0, 1, 2, bench.setup.descendants_max)))
         bench.linked.update(NODES)  # all nodes count as connected
-        self._stages: Sequence[Stage] = ()
+        self._stages: Sequence[Stage] = ()  # by term number; `run` draws them, and adds their headers to `_headers`
         self._headers = {bench.first_term.base.hash: bench.first_term.base}
         self._ordered_resets: list[Border] = []  # the resets that the node has been given
         # The certificates that the node has made for borders, by their hash.
         self._own_certificates: dict[bytes, bytes] = {}
-        self._final_height = 0
+        self._final_height = 0  # the height that the node must have finalised by now
 
     def run(self, steps: int) -> None:
         """Take the node through `steps` terms. Raises Violation."""
@@ -70,7 +81,7 @@ class BorderTrial:
                 certified.header.hash: certified.header for certified in (*stage.ordinary, stage.marked, *stage.above)
             }
         bench.start()
-        check_borders(bench, self._stages, random)
+        check_borders(bench, self._stages, random)  # the list of all ends must verify from genesis on
         if random.chance(1, 2):  # a joining node is given all resets at its start
             for stage in self._stages:
                 self._order_if_reset(stage.end)
@@ -112,7 +123,7 @@ class BorderTrial:
             self._order_if_reset(end)
         term_length = end.header.number - term.base.number  # a reset may cut off some ordinary blocks
         for certified in stage.ordinary[:term_length]:
-            is_reset_block = certified.header == end.header
+            is_reset_block = certified.header == end.header  # only a reset ends a term at an ordinary block
             if is_reset_block and end in self._ordered_resets:
                 above = next(
                     other for other in (*stage.ordinary, stage.marked) if other.header.number > end.header.number
@@ -144,22 +155,25 @@ class BorderTrial:
     def _end_by_own_decision(self, stage: Stage, *, is_approved: bool) -> None:
         """Let the instance itself get the certificate of the border or of its filler (TERM-23, TERM-24)."""
         bench, random, border = self.bench, self._random, stage.marked.header
-        witness = random.choice((stage.marked, *[*stage.above[:1]] * 3))  # mostly the filler, if there is one
+        # The block whose certificate proves the border: three times in four the filler, if there is one.
+        witness = random.choice((stage.marked, *[*stage.above[:1]] * 3))
         bench.step = f"the instance's certificate of block {witness.header.number}"
         bench.chain.check(stage.marked.block)  # this also stores the block
-        # The bench passes this event to the instance in place of the `Pending`, bypassing the outer engine.
+        # To bypass the outer engine's checks, send it `Pending` (new transactions), which it forwards. The bench
+        # swaps that for the certified block on its way to the instance.
         bench.substitute_event = BlockReceived(bench.now, NON_VALIDATOR, witness.block, witness.inner)
         effects = bench.handle(Pending(bench.now))
         if not is_approved:
+            # The node must halt its instance, and wait for the approvals.
             bench.require(bench.chain.head.number < border.number, "the term ends without approvals")
             bench.handle(Pending(bench.now))
             # `inner_events` has the (event, effects) of the instance during the last `handle`.
             bench.require(not bench.inner_events, "the instance goes on")
             # The approvals may have expired or be dated ahead. That does not matter once a quorum has voted (TERM-30).
             effects = self._approve(stage, bench.now // SECOND + random.choice((0, -2 * WEEK_S, WEEK_S)))
-        self._final_height, certificate = border.number, bench.chain.certificate(border.hash)
+        self._final_height = border.number
+        certificate = bench.chain.certificate(border.hash)
         bench.expect(bench.chain.head.number, border.number, "the head")
-        # `check_case` has the node judge a certificate, and compares the verdict with the expected one.
         check_case(bench, stage, Case("the node's own certificate of the border", border, certificate, ACCEPTED))
         self._own_certificates[border.hash] = certificate
         self._start_due_terms(effects)
@@ -176,10 +190,11 @@ class BorderTrial:
     def _deliver_block(self, what: str, block: Block, certificate: bytes | None, final_height: int = 0) -> None:
         """Deliver a block, after which the height `final_height` must be final.
 
-        If `certificate` is None, the block comes as a proven ancestor.
+        If `certificate` is None, the block comes as a proven ancestor. By default, finality must not advance.
         """
         bench = self.bench
-        bench.step, self._final_height = f"{what} at height {block.number}", max(self._final_height, final_height)
+        bench.step = f"{what} at height {block.number}"
+        self._final_height = max(self._final_height, final_height)
         event_type = AncestorReceived if certificate is None else BlockReceived
         self._start_due_terms(bench.handle(event_type(bench.now, NON_VALIDATOR, block, certificate or b"")))
 
@@ -190,11 +205,12 @@ class BorderTrial:
         if bench.chain.block(block.hash) is None:
             bench.step = "a handover without its block"
             bench.require(Fetch(NON_VALIDATOR, block.hash) in bench.handle(handover), "the block is not fetched")
-        # The next term may be reset at its base, which is this border.
+        # The next term may be reset at its base, which is this border. Then the border is final even as an ancestor.
         is_reset_block = any(reset.header == block.header for reset in self._ordered_resets)
-        # Neither a border nor a block above it may become final as a mere ancestor.
-        for certified in (stage.marked, *stage.above[:3]) if random.chance(1, 2) and not is_reset_block else ():
-            self._deliver_block("a false ancestor", certified.block, certificate=None)
+        if random.chance(1, 2) and not is_reset_block:
+            # Neither a border nor a block above it may become final as a mere ancestor.
+            for certified in (stage.marked, *stage.above[:3]):
+                self._deliver_block("a false ancestor", certified.block, certificate=None)
         if random.chance(1, 2):
             self._deliver_block("a border", block, end.certificate, block.number)
         else:
@@ -205,6 +221,7 @@ class BorderTrial:
     def _start_due_terms(self, effects: tuple[Effect, ...]) -> None:
         """Start any term that is due, by the timer BEGIN or by a restart, and check the node's terms and database.
 
+        When a term ends, the outer engine sets the timer BEGIN, and starts the next instance only when that fires.
         `effects` are those of the event that the node has just handled.
         """
         bench, terms = self.bench, self._expected_terms()
@@ -215,7 +232,8 @@ class BorderTrial:
         )
         if is_at_border and BEGIN in bench.timers:
             self._check_nothing_deleted(effects)
-        start_effects = bench.start() if self._random.chance(1, 5) else None  # a restart
+        # Sometimes restart the node first. `start_effects` stays None if it neither restarts nor has a term due.
+        start_effects = bench.start() if self._random.chance(1, 5) else None
         while BEGIN in bench.timers:
             start_effects = (*(start_effects or ()), *bench.fire(BEGIN))
         actual = [(term.record, term.base.hash, term.domain) for term in bench.engine.terms.all]
@@ -258,7 +276,9 @@ class BorderTrial:
         if any(not stage.end.is_reset for stage in self._stages[: len(terms) - 1]):
             # This key raises the database's format version.
             bench.require(TERMS_BEGUN in records, "earlier releases would still open the database")
-        for key, value in records.items() if len(terms) > 1 else ():
+        if len(terms) == 1:
+            return
+        for key, value in records.items():
             # The keys of term 0's instance have no prefix; those of later ones begin with RECORDS and the label.
             # TERMS prefixes the outer engine's keys.
             is_of_instance = key.startswith(RECORDS) or not key.startswith(TERMS)
@@ -278,7 +298,8 @@ class BorderTrial:
         bench.expect(bench.engine.status().get("stopped"), None, "why the node has stopped")
         # A weight above 1 switches on `alternate` (leaders take turns evenly), unless it is set already (TERM-9).
         actual = current.successor(record.seats).parameters.get("alternate")
-        expected = term.record.parameters.get("alternate", max(record.weights) > 1 or None)
+        default = True if max(record.weights) > 1 else None  # None: the parameter is absent
+        expected = term.record.parameters.get("alternate", default)
         bench.expect(actual, expected, "the parameter alternate of the next record")
         for case in cases_of(stage, self._random):
             check_case(bench, stage, case)
@@ -331,10 +352,12 @@ class BorderTrial:
         self._check_answers(stage)
         blocks = (*stage.ordinary, stage.marked, *stage.above)
         is_next_stopped = bool(bench.engine.terms.current.problem)  # `problem` says why a term cannot run
-        # The term's last block, and the one above it.
-        for certified in blocks[: end.header.number - term.base.number + 1][-2:]:
+        term_length = end.header.number - term.base.number
+        # Test the term's last block and the one above it, as far as they exist.
+        for certified in blocks[: term_length + 1][-2:]:
             certificate = term.certificate(certified.inner)
             if certified.header == end.header:
+                # A reset has no certificate, so its block keeps the ordinary one.
                 valid = Case("a term's last block", certified.header, end.certificate or certificate, ACCEPTED)
                 check_case(bench, stage, valid)
                 self._deliver_block("a term's last block again", certified.block, valid.certificate)
@@ -382,6 +405,7 @@ class BorderTrial:
 
     def _handover_receivers(self, effects: Sequence[Effect], end: Border) -> set[bytes]:
         """Return the peers to which the effects send a handover of this border."""
+        # A node that has completed the border itself sends its own certificate instead of the prepared one.
         border = end._replace(certificate=self._own_certificates.get(end.header.hash, end.certificate))
         sent = (effect for effect in effects if isinstance(effect, Send))
         return {peer for peer, message in sent if isinstance(message, Handover) and message.border == border}

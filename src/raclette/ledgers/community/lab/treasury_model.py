@@ -1,13 +1,19 @@
 """Independent reference model of `community` with a treasury. TRE-n are the rules of its source, spec/treasury.md.
 
-The *treasury* is a community's own money, issued from the account RESERVE. An *action* is a line of text sent to that
-account; a line sent to PERMISSIONS changes roles. A *ticket* is an invitation's key, with which a new member joins. A
-*recovery* moves an account to a new key, which can *claim* it once it is due. A used ticket and a recovered account are
-*retired*. Each rule is a table of named conditions. Elections are left to the base class.
+Randomised tests give the same *orders* (unencoded transactions) to the real ledger and to this model, and compare the
+results. The *treasury* is a community's own money, of which the account RESERVE holds all that is not in circulation.
+A line of text sent to PERMISSIONS grants or revokes roles. One sent to RESERVE is an *action*:
 
-Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). An *order* is an unencoded transaction.
-`read` predicts its decoding and `admit` the mempool's check; None means refused. A block calls `take` for each
-candidate, then `settle`. `answers` predicts queries, and `records` the stored state.
+- `issue AMOUNT` pays the sender from the reserve.
+- `invite AMOUNT UNTIL TICKET...` registers one-time accounts (*tickets*). A ticket sends `join NEW` to add a member.
+- `recover OLD NEW [NOT_BEFORE]` begins to replace a lost key. After a wait, NEW sends `claim OLD PUBLIC_KEY` and takes
+  over the account, unless OLD has sent `refuse` or an administrator `cancel OLD`.
+
+A used ticket and a claimed account are *retired*: they can neither send nor receive.
+
+An order passes `read` (decoding), `admit` (the mempool), `take` (inclusion in a block) and `settle` (the block's end).
+`read` and `admit` return None to refuse it. Payments take effect in `take`, by the base class. Role changes and actions
+do so in `settle`, where they are checked again and may still fail.
 """
 
 import re
@@ -23,8 +29,8 @@ from raclette.primitives.keys import checksum_address
 
 RESERVE, PERMISSIONS = bytes(13) + b"reserve", bytes(9) + b"permissions"
 _RESERVED_PREFIX = bytes(9)  # addresses that begin with this are reserved for the ledger's services
-ROLES = ("admin", "issue", "organise")
-WAIT_MAX_S = 366 * 86_400
+ROLES = ("admin", "issue", "organise")  # the roles that queries list; "send" is plain membership
+WAIT_MAX_S = 366 * 86_400  # the longest wait for a recovery that genesis may set
 _AMOUNT, _TIME, _ADDRESS = "(0|[1-9][0-9]{0,57})", "(0|[1-9][0-9]{0,10})", "0x[0-9a-f]{40}"
 _ACTION_PATTERNS = (
     f"issue (?!0){_AMOUNT}",
@@ -63,7 +69,8 @@ class Recovery(NamedTuple):
 def _parse_command(order: Order) -> list[Any]:
     """Return the verb and the parsed arguments of a decodable order.
 
-    An order without a valid line of text gets a stand-in verb: "pay", "withdraw", "malformed-change" or "other".
+    For example, "issue 500" gives ["issue", 500]; hex words become bytes. Other orders get a stand-in verb: "pay",
+    "withdraw" (a payment to RESERVE), "malformed-change" (to PERMISSIONS), or "other" if they move no money.
     """
     to = bytes.fromhex(order.to)
     if to == PERMISSIONS and (order.value or not re.fullmatch(_ROLE_CHANGE_PATTERN.encode(), order.payload)):
@@ -73,7 +80,9 @@ def _parse_command(order: Order) -> list[Any]:
         return [
             bytes.fromhex(word[2:]) if word[:2] == "0x" else int(word) if word.isdigit() else word for word in words
         ]
-    return ["other" if not order.value else "withdraw" if to == RESERVE else "pay"]
+    if not order.value:
+        return ["other"]
+    return ["withdraw" if to == RESERVE else "pay"]
 
 
 def _first_unmet(conditions: Mapping[str, object]) -> str | None:
@@ -90,6 +99,9 @@ def _address_text(account: bytes | None) -> str | None:
 
 class TreasuryRules(CommunityModel):
     """The rules and queries; `treasury_draws` adds the drawing of input.
+
+    The base classes model payments, names and elections. From them come `balances` (wei) and `nonces` by address,
+    `supply` (all money, including the reserve), `registers.names` (members' names) and the current `block`.
 
     For coverage reports, `happened` counts each verb as `done`, `refused` (not included) or `failed` (included).
     """
@@ -110,7 +122,7 @@ class TreasuryRules(CommunityModel):
             role: set(founders) if granted == "alloc" else {bytes.fromhex(text[2:]) for text in granted}
             for role, granted in setting.parameters.get("permissions", {}).items()
         }
-        # The list of members, including suspended ones (TRE-3).
+        # The members in the order of the query "members", including *suspended* ones, which lack "send" (TRE-3).
         self.listed = sorted(founders.union(*self.holders.values()))
         self.invitations: dict[bytes, Invitation] = {}  # by ticket
         self.recoveries: dict[bytes, Recovery] = {}  # by old account
@@ -178,13 +190,15 @@ class TreasuryRules(CommunityModel):
         """Return the name of the first condition that the order does not meet, or None if it meets all.
 
         `reserve` is the reserve's balance. If `time` is None, expiry and waiting times are not checked.
+        In `conditions`, a true value means met. The names only label the rules: callers just test for None.
         """
         sender, to = order.sender, bytes.fromhex(order.to)
         conditions: dict[str, object] = {
             "sender-active": sender not in self.successors,
             "active": to not in self.successors,
         }
-        admin, member = {"admin": self.has("admin", sender)}, {"member": self.has("send", sender)}
+        admin = {"admin": self.has("admin", sender)}
+        member = {"member": self.has("send", sender)}
         match _parse_command(order):
             case ["pay" | "other"]:
                 conditions |= member | {"to-member": not order.value or self.has("send", to)}
@@ -223,7 +237,7 @@ class TreasuryRules(CommunityModel):
             case ["claim", old, _] if old in self.recoveries and self.recoveries[old].new == sender:
                 recovery = self.recoveries[old]
                 conditions |= {
-                    "unused": nonces.get(old, 0) == recovery.nonce,
+                    "unused": nonces.get(old, 0) == recovery.nonce,  # the old key has sent nothing since
                     "due": time is None or time >= recovery.due,
                 }
                 conditions |= self._claim_conditions(old)
@@ -232,7 +246,7 @@ class TreasuryRules(CommunityModel):
         return _first_unmet(conditions)
 
     def _claim_conditions(self, old: bytes) -> dict[str, bool]:
-        """Return the conditions of an open recovery's claim. The query shows an unmet one's key as the obstacle."""
+        """Return the conditions of a claim, True if met. Each key names the failure, as a query's "obstacle" does."""
         recovery = self.recoveries[old]
         return {
             "proposer-revoked": self.has("admin", recovery.proposer),
@@ -264,10 +278,10 @@ class TreasuryRules(CommunityModel):
     def settle(self) -> set[int]:
         """Recheck and apply the block's changes of permissions, then its actions; return the indices that fail."""
         failed = set()
-        # The sort is stable, so each of the two groups keeps the block's order.
+        # Orders to PERMISSIONS sort first (False < True). Within each group, the block's order is kept.
         for index, order in sorted(enumerate(self.included), key=lambda pair: pair[1].to != PERMISSIONS.hex()):
             unmet = None
-            if order.to == PERMISSIONS.hex():
+            if order.to == PERMISSIONS.hex():  # an earlier order of this block may have revoked the sender's role
                 unmet = None if self.has("admin", order.sender) else "admin"
             elif order.to == RESERVE.hex() and order.payload:
                 unmet = self._unmet_condition(order, self.block.timestamp, self.nonces, self.balances[RESERVE])
@@ -276,10 +290,12 @@ class TreasuryRules(CommunityModel):
                 failed.add(index)
             else:
                 self._apply(order)
-        self.included, self.parent_state = [], (dict(self.nonces), self.balances[RESERVE])
+        self.included = []
+        self.parent_state = (dict(self.nonces), self.balances[RESERVE])
         return failed
 
     def _apply(self, order: Order) -> None:
+        """Carry out a role change or an action that has passed its checks; ignore any other order."""
         sender = order.sender
         match _parse_command(order):
             case ["grant", roles, *subjects]:
@@ -326,6 +342,7 @@ class TreasuryRules(CommunityModel):
     # Queries and state
 
     def answers(self) -> Iterator[Answer]:
+        """Yield each query to test, as (name, arguments, expected result)."""
         yield from super().answers()
         reserve, count = self.balances[RESERVE], len(self.listed)
         money = {"ceiling": str(self.supply), "reserve": str(reserve), "circulation": str(self.supply - reserve)}
@@ -369,13 +386,15 @@ class TreasuryRules(CommunityModel):
     def _invitation_json(self, ticket: bytes) -> dict[str, Any] | None:
         if ticket not in self.invitations:
             return None
-        (inviter, until, amount), member = self.invitations[ticket], self.successors.get(ticket)
+        inviter, until, amount = self.invitations[ticket]
+        member = self.successors.get(ticket)  # None until the ticket is used
+        unused_status = "open" if until and self.has("admin", inviter) else "withdrawn"
         # The member who joined may since have moved to other keys by recoveries.
         current_account = ticket
         while current_account in self.successors:
             current_account = self.successors[current_account]
         return {
-            "status": "used" if member else "open" if until and self.has("admin", inviter) else "withdrawn",
+            "status": "used" if member else unused_status,
             "inviter": _address_text(inviter),
             "amount": str(amount),
             "until": until,
@@ -384,6 +403,7 @@ class TreasuryRules(CommunityModel):
         }
 
     def records(self) -> Mapping[bytes, bytes | None]:
+        """Return the expected entries of the ledger's key-value state."""
         # A table's index is the kind byte of its keys; see "State" in the specification.
         tables: tuple[dict[bytes, bytes], ...] = (
             {
@@ -403,6 +423,6 @@ class TreasuryRules(CommunityModel):
         )
         records = dict(super().records())
         for kind, entries in enumerate(tables):
-            # Each known account without an entry is listed with None, which means that its key must be absent.
+            # None means that the key must be absent: for an empty value, and for accounts in `nonces` without an entry.
             records |= {_PREFIX + bytes([kind]) + key: entries.get(key) or None for key in (*self.nonces, *entries)}
         return records

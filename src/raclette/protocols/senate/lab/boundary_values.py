@@ -1,15 +1,19 @@
 """Boundary-value tests of `senate`: seats drawn by stake, quorums, leaders, round changes and ticket order.
 
-The randomised tests call `ask` with a `Case`, which is one committee with its parameters. `case.read` has the parsed
-parameters, and `case.roll(n)` the stakes after block n; they change, which reveals the height from which the engine
-reads them. `expect(what, actual, expected)` compares the engine with the specification, which the `true_*` functions
-implement.
+`senate` is a proof-of-stake BFT protocol; SENATE-n are rules of spec/senate.md. At each height:
 
-`seats` lists the owner of each voting seat. A *lot* is a verifiable random output, and a *ticket* the lot by which a
-holder competes to be the block's writer (*director*). T seats may be malicious. SENATE-n are rules of spec/senate.md.
+- A fixed number n of voting seats is drawn among the *holders*, the nodes with stake. A holder with seats is an *owner*
+  (or senator). The list `seats` has each seat's owner, so an owner may repeat; it is empty if nobody has stake.
+- Each holder draws a *ticket* from its stake and a *lot*, a verifiable random output. The holder of the best ticket,
+  the *director*, writes the block. A round's *leader* is another role: the owner that puts a block to the vote.
+- A quorum is always n - f seats, where f = (n - 1) // 3. TIMEOUTs of more than T seats make an owner *join* them with
+  its own. T is the parameter `malicious`, or f if that is negative.
 
-A *holder* is a node with stake, and an *owner* or *senator* is a holder with a seat. T is the parameter `malicious`,
-or (seats - 1) // 3 if that is negative. `TAKEN`, `EARLY` and `REFUSED` mean valid, not valid yet, and invalid.
+The randomised tests call `ask` with a `Case`: nodes (`ids`), stakes and parameters (raw in `complete`, parsed in
+`read`). `case.roll(h)` has the stakes after block h, by default genesis. `case.engine(i)` returns a new consensus
+engine of node i and its in-memory chain, both typed `Any` here. Engines leave the verification of signatures to their
+node, so zero bytes serve as signatures. `expect(what, actual, expected)` compares the engine with the specification,
+which the `true_*` functions implement independently.
 """
 
 from collections.abc import Sequence
@@ -46,7 +50,7 @@ from raclette.sim.harness.world import EngineWorld
 
 # Number of this module's own stream of random numbers, derived from the run's seed.
 _STREAM = 124
-# Up to this many holders, all subsets of signers are tested, and a whole network may be simulated.
+# Bounds the cost of a case: at most 2**this sets of signers are tested, and at most this many holders simulated.
 OWNERS_MAX = 6
 # Numbers of round changes, pairs of tickets and inquiries that each case tests.
 ROUNDS = 6
@@ -61,7 +65,8 @@ BLOCKS = 4
 
 def ask(case: Case) -> None:
     """Test all rules on one case. Raises Violation."""
-    random, parameters = Random(case.seed, _STREAM), case.read
+    random = Random(case.seed, _STREAM)
+    parameters = case.read
     engine, chain = case.engine(random.below(case.nodes + 1))  # the highest number gives an observer
     seats = true_seats(case.roll(), true_seed(chain, GENESIS), parameters.seats, parameters.seat_draw)
     _check_initial_status(case, engine, chain, seats)
@@ -72,7 +77,7 @@ def ask(case: Case) -> None:
     if seats:
         _check_inquiries(case, seats, random)
         _check_certificates(case, engine, chain, seats, random)
-        _check_round_changes(case, engine, chain, seats, random)
+        _check_round_changes(case, engine, chain, seats, random)  # starts `engine`, and takes it out of round 0
         if random.chance(1, 3) and sum(stake > 0 for stake in case.stakes) <= OWNERS_MAX:
             _check_stake_age(case)
 
@@ -95,6 +100,7 @@ def _check_initial_status(case: Case, engine: Any, chain: Any, seats: Sequence[b
     expect("seats of a quorum", status["quorum"], parsed.seats - faults)
     expect("seats that may be malicious", status["faults"], faults if parsed.malicious < 0 else parsed.malicious)
     expect("who leads round 0", status["leader"], _expected_leader(case, chain, seats, 0) if seats else None)
+    # The protocol pays no block reward, and every block has the weight 1 in fork choice.
     expect("rewards and weight", (engine.reward(0), engine.reward(1), engine.weight(GENESIS)), (0, 0, 1))
 
 
@@ -112,7 +118,7 @@ def _check_ticket_order(random: Random) -> None:
 def _make_header(chain: Any, parent: Header, time: int, seats: Sequence[bytes], director: bytes) -> Header:
     """Make a child of `parent` with the true seed, the hash of these seats, and dummy lots."""
     weights = sorted((node, seats.count(node)) for node in set(seats))
-    root = digest_of("raclette/senate/root", CHAIN_ID, *(part for owner in weights for part in owner))
+    root = digest_of("raclette/senate/root", CHAIN_ID, *(part for node_and_count in weights for part in node_and_count))
     extra = Extra(director, true_seed(chain, parent), bytes(LOT_BYTES), b"\1" * LOT_BYTES, root)
     return Header(parent.hash, parent.number + 1, time, extra_data=extra.encode())
 
@@ -120,9 +126,15 @@ def _make_header(chain: Any, parent: Header, time: int, seats: Sequence[bytes], 
 def _check_timestamps(case: Case, engine: Any, chain: Any, random: Random) -> None:
     """Check that a timestamp equals the parent's, or is later but at most `clock_drift_s` ahead (SENATE-19)."""
     drift, parent_time = case.read.clock_drift_s, GENESIS.timestamp
+    # The node's clock (s) may lag so far that even the parent's timestamp is beyond the allowed drift.
     now = parent_time + random.choice((0, 3)) - random.choice((0, drift, drift + 2))
     for time in {parent_time - 1, parent_time, parent_time + 1, now + drift, now + drift + 1}:
-        expected = REFUSED if time < parent_time else TAKEN if time == parent_time or time <= now + drift else EARLY
+        if time < parent_time:
+            expected = REFUSED
+        elif time == parent_time or time <= now + drift:
+            expected = TAKEN
+        else:
+            expected = EARLY  # not valid yet
         header = _make_header(chain, GENESIS, time, seats=(), director=case.ids[0])
         description = f"a block {time - parent_time} s after its parent, {time - now} s from now"
         expect(description, verdict(engine, header, GENESIS, chain.header, now * SECOND), expected)
@@ -153,16 +165,20 @@ def _check_round_changes(case: Case, engine: Any, chain: Any, seats: Sequence[by
 
     The rules are SENATE-33 to SENATE-35.
     """
-    parameters, core = case.read, engine.core
+    parameters, core = case.read, engine.core  # `core` has the engine's node id (`me`) and its message codec
     faults = (parameters.seats - 1) // 3 if parameters.malicious < 0 else parameters.malicious
-    quorum, now, round_number = parameters.seats - (parameters.seats - 1) // 3, EPOCH_S * SECOND, 0
+    quorum = parameters.seats - (parameters.seats - 1) // 3
+    now = EPOCH_S * SECOND  # the time of genesis, in ns
+    round_number = 0
     engine.handle(Started(now))
     others = [node for node in sorted(set(seats)) if node != core.me]
     while round_number < ROUNDS:
-        peer_seats, own_seats, joined = 0, 0, False
+        peer_seats = own_seats = 0  # the seats whose TIMEOUTs the engine should have counted in this round
+        joined = False  # whether it has actually sent its own
         for sender in random.sample(others, len(others)):
-            # A TIMEOUT for height 1, without a lock.
-            timeout = core.codec.make_timeout(1, round_number, None, sender, bytes(SIGNATURE_BYTES))
+            timeout = core.codec.make_timeout(
+                height=1, round_number=round_number, lock=None, sender=sender, signature=bytes(SIGNATURE_BYTES)
+            )
             effects = engine.handle(Received(now, sender, timeout))
             peer_seats += seats.count(sender)
             # The node's own seats count once it should have joined. A node without seats never joins.
@@ -172,7 +188,7 @@ def _check_round_changes(case: Case, engine: Any, chain: Any, seats: Sequence[by
                 f"does {peer_seats} of {len(seats)} seats, T = {faults}, take a senator along", joined, own_seats > 0
             )
             ended = peer_seats + own_seats >= quorum
-            expected_round = round_number + ended
+            expected_round = round_number + 1 if ended else round_number
             what = f"the round after TIMEOUTs of {peer_seats} of {len(seats)} seats, T = {faults}"
             expect(what, engine.status()["round"], expected_round)
             if ended:
@@ -197,6 +213,7 @@ def _check_inquiries(case: Case, seats: Sequence[bytes], random: Random) -> None
     asked = [effect.peer for effect in effects if isinstance(effect, Send) and isinstance(effect.message, Inquiry)]
     # An owner has one turn for each of its seats. The inquiries may begin anywhere in this cycle.
     turns = [node for node in true_turns(seats, true_seed(chain, GENESIS)) if node != me]
+    # The `+ 1` gives a sole owner, whose `turns` is empty, one valid outcome: to ask nobody.
     consecutive_turns = (list(islice(cycle(turns), first, first + INQUIRIES)) for first in range(len(turns) + 1))
     expect(
         f"are the asked holders {list(map(case.ids.index, asked))} consecutive turns", asked in consecutive_turns, True
@@ -204,9 +221,10 @@ def _check_inquiries(case: Case, seats: Sequence[bytes], random: Random) -> None
 
 
 def _check_early_buffer(case: Case, random: Random) -> None:
-    """Check that of too many candidates for the next height, those of the largest holders are kept (SENATE-53)."""
+    """Check that of too many candidate blocks for the next height, the largest holders' are kept (SENATE-53)."""
     stakes = tuple(random.between(1, 9) for _ in range(EARLY_BLOCKS + random.between(1, 4)))
-    case, now = replace(case, nodes=len(stakes), parameters={}, stakes=stakes, moved=()), EPOCH_S * SECOND
+    case = replace(case, nodes=len(stakes), parameters={}, stakes=stakes, moved=())  # `moved` are later stakes
+    now = EPOCH_S * SECOND
     engine, _ = case.engine(case.nodes)  # an observer at height 1, for which candidates of height 2 are early
     engine.handle(Started(now))
     for sender in case.ids:
@@ -227,6 +245,7 @@ def _winner(members: Sequence[Member], seed: bytes, height: int) -> bytes:
     lot_input = digest_of("raclette/senate/ticket", CHAIN_ID, height, seed)
 
     def score(member: Member) -> float:
+        # As in `_check_ticket_order`. A lot's output depends only on its proof, so its author and input can be empty.
         draw = int.from_bytes(Lot(b"", b"", SIGNATURES.lot(member.node_id, lot_input)).output[:32], "big")
         return -log((draw + 1) / 2**256) / member.stake
 
@@ -236,6 +255,7 @@ def _winner(members: Sequence[Member], seed: bytes, height: int) -> bytes:
 def _check_stake_age(case: Case) -> None:
     """Check that stakes are read `stake_age` blocks before the parent (SENATE-8).
 
+    The case's stakes change from block to block, so reading them at a wrong height gives other seats or directors.
     Without faults, the lowest ticket by those stakes must write the block (SENATE-15, SENATE-17).
     """
     world = EngineWorld(case.factory(), {**case.complete, **TIMING}, case.ids, seed=case.seed)
@@ -244,13 +264,14 @@ def _check_stake_age(case: Case) -> None:
     age, replica = case.read.stake_age, world[0]
     for number in range(1, BLOCKS + 1):
         world.submit(b"border %d" % number)  # any transaction causes a block
-        if not world.run_until(lambda: replica.height >= number, 60_000):  # noqa: B023  # asked at once
+        if not world.run_until(lambda: replica.height >= number, ms=60_000):  # noqa: B023  # called within this pass
             return  # another checker reports liveness
         final = replica.chain.finalized
         proof = replica.engine.core.codec.decode_finality(final, replica.chain.certificate(final.hash))
-        if not proof.round and final.number == number:  # later rounds admit worse tickets
+        if proof.round == 0 and final.number == number:  # later rounds admit worse tickets
             winner = _winner(case.roll(max(0, number - 1 - age)), read_extra(final).seed, number)
             expect(f"who writes block {number}", read_extra(final).director.hex(), winner.hex())
+        # The engine's status now shows the next height, whose parent is `final`.
         members = case.roll(max(0, final.number - age))
         weights = true_weights(members, true_seed(replica.chain, final), case.read.seats, case.read.seat_draw)
         expected_seats = {"0x" + node.hex(): count for node, count in sorted(weights.items())}

@@ -1,18 +1,23 @@
-"""Random *meetings*: tests of the sync state machine against scripted peers (`schedule.py` defines their parts).
+"""Random test cases (*meetings*) for sync, the state machine by which a node downloads the blocks that it lacks.
 
-Each meeting starts with honest peers. One *theme* then adds a family of faults, so that the rare states of that family
-come often. Peer 0 always has the whole true chain, which the node must reach.
+In a meeting, one node must catch up with the honest (*true*) chain among scripted peers. Peer 0 has all of that chain,
+and no lasting fault. `draw_meeting` first draws a meeting without faults. One *theme*, a function in `THEMES`, then
+adds a family of related faults, so that the rare states of that family come often. The parts (see `schedule.py`):
 
-`Branch(height, kind, fork)` is the true chain up to `fork`, followed by blocks of that kind. `Step(after, what, peer)`
-happens after that many events. `FaultyResponse(answer, way, place, lasting)` corrupts a peer's answer number `place`,
-and if `lasting` all later ones. A repeated entry in a `random.choice` is more likely.
+- `rule` says what decides a block: the heaviest branch (WORK), its own certificate (CERTIFICATES), or also that of a
+  later block of the same validator set (TERMS). Under TERMS, the sets end at the two heights `BORDERS`.
+- `Branch(9)` is the true chain up to height 9. `Branch(9, LIGHT, 4)` leaves it above height 4 (`fork`), with blocks of
+  the kind LIGHT (`blocks`). LIGHT and HEAVY blocks weigh less and more than TRUE ones, and EARLY ones are dated in the
+  future. `FALSE` lists the invalid kinds, such as INVALID (fails in execution) and BODILESS (no body is served).
+- A `Peer` serves its branch. It sends certificates for its head, for borders and at multiples of the height `every`,
+  of which there are none with HEIGHT_MAX. It overstates its height by `boast`; an odd value also falsifies its hash.
+- A `FaultyResponse` in a peer's `wrongs` corrupts its answer number `place`, and if `lasting` all later ones.
+- `Step(after, what, peer)` happens after that many *events* (answers and timers). The peer connects (LINK), disconnects
+  (UNLINK), changes its branch (SWITCH), resends its status (REPEAT) or is held up in the node's input queue (QUEUE). Or
+  the node's consensus engine asks for a block (FETCH), gets the next true one (GOSSIP) or refuses blocks for a while
+  (REFUSE). Or the operator replaces the validators at the height of the step's branch (RESET).
 
-A meeting's *rule* decides blocks: by the heaviest branch (WORK), by a certificate for each (CERTIFICATES), or also by
-that of a later block of the same validator set (TERMS). LIGHT and HEAVY blocks weigh less and more than TRUE ones,
-EARLY ones are dated in the future, and `FALSE` lists the invalid kinds.
-
-In a step, a peer connects (LINK), disconnects (UNLINK), changes its branch (SWITCH) or resends its status (REPEAT); or
-the node gets the next true block by GOSSIP, or its operator RESETs the validators at the height of the step's branch.
+`between` includes both ends, and a repeated entry in a `choice` is more likely. Odds and ranges are tuning choices.
 """
 
 from collections.abc import Callable, Mapping
@@ -74,8 +79,9 @@ SMALL_LIMITS: Mapping[str, tuple[int, ...]] = {
 
 def draw_meeting(number: int, random: Random) -> Meeting:
     """Draw a meeting; consecutive numbers go through the themes."""
-    rule, height = random.choice((TERMS, TERMS, TERMS, WORK, WORK, CERTIFICATES)), random.between(8, 22)
-    # `height` is that of the true chain. The node starts with the branch `own`, which is final up to `final`.
+    rule = random.choice((TERMS, TERMS, TERMS, WORK, WORK, CERTIFICATES))
+    height = random.between(8, 22)  # of the true chain
+    # The node starts with the branch `own`, which is final up to the height `final`.
     final = random.choice((0, random.below(height // 2)))
     own = Branch(final + random.choice((0, 0, 1, 4)))
     if rule == WORK and random.chance(1, 2):
@@ -85,12 +91,13 @@ def draw_meeting(number: int, random: Random) -> Meeting:
         own = Branch(min(own.height, *(end for end in (*BORDERS, height) if end > final)))
     limits = {name: random.choice(values) for name, values in SMALL_LIMITS.items() if random.chance(1, 2)}
     if random.chance(3, 4):
+        # `headers_max`, the most headers that sync holds at once, is drawn as a multiple of the size of a request.
         batch_size = random.between(1, 4)
         limits |= {"headers_per_request": batch_size, "headers_max": batch_size * random.choice((4, 4, 5))}
     others = (Peer(Branch(random.choice((height, random.between(1, height))))) for _ in range(random.between(1, 3)))
     peers = (Peer(Branch(height)), *others)
     steps = tuple(Step(0, LINK, index) for index in random.sample(range(len(peers)), len(peers)))
-    # All peers store the branch `side` besides their own.
+    # All peers store the branch `side` besides their own, so that the engine can fetch blocks of a fork.
     meeting = Meeting(
         rule, own, side=_draw_branch(random, height, LIGHT), final=final, limits=limits, peers=peers, steps=steps
     )
@@ -110,10 +117,11 @@ def _with_peer(meeting: Meeting, index: int, peer: Peer) -> Meeting:
 
 def _with_steps(meeting: Meeting, random: Random, *kinds: str, within: int = 12) -> Meeting:
     """Add each of these kinds of step with probability 1/2, within the first `within` events."""
-    height, steps = meeting.peers[0].branch.height, []
+    height = meeting.peers[0].branch.height
+    steps = []
     for what in kinds:
         if random.chance(1, 2):
-            branch = Branch(random.between(1, height) if what == schedule.RESET else 0)
+            branch = Branch(random.between(1, height) if what == schedule.RESET else 0)  # the other kinds ignore it
             steps.append(Step(random.below(within), what, random.below(len(meeting.peers)), branch))
     return replace(meeting, steps=(*meeting.steps, *steps))
 
@@ -139,7 +147,6 @@ def _false_answers(meeting: Meeting, random: Random) -> Meeting:
             FaultyResponse(kind, random.choice(WAYS[kind]), place=random.below(3), lasting=random.chance(1, 2))
             for kind in answers
         )
-        # `every` is the distance in blocks between the certificates that the peer sends.
         every = random.choice((1, 1, HEIGHT_MAX))
         meeting = _with_peer(meeting, index, replace(peer, every=every, wrongs=tuple(faults)))
     return _with_late_honest_peer(_with_steps(meeting, random, schedule.REPEAT, schedule.REPEAT), random)
@@ -150,7 +157,6 @@ def _false_branches(meeting: Meeting, random: Random) -> Meeting:
     height = meeting.peers[0].branch.height
     branch = _draw_branch(random, height, random.choice((*FALSE, BODILESS, INVALID, LIGHT, LIGHT, HEAVY, EARLY)))
     for index in range(1, len(meeting.peers)):
-        # `boast` overstates the peer's height; an odd value also falsifies the hash of its head.
         meeting = _with_peer(meeting, index, Peer(branch, boast=random.choice((0, 0, 1, 50, 51))))
     switch = Step(random.below(20), schedule.SWITCH, peer=1, branch=replace(branch, height=branch.height + 1))
     meeting = replace(meeting, steps=(*meeting.steps, switch))
@@ -160,8 +166,10 @@ def _false_branches(meeting: Meeting, random: Random) -> Meeting:
 def _slow_peers(meeting: Meeting, random: Random) -> Meeting:
     """Let peers answer late or never, lose their link, or have their frames wait in the node's input queue."""
     for index, peer in enumerate(meeting.peers):
-        way, is_lasting = random.choice((SILENT, LATE, LATE, GONE)), index > 0 and random.chance(1, 2)
+        way = random.choice((SILENT, LATE, LATE, GONE))
+        is_lasting = index > 0 and random.chance(1, 2)
         fault = FaultyResponse(random.choice(tuple(WAYS)), way, random.below(3), is_lasting)
+        # The long delays lie around the shortest `deadline` in `SMALL_LIMITS`.
         delay = random.choice((1, 1, 700, 1_000, 1_200)) if index else 1
         meeting = _with_peer(meeting, index, replace(peer, delay_ms=delay, wrongs=(fault,)))
     return _with_late_honest_peer(_with_steps(meeting, random, schedule.QUEUE, schedule.QUEUE), random)
@@ -186,12 +194,15 @@ def _busy_node(meeting: Meeting, random: Random) -> Meeting:
 def _long_header_runs(meeting: Meeting, random: Random) -> Meeting:
     """Let branches have more headers than sync can hold, so that it must download them twice.
 
-    Around the start of that second pass, peers stall, corrupt their answers or switch to another branch.
+    A first pass over the headers lasts until the branch proves itself, by its weight or by a certificate. Around the
+    start of the second pass, peers stall, corrupt their answers or switch to another branch.
     """
-    height, batch_size = meeting.peers[0].branch.height, random.between(1, 2)
+    height = meeting.peers[0].branch.height
+    batch_size = random.between(1, 2)
     limits = {**meeting.limits, "headers_per_request": batch_size, "headers_max": 4 * batch_size}
     meeting = replace(meeting, limits=limits, rule=WORK if meeting.rule == WORK else TERMS, final=0, own=Branch(0))
     if meeting.rule == WORK:
+        # A LIGHT block weighs half a true one, so the true chain overtakes this branch only in its second half.
         meeting = replace(meeting, own=Branch(height + random.below(height), LIGHT))
     elif random.chance(2, 3):
         limits["waiting_max"] = 1
@@ -199,9 +210,9 @@ def _long_header_runs(meeting: Meeting, random: Random) -> Meeting:
         height = random.between(BORDERS[0] + 4 * batch_size + 1, BORDERS[1])
         meeting = replace(meeting, limits=limits, own=Branch(BORDERS[0]), final=BORDERS[0])
     meeting = _with_peer(meeting, 0, Peer(Branch(height), every=HEIGHT_MAX if meeting.rule == TERMS else 1))
-    first_pass_answers = (height - meeting.final) // batch_size
+    first_pass_answers = (height - meeting.final) // batch_size  # about how many answers the first pass takes
     for index in range(1, len(meeting.peers)):
-        # "blank" omits the certificates.
+        # "blank" omits the certificates, "older" repeats an earlier answer, and "cut" drops the second half.
         way = random.choice(("blank", "blank", LATE, "older", "cut"))
         fault = FaultyResponse(
             "headers", way, random.between(first_pass_answers // 2, first_pass_answers + 2), lasting=way == "blank"
@@ -218,8 +229,9 @@ def _long_header_runs(meeting: Meeting, random: Random) -> Meeting:
 
 
 def _fetches(meeting: Meeting, random: Random) -> Meeting:
-    """Let the engine want true, side and unknown blocks, also from peers that fail."""
-    height, side, steps = meeting.peers[0].branch.height, meeting.side, []
+    """Let the engine ask for blocks by hash: of the true chain, of `side`, or of a HEAVY fork that peers may lack."""
+    height, side = meeting.peers[0].branch.height, meeting.side
+    steps = []
     if random.chance(1, 2):
         side = replace(side, blocks=random.choice((*FALSE, HEAVY, EARLY)))
     if random.chance(1, 2):
@@ -229,6 +241,7 @@ def _fetches(meeting: Meeting, random: Random) -> Meeting:
         known_branch = Branch(meeting.own.height if meeting.own.blocks == TRUE else meeting.final)
         peers = (meeting.peers[0], *(replace(peer, branch=known_branch) for peer in meeting.peers[1:]))
         meeting = _with_late_honest_peer(replace(meeting, peers=peers), random)
+    # Three bursts of requests. Each FETCH asks for the last block of its branch.
     for after in (0, random.below(6), random.below(12)):
         for _ in range(random.between(1, 4)):
             on_side = replace(side, height=random.between(side.fork + 1, side.height))
@@ -241,6 +254,7 @@ def _fetches(meeting: Meeting, random: Random) -> Meeting:
     return _with_steps(meeting, random, schedule.UNLINK, schedule.REFUSE)
 
 
+# Used in turn, so a theme that is listed twice gets twice the meetings. The two groups are only for layout.
 THEMES: tuple[Theme, ...] = (
     *(_false_answers, _false_branches, _long_header_runs, _fetches, _slow_peers),
     *(_false_answers, _false_branches, _pruned_peers, _fetches, _busy_node, _no_faults),

@@ -6,8 +6,15 @@ miners of proof-of-work *snail blocks* win the *seats* (votes) of a PBFT committ
 that form the block's *proof* (HYB-22 in spec/hybrid.md). Members with many seats wait for fewer others, so `delays`
 predicts the number for each transaction.
 
+Every simulated message takes the same time, one *delay*. The *interval* is the mean time between mined blocks, and a
+*wait* the time from a transaction's submission to its finality. `run` varies delay and interval, and checks that:
+
+- in `hybrid`, waits match the prediction (`_hybrid_rows`) and do not grow with the interval (`_slope_row`);
+- in Nakamoto's chain, they average `DEPTH` + 1 intervals (`_nakamoto_row`) and grow accordingly (`_nakamoto_slope`).
+
 A `Row` is one measurement with its verdict. `compare_to_bounds` and `compare` take its name, parameters, value and
-95 % interval; `published` is the expected value, and `grounds` explains the tolerance.
+confidence interval. The value (`row.simulated`) must be within `tolerance` of the bounds or of `published`, which here
+is the theory's prediction, as is `closed_form`. `grounds` is text that explains the tolerance.
 """
 
 from collections.abc import Mapping, Sequence
@@ -48,7 +55,7 @@ _SPACING_DELAYS = 12
 FSYNC_MS = 0.2
 _WRITES = 6  # a transaction may exceed its prediction by the time of this many writes
 # The least share of the transactions that must match the prediction. A hand-over may delay the others.
-_EXACT_MIN = 0.9
+_MATCHING_SHARE_MIN = 0.9
 # In Nakamoto's chain, a block counts as final with this many blocks on top.
 DEPTH = 6
 # The second-order term of `_tolerated_deviation`. It is fitted to the quantiles of 500 million waits in an ideal
@@ -69,19 +76,20 @@ def delays(weights: Mapping[bytes, int], quorum: int, threshold: int, leader: by
     The phases are proposal, prepare and commit. A member's vote counts for itself at once, and for the others one
     delay later.
 
-    `weights` are the seats by member, `threshold` is the number of seats that a proof needs, and `asked` is the node to
-    which the client submits.
+    `weights` are the seats by member. Prepares and commits each need `quorum` seats, and a proof needs `threshold`.
+    `asked` is the node to which the client submits. All times here and in the two helpers are counted in delays.
+    With seven members of one seat each, the result is 4 if the leader is asked, and otherwise 5.
     """
     proposed_at = 0 if asked == leader else 1
-    # When each member sends its prepare. The loop turns that into the time of its commit, then of its signature.
-    sent_at = {member: proposed_at + (member != leader) for member in weights}
-    for needed in (quorum, quorum):  # of prepares, then of commits
-        sent_at = {member: _collected_at(sent_at, weights, needed, member) for member in weights}
-    return min(_proved_at(sent_at, weights, threshold, member) for member in weights)
+    # When each member sends its prepare, its commit, and its signature for the proof.
+    prepare_at = {member: proposed_at + (0 if member == leader else 1) for member in weights}
+    commit_at = {member: _collected_at(prepare_at, weights, quorum, member) for member in weights}
+    sign_at = {member: _collected_at(commit_at, weights, quorum, member) for member in weights}
+    return min(_proved_at(sign_at, weights, threshold, member) for member in weights)
 
 
 def _proved_at(sent_at: Mapping[bytes, int], weights: Mapping[bytes, int], threshold: int, member: bytes) -> int:
-    """Return when `member` has a proof without its own signature, or any proof if others lack the seats (HYB-22)."""
+    """Return when `member` finalises. Its own signature counts only if all others have too few seats (HYB-22)."""
     others = {other: seats for other, seats in weights.items() if other != member}
     return _collected_at(sent_at, others if sum(others.values()) >= threshold else weights, threshold, member)
 
@@ -89,7 +97,8 @@ def _proved_at(sent_at: Mapping[bytes, int], weights: Mapping[bytes, int], thres
 def _collected_at(sent_at: Mapping[bytes, int], weights: Mapping[bytes, int], needed: int, member: bytes) -> int:
     """Return when `member` has sent its own vote and has those of `needed` seats."""
     seats = 0
-    for time, other in sorted((sent_at[other] + (other != member), other) for other in weights):
+    arrivals = sorted((sent_at[other] + (0 if other == member else 1), other) for other in weights)
+    for time, other in arrivals:
         seats += weights[other]
         if seats >= needed:
             return max(time, sent_at[member])
@@ -97,7 +106,7 @@ def _collected_at(sent_at: Mapping[bytes, int], weights: Mapping[bytes, int], ne
 
 
 def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int) -> list[Wait]:
-    """Run whole nodes and return the waits of `count` transactions. `delays` is 0 except in `hybrid`."""
+    """Run whole nodes and return the waits of `count` transactions. `Wait.delays` is 0 except in `hybrid`."""
     from raclette.sim import measures
     from raclette.sim.config import SimConfig, Workload
     from raclette.sim.models import NetworkSpec
@@ -119,14 +128,14 @@ def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int
         parameters=parameters,
         # Clients must not retry while they wait for a block.
         workload=Workload(count=count, interval=spacing, patience=10_000 * SECOND),
-        # Nakamoto's chain gets extra time, in which the last transactions reach their depth.
+        # Nakamoto's chain runs on for 8 times the mean time of `DEPTH` blocks, so that the last waits can end.
         duration=count * spacing + (0 if hybrid else 8 * DEPTH * interval_s * SECOND),
         fsync_us=round(FSYNC_MS * 1000),
     )
     simulation = Simulation(config, record=True)
     report = simulation.run()
     assert simulation.record is not None
-    times = measures.confirmations(simulation.record, 0 if hybrid else DEPTH)
+    times = measures.confirmations(simulation.record, 0 if hybrid else DEPTH)  # depth 0: only explicit finality counts
     waits = [(final - start) / MILLISECOND for start, final in times if final != NEVER]
     if not report.agreed or len(waits) < count:
         raise InvariantBroken(f"{len(waits)} of {count} transactions are final: {report.violations}")
@@ -146,7 +155,8 @@ def _predict(simulation: "Simulation", raws: Sequence[bytes]) -> list[int]:
     host = simulation.world.hosts[0]
     if not isinstance(host.node, Node) or not isinstance(host.node.engine, HybridEngine):
         raise InvariantBroken("the first simulated node does not run the hybrid engine")
-    schedule, view = host.node.engine.snail.chain.schedule(), view_of(host)
+    schedule = host.node.engine.snail.chain.schedule()  # the committee of each day
+    view = view_of(host)  # the chain of the blocks that the committees have decided
     # Transaction -> (seats by member, quorum, threshold, leader) of its block.
     committees: dict[bytes, tuple[Mapping[bytes, int], int, int, bytes]] = {}
     for number in range(1, view.head.number + 1):
@@ -168,7 +178,8 @@ def _predict(simulation: "Simulation", raws: Sequence[bytes]) -> list[int]:
 def run(settings: Settings, progress: Progress) -> Result:
     """Return the rows for every delay and interval, for Nakamoto's chain, and the slopes."""
     intervals_s, delays_ms = settings.wholes("interval_s"), settings.wholes("delay_ms")
-    count, rows = settings.whole("transactions"), list[Row]()
+    count = settings.whole("transactions")
+    rows: list[Row] = []
     samples = list[tuple[float, float]]()  # (block interval in s, wait beyond the prediction in message delays)
     steps = len(delays_ms) * len(intervals_s) + len(intervals_s)
     for number, (delay, interval) in enumerate((delay, interval) for delay in delays_ms for interval in intervals_s):
@@ -178,7 +189,7 @@ def run(settings: Settings, progress: Progress) -> Result:
         # The regression leaves out the slowest tenth, which may have met a hand-over. Keeping only the waits that
         # match the prediction would force the slope to be zero.
         residuals = sorted((wait.ms - wait.delays * delay) / delay for wait in waits)
-        samples += [(interval, residual) for residual in residuals[: ceil(_EXACT_MIN * len(waits))]]
+        samples += [(interval, residual) for residual in residuals[: ceil(_MATCHING_SHARE_MIN * len(waits))]]
     if len(intervals_s) > 1:
         rows.append(_slope_row(settings, samples))
     nakamoto_rows = []
@@ -194,7 +205,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _is_predicted(wait: Wait, delay: int) -> bool:
-    """Return whether the wait matches the prediction, which fails at hand-overs."""
+    """Return whether the wait is its predicted number of delays, of `delay` ms each, plus at most the disk writes."""
     return 0 <= wait.ms - wait.delays * delay <= _WRITES * FSYNC_MS
 
 
@@ -203,9 +214,9 @@ def _hybrid_rows(settings: Settings, delay: int, interval: int, waits: list[Wait
     point = {"delay_ms": delay, "interval_s": interval}
     measured = median([wait.ms / delay for wait in waits])
     theory = median([wait.delays for wait in waits]).value
-    # Up to `late` transactions are delayed by a hand-over, which shifts the median by as many ranks. Predictions are
-    # whole numbers of delays, so it may then jump by `step`.
-    late = len(waits) - ceil(_EXACT_MIN * len(waits))
+    # A hand-over may slow down up to `late` transactions, which moves the median up by as many ranks. `step` tolerates
+    # that: if the sorted predictions go from 4 to 5 within those ranks it is 1, and if they stay level it is 0.
+    late = len(waits) - ceil(_MATCHING_SHARE_MIN * len(waits))
     step = sorted(wait.delays for wait in waits)[len(waits) // 2 + late] - theory
     exact_share = sum(_is_predicted(wait, delay) for wait in waits) / len(waits)
     return [
@@ -226,8 +237,8 @@ def _hybrid_rows(settings: Settings, delay: int, interval: int, waits: list[Wait
             "part that takes exactly so many delays",
             point,
             exact_share,
-            (exact_share, exact_share),
-            at_least=_EXACT_MIN,
+            (exact_share, exact_share),  # no sampling error is allowed for
+            at_least=_MATCHING_SHARE_MIN,
             tolerance=0.0,
             grounds="a hand-over takes a few decisions of the old committee",
             source=str(RESPONSIVE),
@@ -309,9 +320,12 @@ def _nakamoto_row(settings: Settings, delay: int, interval: int, waits: list[flo
 def _nakamoto_slope(settings: Settings, means: Sequence[Row]) -> Row:
     """Check that Nakamoto's mean wait grows by `DEPTH` + 1 seconds for each second of the block interval."""
     xs = [row.parameters["interval_s"] for row in means]
-    fitted, x_mean = slope(xs, [row.simulated for row in means]), sum(xs) / len(xs)
-    count, is_steeper = means[0].trials, fitted > DEPTH + 1
-    # The slope is a sum of independent terms, one for each point, with these expected values.
+    fitted = slope(xs, [row.simulated for row in means])
+    x_mean = sum(xs) / len(xs)
+    count = means[0].trials  # waits behind each mean; the same in all rows
+    is_steeper = fitted > DEPTH + 1
+    # A least-squares slope is the sum of y (x - x_mean) / sum((x - x_mean)^2) over the points. `terms` has these for
+    # the expected y = (DEPTH + 1) x. The runs are independent, so their errors add in quadrature (`hypot`).
     terms = [(DEPTH + 1) * x * (x - x_mean) / sum((other - x_mean) ** 2 for other in xs) for x in xs]
     error = hypot(*terms) * _relative_error(count)
     # A slope gets steeper if the means with a positive term are too high and the others too low.
@@ -322,7 +336,7 @@ def _nakamoto_slope(settings: Settings, means: Sequence[Row]) -> Row:
         fitted,
         confidence_interval(fitted, error),
         published=float(DEPTH + 1),
-        # With more points the skew fades, so the tolerance on the short side must not be below the normal one.
+        # A sum of more terms is closer to normal, so never tolerate less than a normal distribution needs.
         tolerance=max(skewed, SIGMAS * error),
         grounds=f"the skewed means of {count} waits a point, for a {'steeper' if is_steeper else 'flatter'} slope",
         trials=sum(row.trials for row in means),
@@ -398,8 +412,8 @@ EXPERIMENT = Experiment(
         Parameter("blocks", "blocks of nakamoto's chain", 200, 50, 10_000, quick=100, whole=True),
     ),
     run=run,
-    # How the runs differ from a new network, and the experiment after which this one is listed.
+    # For the report: the protocol parameters that differ from their defaults.
     departures=f"a fixed difficulty, each row's block interval, committee_size = {SEATS} "
     f"and stable_depth = {STABLE_DEPTH}",
-    follows="fruits",
+    follows="fruits",  # the experiment after which this one is listed
 )
