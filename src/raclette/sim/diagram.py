@@ -7,9 +7,16 @@ nodes are named at their lines, and a red ring marks a violation. A flag marks t
 Idle periods are shortened. Plain SVG 1.1 without scripts or fonts of its own, on white, so that it is
 readable on any page.
 
-The input is the simulator's event log (`log.Entry`), in which "found" means mined. A *term* is the period of one
-validator set, a *liar* is a Byzantine node, and a *wait* is a shortened idle period. Times are virtual ns, and bare
-numbers in the drawing code are pixels.
+The input is the simulator's event log. `select`, `around` and `before_fork` choose an excerpt, and `Diagram` draws it.
+An `Entry` has a `time` (virtual ns), a `node`, a type `what`, and a dict `detail`:
+
+- "receive" (at the receiver) and "lost" (at the sender) have the message's "kind", the time "sent", and "from" or "to".
+- "found" (mined), "head" and "final" have the "block" and its "height". A new head also says how many blocks it
+  "added" to the node's chain and "removed" from it.
+- "crash", "partition" and "pause" begin a `_Span` of one node; "restart", "heal" and "resume" end it.
+- "term-started" has the number of the new "term": the period of one validator set.
+
+A *liar* is a Byzantine node, and a *wait* a shortened idle period. Bare numbers in the drawing code are pixels.
 """
 
 from collections import Counter, defaultdict
@@ -32,8 +39,10 @@ ARROWS_READABLE = 120
 NODES_MAX = 40
 # About the width of a page's text, so that a page need not shrink the labels.
 WIDTH = 880
-# Pixels: three margins, and the distance between two nodes' lines.
+# Three margins, and the distance between two nodes' lines. `_LEFT` leaves room for the nodes' names; the heading and
+# the legend need none, and use `_RIGHT` as their left margin too.
 _LEFT, _RIGHT, _TOP, _ROW_HEIGHT = 96, 16, 96, 56
+_LEGEND_GAP, _LEGEND_ROW_HEIGHT = 52, 22  # the gap is below the last node's line
 _ALERT, _LIAR = "#c0392b", "#a3307f"
 _INK, _FAINT, _PAPER = "#22252b", "#626977", "#ffffff"
 # Colours of the blocks of one height, the one that stays on the chain first.
@@ -71,7 +80,7 @@ class _Arrow(NamedTuple):
     sender: int
     receiver: int
     sent: int
-    arrived: int
+    arrived: int  # for a lost message, when the loss was logged
     lost: bool
 
 
@@ -82,7 +91,7 @@ class _Span(NamedTuple):
     node: int
     start: int
     end: int
-    label: str = ""
+    label: str = ""  # names the node's side of a partition, which selects its tint; otherwise equal to `what`
 
 
 class _Mark(NamedTuple):
@@ -90,7 +99,7 @@ class _Mark(NamedTuple):
 
     node: int
     x: int
-    height: int
+    height: int  # in the chain, not in pixels
     block: str
     what: str
     colour: str
@@ -138,8 +147,9 @@ def before_fork(entries: Sequence[Entry]) -> list[Entry] | None:
             continue
         past = [entry for entry in select(entries) if entry.time <= later.time]
         messages = [index for index, entry in enumerate(past) if entry.what in _MESSAGES]
-        limit = ARROWS_READABLE // 3
-        shown = {*[index for index in messages if past[index].time <= earlier.time][-limit:], *messages[-limit:]}
+        per_decision = ARROWS_READABLE // 3
+        before_earlier = [index for index in messages if past[index].time <= earlier.time]
+        shown = {*before_earlier[-per_decision:], *messages[-per_decision:]}
         return [entry for index, entry in enumerate(past) if index in shown or entry.what not in _MESSAGES]
     return None
 
@@ -178,6 +188,7 @@ class Diagram:
         self._arrows = arrows
         self._entries = [entry for entry in entries if start <= entry.time <= stop]
         self._scale = self._make_scale(start, max(stop, start + MICROSECOND))
+        # The axis spans only what is drawn, and spans come from all entries, since one may begin before the excerpt.
         self._start, self._end = self._scale.start, self._scale.end
         spans = _spans(entries, self._end, name_of)
         self._spans = [span for span in spans if span.start <= self._end and span.end >= self._start]
@@ -190,7 +201,8 @@ class Diagram:
         """Return the SVG text."""
         legend = self._legend()
         # `_legend` emits an empty group for each of its rows, so that they can be counted here.
-        height = self._y(self._nodes - 1) + 52 + 22 * legend.count("<g class='legend-row'")
+        legend_rows = legend.count("<g class='legend-row'")
+        height = self._y(self._nodes - 1) + _LEGEND_GAP + _LEGEND_ROW_HEIGHT * legend_rows
         parts = [
             f"<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 {WIDTH} {height}' "
             f"width='{WIDTH}' height='{height}' {_FONT}>",
@@ -201,7 +213,7 @@ class Diagram:
             *(self._shade(span) for span in self._spans),
             self._lines(),
             # Reversed, so that the first kinds of the legend are drawn on top.
-            *reversed([self._draw_arrows(kind, index % 4) for index, kind in enumerate(self._colours)]),
+            *reversed([self._draw_arrows(kind, shift=index % 4) for index, kind in enumerate(self._colours)]),
             self._draw_violation(),
             *(self._flag(entry) for entry in self._entries if entry.what == "term-started"),
             *(_draw_mark(mark, self._y(mark.node)) for mark in self._marks),
@@ -359,13 +371,16 @@ class Diagram:
             colour = _BLOCK_COLOURS[ranked_blocks[height].index(block) % len(_BLOCK_COLOURS)]
             mark = _Mark(entry.node, x, height, block, entry.what, colour)
             # Positions are buckets of 3 pixels on a node's line.
-            before = marks.get((entry.node, x // 3), mark)
+            position = (entry.node, x // 3)
+            occupant = marks.get(position, mark)
             # A miner's own block keeps its square when it becomes the head.
-            if height >= before.height and (before.what, before.block, mark.what) != ("found", block, "head"):
-                marks[entry.node, x // 3] = mark
+            keeps_square = occupant.what == "found" and occupant.block == block and mark.what == "head"
+            if height >= occupant.height and not keeps_square:
+                marks[position] = mark
         return list(marks.values())
 
     def _legend(self) -> str:
+        """Draw an item (label, colour, shape) for each symbol in use, in as many rows as they need."""
         counts = Counter(arrow.kind for arrow in self._arrows)
         items = [(f"{kind} ({counts[kind]})", self._colours[kind], "arrow") for kind in self._colours]
         if any(arrow.lost for arrow in self._arrows):
@@ -377,11 +392,12 @@ class Diagram:
         items += [(name, _INK, what) for what, name in names.items() if what in marked]
         if any(mark.colour != _INK for mark in self._marks):
             items.append(("other block of that height", _BLOCK_COLOURS[1], "head"))
-        parts, x, y = ["<g class='legend-row'/>"], _RIGHT, self._y(self._nodes - 1) + 52
+        parts = ["<g class='legend-row'/>"]
+        x, y = _RIGHT, self._y(self._nodes - 1) + _LEGEND_GAP
         for label, colour, shape in items:
             width = 44 + round(6.6 * len(label))  # the symbol, and an estimate of the text's width
             if x + width > WIDTH - _RIGHT:
-                x, y = _RIGHT, y + 22
+                x, y = _RIGHT, y + _LEGEND_ROW_HEIGHT
                 parts.append("<g class='legend-row'/>")
             parts.append(_legend_symbol(shape, colour, x, y))
             parts.append(f"<text x='{x + 32}' y='{y + 4}' font-size='12' fill='{_INK}'>{escape(label)}</text>")
@@ -440,14 +456,16 @@ def _rank_blocks(entries: Sequence[Entry]) -> dict[int, list[str]]:
             ranks[height].setdefault(block, unadopted)
             continue
         if entry.detail.get("removed"):  # a reorganisation reverts the node's blocks above the common ancestor
-            for old in [old for old in chain if old > height - entry.detail["added"]]:
-                ranks[old][chain.pop(old)] = reverted
-        chain[height], ranks[height][block] = block, adopted
+            for old_height in [known for known in chain if known > height - entry.detail["added"]]:
+                old_block = chain.pop(old_height)
+                ranks[old_height][old_block] = reverted
+        chain[height] = block
+        ranks[height][block] = adopted
     return {height: sorted(blocks, key=blocks.__getitem__) for height, blocks in ranks.items()}
 
 
 def _spans(entries: Sequence[Entry], end: int, name_of: Callable[[int], str]) -> list[_Span]:
-    """Return the spans of crashes, partitions and pauses."""
+    """Return the spans of crashes, partitions and pauses. One that the log leaves open lasts until `end`."""
     start_event_of = {"restart": "crash", "heal": "partition", "resume": "pause"}
     names = {"crash": "down", "partition": "partition", "pause": "paused"}
     open_since: dict[tuple[str, int], Entry] = {}
@@ -473,7 +491,7 @@ def _spans(entries: Sequence[Entry], end: int, name_of: Callable[[int], str]) ->
 
 
 def _choose_colours(arrows: Sequence[_Arrow]) -> dict[str, str]:
-    """Assign distinct colours: known kinds first, in their own order, then the others by name."""
+    """Colour the kinds in the legend's order: as in COLOURS, then by name. Spare colours replace taken ones."""
     seen = {arrow.kind for arrow in arrows}
     spare = cycle(_SPARE_COLOURS)
     chosen: dict[str, str] = {}
@@ -484,18 +502,25 @@ def _choose_colours(arrows: Sequence[_Arrow]) -> dict[str, str]:
 
 
 def _tick_spacing(span: int) -> tuple[int, int, str]:
-    """Return (tick distance in ns, ns per displayed unit, unit name) for at most 10 ticks.
+    """Return (tick distance in ns, ns per displayed unit, unit name) for at most 10 whole steps in `span` ns.
 
     The distance is 1, 2 or 5 times a power of ten.
     """
-    unit, name = (SECOND, "s") if span >= 2 * SECOND else (MILLISECOND, "ms") if span >= 20_000 else (MICROSECOND, "us")
+    if span >= 2 * SECOND:
+        unit, name = SECOND, "s"
+    elif span >= 20 * MICROSECOND:
+        unit, name = MILLISECOND, "ms"
+    else:
+        unit, name = MICROSECOND, "us"
     step = 1
     while span // step > 10:
-        step = step * 2 if span // (step * 2) <= 10 else step * 5 if span // (step * 5) <= 10 else step * 10
+        sufficient_factors = [factor for factor in (2, 5) if span // (step * factor) <= 10]
+        step *= min(sufficient_factors, default=10)
     return step, unit, name
 
 
 def _format_duration(time: int, digits: int = 4) -> str:
+    """Format ns to `digits` significant digits. The early switch to seconds and the second `g` both avoid "1e+03"."""
     if time >= SECOND - MILLISECOND // 2:
         return f"{float(f'{time / SECOND:.{digits}g}'):g} s"
     return f"{time / MILLISECOND:.{digits}g} ms"

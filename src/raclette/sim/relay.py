@@ -1,13 +1,17 @@
 """Simulation of proof of work at *engine fidelity*: thousands of real engines, without gossip or store.
 
-A `RelayKernel` carries blocks (see `block_relay`). This module turns deliveries into events, and effects into timers,
-searches and announcements. At one instant deliveries come first, then timers, then finished searches. The run's digest
-combines a hash of (time, code) of what fired with that of the wires.
+To reach that size, a node is only its consensus state machine (*engine*) with a `LightChain` of headers, and nothing is
+really mined. An engine asks to *seal* (find a nonce for) its *candidate* block, and the time of that *search* is drawn.
 
-An *engine* is the consensus state machine, here without a node around it, and a *light chain* stores only headers. The
-*wires* are the `RelayKernel`. A *search* is a miner's attempt to *seal* (find a nonce for) its *candidate* block; its
-duration is drawn. A block's *slot* is its number in order of creation. An event's *code* packs its kind and node, and
-breaks ties. Times are virtual ns; engines see them plus `epoch`.
+Two event loops take turns. The *wires* (a `RelayKernel`, see `block_relay`) simulate the network, and return deliveries
+of blocks in batches. The driver in this module passes them to the engines, and carries out the engines' effects: it
+queues timers and searches, and announces blocks on the wires. At one instant deliveries come first, then timers, then
+finished searches. Both loops hash their events, so that runs on different implementations can be compared (`digest`).
+
+- A block's *slot* is its number in order of creation; genesis has 0.
+- A queued timer or search is (time, code). The *code* breaks ties; its bits are, from the top, the kind of event, the
+  timer's number, the node, and NODE_BITS zeros. A queue's `first` is its earliest entry, at the time NEVER if empty.
+- Times are virtual ns from the start of the run. Engines see them plus `epoch`.
 """
 
 import gc
@@ -43,7 +47,7 @@ class Draws:
 
     def __init__(self, nodes: int, seed: int) -> None:
         self._seed = seed
-        self._drawn = [0] * nodes
+        self._drawn = [0] * nodes  # the number of each node's draws so far
 
     def next(self, node: int) -> int:
         """Return the node's next draw."""
@@ -53,12 +57,13 @@ class Draws:
 
 def unit_exponential(draw: int) -> int:
     """Convert a uniform 64-bit number to an exponential one of mean 1, in units of 2**-48."""
-    return fixed_point.surprisal(draw) * fixed_point.LN2 >> fixed_point.FRACTION_BITS  # surprisal is -log2
+    # For u = (draw + 1) / 2**64, -ln(u) is -log2(u) (`surprisal`) times ln(2). The shift rescales the product.
+    return (fixed_point.surprisal(draw) * fixed_point.LN2) >> fixed_point.FRACTION_BITS
 
 
 @lru_cache(maxsize=256)
 def search_work(target: int) -> int:
-    """Return the expected hashes for `target`, times the nanoseconds of a second."""
+    """Return the mean time (ns) to meet `target` at one hash per second."""
     return ((1 << 256) // (target + 1)) * SECOND
 
 
@@ -94,7 +99,8 @@ class Spread:
 class Relayed(ABC):
     """Base class of the drivers of mining engines: `Relay`, and the memoising `fast.shared.SharedRelay`.
 
-    `calls` counts the calls to engines. It can be lower than `happened` in a driver that memoises their results.
+    Call `join` for each node of the wires, then `run`, and then read the results. `calls` counts the calls to engines.
+    Here it equals `happened`; a driver that reuses one call's result for several nodes overrides that property.
     """
 
     def __init__(
@@ -102,13 +108,14 @@ class Relayed(ABC):
     ) -> None:
         self.now = self.calls = 0
         self.wires = wires
-        # Sealing time and miner of each block, genesis first.
+        # Sealing time and miner of each block, by slot. The entries for genesis are placeholders.
         self.sealed_at = [0]
         self.miners = [0]
         self.register = register  # all blocks by slot, and the slots by hash
         self._fired = 0  # the number of fired timers and finished searches
-        self._seal = seal
+        self._seal = seal  # makes a simulated proof of work, without searching
         self._epoch = epoch
+        # The remaining fields are indexed by node. A candidate is None until the node's first search.
         self._hash_power = hash_power
         self._engines: list[Engine] = []
         self._chains: list[LightChain] = []
@@ -177,13 +184,19 @@ class Relayed(ABC):
         self.sealed_at.append(time)
         self.miners.append(node)
         engine = self._engines[node]
-        # Under a custom mining rule, the full header also has references to stale blocks.
+        # A custom mining rule may add references to stale blocks. Peers get the header with them, while the miner's
+        # engine gets back the one that it asked to have sealed.
         header = engine.completed(sealed) if isinstance(engine, RuleEngine) else sealed
         return sealed, self.register.add(Block(header))
 
 
 class Relay(Relayed):
-    """Relay that passes every event to the node's own engine, on any wires."""
+    """Driver that passes every event to the node's own engine, and works with any `RelayKernel`.
+
+    As a shortcut, a timer that a node sets during a delivery is not queued if it is *imminent*: due before the node's
+    next delivery and before all queued timers and searches. It fires at once, with `now` advanced, so `now` may step
+    back for the batch's next delivery. That is safe, because no engine can affect the deliveries of the current batch.
+    """
 
     def __init__(
         self,
@@ -197,7 +210,7 @@ class Relay(Relayed):
     ) -> None:
         super().__init__(wires, register, seal, hash_power=hash_power, epoch=epoch)
         self._blocks_wanted = 0
-        self._last_block_event_at = 0
+        self._last_block_event_at = 0  # the time of the last delivery or finished search
         self._next_draw = draws.next
         self._timers = Timers(wires.nodes)
         self._searches = Searches(wires.nodes)
@@ -217,7 +230,7 @@ class Relay(Relayed):
             while (due := self._next_due()) <= self._end_time() and (due < NEVER or self.wires.pending):
                 limit, deliveries = self.wires.run(due)
                 self._deliver(list(deliveries), limit)
-                self._fire_before(min(limit, self._end_time() + 1))
+                self._fire_before(min(limit, self._end_time() + 1))  # the end time itself is included
                 self._hash_fired()
             self.wires.finish()  # lets everything that is still under way arrive
 
@@ -228,7 +241,6 @@ class Relay(Relayed):
 
     def _next_due(self) -> int:
         """Return the time of the next timer or finished search."""
-        # Each queue's `first` is its earliest entry, as (time, code).
         return min(self._timers.first[0], self._searches.first[0])
 
     def _end_time(self) -> int:
@@ -261,14 +273,13 @@ class Relay(Relayed):
         """Run the timers and searches that end before `limit`, in order."""
         timers, searches = self._timers, self._searches
         while True:
-            first = timers.first
-            if searches.first < first:
-                first = searches.first
-                if first[0] >= limit:
+            if searches.first < timers.first:
+                time, code = searches.first
+                if time >= limit:
                     return
-                self._end_search(*first)
+                self._end_search(time, code)
                 continue
-            time, code = first
+            time, code = timers.first
             if time >= limit:
                 return
             name = timers.pop()
@@ -326,7 +337,7 @@ class Relay(Relayed):
             self._fire_now(node, imminent)
 
     def _is_next_event(self, due: int) -> bool:
-        """Return whether a timer at `due` is the node's next event; if so, firing it early affects no other node."""
+        """Return whether `due` precedes the queued timers and searches of all nodes."""
         return due < self._timers.first[0] and due < self._searches.first[0]
 
     def _fire_now(self, node: int, timer: SetTimer) -> None:
@@ -342,7 +353,7 @@ class Relay(Relayed):
         mean_ns = mean_search(search_work(effect.target), self._hash_power[node])
         duration_ns = mean_ns * self._next_draw(node) >> fixed_point.FRACTION_BITS
         self._candidates[node] = effect.header
-        self._searches.start(node, min(self.now + 1 + duration_ns, NEVER))
+        self._searches.start(node, min(self.now + 1 + duration_ns, NEVER))  # a search takes at least 1 ns
 
     def _end_search(self, time: int, code: int) -> None:
         node = code >> NODE_BITS & NODE_MASK
@@ -350,7 +361,8 @@ class Relay(Relayed):
         self._record_fired(time, code)
         self._searches.stop(node)
         sealed, slot = self._make_block(time, node)
-        if slot != self.wires.add(time, node):  # gives the block to its miner, and returns the wires' slot for it
+        slot_on_wires = self.wires.add(time, node)  # only the miner has the block, until its engine publishes it
+        if slot != slot_on_wires:
             raise Misuse(
                 "two parts of the simulator gave one block different numbers; please report this bug in Raclette"
             )
@@ -359,6 +371,7 @@ class Relay(Relayed):
         self._handle(node, Sealed(self._epoch + time, sealed))
 
     def _publish(self, node: int, effect: Publish) -> None:
+        """Announce the message's block to the node's neighbours. The wires carry no other messages."""
         message = effect.message
         if carries_block(message):
             self.wires.announce(self.now, self.register.slots[message.header.hash], node)

@@ -1,7 +1,7 @@
 """Conformance tests of a consensus engine. Every engine must pass `check_engine`; a failure names the property.
 
-Four or more engines run on light chains in a small synchronous network. The checks use their messages, records and
-certificates:
+An engine is a state machine that takes events and returns effects, such as "send" or "persist". The tests record a few
+engines in a simulated network, then inspect, replay and damage the recording. The checks (and their modules) are:
 
 - the engine is deterministic: the same events give the same effects;
 - `copy.deepcopy` gives an independent engine, which `raclette lab explore` needs to branch from a state;
@@ -20,13 +20,15 @@ certificates:
 
 These checks do not test the protocol's own correctness; `invariants`, `direct`, `raclette hunt` and simulations do.
 
-A *world* is one such network, and `world[i]` its i-th replica, with a recorded `history`. `exam` is the world without
-faults; in `degraded`, the first engine stops sending. Light chains execute no transactions. *Records* are what an
-engine persists. A *claim* is a signature with its author and digest; `signatures.holds` verifies it. `fail_requirement`
-raises InvariantBroken with the property that should have held.
+A *world* is one such network. The checks share three: `exam` has no faults, in `degraded` the first engine stops
+sending, and `stalled` loses the messages that would finalise a block. In a world:
 
-Each step of a `history` has an event and its effects; an event of type `bytes` is a transaction that was submitted to
-the chain. `world.sent` lists (author, message) pairs.
+- `world[i]`, or `instances[i]`, is a replica: an engine with a `LightChain`, which stores blocks but executes nothing.
+- A replica's `history` has each event with its effects. An event of type `bytes` is a transaction given to the chain.
+- `sent` lists all messages as (sender's node id, message).
+
+*Records* are the keys and values that an engine persists. A *claim* is a signature with its author and digest, which
+`signatures.holds` verifies. `fail_requirement` raises InvariantBroken; its text says what should have held.
 """
 
 import json
@@ -107,7 +109,9 @@ def questions(
 ) -> Iterator[Question]:
     """Run the exam step by step, yielding each `Question` (title, hint for a failure) before its check.
 
-    With `tolerates_one_failure`, the protocol must tolerate the loss of one of the `engines`.
+    A check runs when the caller asks for the next item, so an exception belongs to the last question yielded. A
+    `Skipped` with the same title says that the check did not apply. `engines` is the size of each world, and `roll`
+    maps their node ids to validators with stakes. `check_absence` and `check_engine` explain the other arguments.
     """
     make_world = partial(
         ExamWorld, factory, parameters, seed, sealer or search_nonce, roll or (lambda ids: ()), engines=engines
@@ -209,7 +213,7 @@ def questions(
 
 
 def _run_stalled(normal: ExamWorld) -> ExamWorld:
-    """Run a new world like `normal` in which finality stalls, so that its engines time out and send their proofs.
+    """Run a new world like `normal` in which finality stalls, so that its engines send their view-change messages.
 
     From FAULTS_START on, it drops the kinds of messages that finalised blocks in `normal`.
     """
@@ -259,6 +263,7 @@ def _check_basics(exam: ExamWorld) -> None:
         if type(weight) is not int or weight < 0 or type(reward) is not int or reward < 0:
             fail_requirement("weight and reward are integers, not negative")
         certificate = chain.certificate(header.hash)
+        # With `needs_certificate`, finality is proved by signatures. The engine returns them for its host to verify.
         if engine.needs_certificate and number <= chain.finalized.number:
             claims = engine.check_certificate(header, certificate)
             if not claims or not all(exam.signatures.holds(claim) for claim in claims):
@@ -305,8 +310,8 @@ def _replay_matches(engine: Engine, chain: LightChain, history: Sequence[Step]) 
 def check_absence(degraded: ExamWorld, *, tolerates_one_failure: bool) -> bool:
     """Check that all transactions are executed after the first engine falls silent. Raises InvariantBroken.
 
-    Without `tolerates_one_failure` the protocol may halt, and the result is then False; but if it executes most of the
-    transactions it must execute all.
+    Return True if they are. Without `tolerates_one_failure` the chain may halt instead, and the result is False. A
+    chain that has included most of the transactions does not count as halted, and so must include all.
     """
     # `connected` leaves out the silent replica. A chain's `pool` has the pending transactions, and `included` those in
     # its blocks.
@@ -327,12 +332,13 @@ def _check_codec(exam: ExamWorld, degraded: ExamWorld) -> None:
         decoded = engine.decode(payload)
         if engine.encode(decoded) != payload:
             fail_requirement(f"{message.kind}: decoding and encoding gives the same bytes")
-        # A closed message is an undecoded envelope for a nested engine that is not running.
+        # An engine that wraps others leaves a message undecoded ("closed") if the addressed one is not running.
         if is_closed(decoded):
             if decoded.claims():
                 fail_requirement(f"{message.kind}: a closed message has no claims")
             continue
         if carries_block(message) and carries_block(decoded):
+            # Only the block's header is encoded. Attach the body again, so that the two messages can be compared.
             if decoded.block is not None:
                 fail_requirement(f"{message.kind}: the body does not travel with the message")
             if decoded.header != message.header:
@@ -348,7 +354,7 @@ def _check_codec(exam: ExamWorld, degraded: ExamWorld) -> None:
 def _fuzz_codec(exam: ExamWorld, engine: Engine) -> None:
     """Check that random and damaged bytes raise only the documented errors, as a message and as a certificate."""
     rng = exam.rng
-    # Damage a sample of the real messages in three ways: flip a bit, truncate, and append a byte.
+    # Damage some 200 of the real messages in three ways: flip a bit, truncate, and append a byte.
     payloads = [engine.encode(message) for _, message in exam.sent[:: max(1, len(exam.sent) // 200)]]
     samples = [b"", b"\x00", b"\xff" * 40, *(rng.bytes(rng.between(1, 300)) for _ in range(300))]
     for payload in payloads:
@@ -373,7 +379,7 @@ def _fuzz_codec(exam: ExamWorld, engine: Engine) -> None:
 
 
 def _check_records(exam: ExamWorld) -> None:
-    """Check that Persist precedes signed messages, and that the records of any moment can be loaded."""
+    """Check that the first Persist precedes its step's signed messages, and that engines start from their records."""
     signed_kinds = sorted({message.kind for author, message in exam.sent if _has_signed(author, message)})
     if signed_kinds and not any(
         isinstance(effect, Persist) for replica in exam.instances for effect in replica.effects()
@@ -381,7 +387,8 @@ def _check_records(exam: ExamWorld) -> None:
         fail_requirement(
             f"engines that sign ({', '.join(signed_kinds)}) keep records, or they may equivocate after a crash"
         )
-    replica, disk = exam[0], Disk()
+    replica = exam[0]
+    disk = Disk()  # collects the replica's Persist effects in `records`
     for index, step in enumerate(replica.history):
         has_sent_signed = False
         for effect in step.effects:
@@ -414,31 +421,32 @@ def _check_invalid_events(exam: ExamWorld) -> None:
     own_id = exam[2].node_id
     messages = [message for author, message in exam.sent if author != own_id]
     blocks = [message.block for message in messages if carries_block(message) and message.block is not None]
+    uncertified_block, unknown_timer, unrequested_seal = range(3)
     for number in range(600):
         now = EXAM_START + rng.below(1 << 40)  # within about 18 minutes
-        # 0: a block with a random certificate; 1: an unknown timer; 2: a proof of work that the engine did not request;
-        # otherwise a recorded message, out of order.
-        kind = rng.below(8)
-        if kind == 0 and blocks:
+        kind = rng.below(8)  # the five unnamed kinds deliver a recorded message out of order
+        if kind == uncertified_block and blocks:
             block = rng.choice(blocks)
             tampered = Block(block.header, (*block.transactions, b"slipped in"))
             event: Event = BlockReceived(now, rng.bytes(32), rng.choice((block, tampered)), rng.bytes(rng.below(200)))
-        elif kind == 1:
+        elif kind == unknown_timer:
             event = TimerFired(now, f"no such timer {number}")
-        elif kind == 2:
+        elif kind == unrequested_seal:
             event = Sealed(now, Header(parent_hash=rng.bytes(32), number=rng.below(9), timestamp=rng.next64() >> 1))
         elif messages:
             peer = rng.choice((rng.bytes(32), exam[0].node_id))
             event = Received(now, peer, rng.choice(messages))
         else:
-            event = Pending(now)
+            event = Pending(now)  # "transactions are waiting"
         try:
             effects = engine.handle(event)
         except Exception as error:
             fail_requirement(f"no event makes the engine raise: {error!r} for {type(event).__name__}")
         for effect in effects:
             apply_to_chain(chain, effect)
-        if kind in (1, 2) and any(isinstance(effect, Adopt | Finalize | Accuse) for effect in effects):
+        # Recorded messages and blocks may be valid, so the engine is free to act on them.
+        must_be_ignored = kind in (unknown_timer, unrequested_seal)
+        if must_be_ignored and any(isinstance(effect, Adopt | Finalize | Accuse) for effect in effects):
             fail_requirement(
                 f"an event that breaks the protocol changes nothing: {type(event).__name__} gave {effects!r}"
             )

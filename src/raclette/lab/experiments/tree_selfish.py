@@ -1,12 +1,16 @@
 """Simulates selfish mining against honest miners that use the real fork choice, for the experiment `selfish`.
 
-Two honest groups stand for many miners. Both hear honest blocks at once. When the attacker answers an honest block with
-one of its own, the first group hears the attacker's block first and the second the honest one; gamma is the power of
-the first group. Which branch each group mines on is its tree's own decision (of two equal branches it keeps the first
-that it saw), and the revenue is read off the chain that both agree on.
+The attacker withholds its blocks, and publishes them just in time to displace honest ones (Eyal and Sirer 2014,
+algorithm 1). Its *revenue* is its share of the blocks in the resulting chain. A *race* lasts from its first withheld
+block until all miners agree again. Its answer to an honest block depends on the lead that it has left:
 
-SM1 is the selfish mining of Eyal and Sirer 2014, and alpha the attacker's share of the hash power. A *race* lasts from
-the attacker's first withheld block until all miners agree again.
+- 0 blocks: it publishes its branch. This makes a *tie* of two public branches, which the next block decides.
+- 1 block: it publishes its branch, and wins the race.
+- More: it publishes only up to the honest height, and the race goes on.
+
+The honest miners form two groups, each with a block tree that keeps the first seen of two equal branches. The *near*
+group gets the attacker's answer before the honest block, and the *far* group after it. So in a tie, the near group
+mines on the attacker's branch. There is no clock: what is published reaches both groups before the next block is found.
 """
 
 from raclette.chain.header import Header
@@ -20,24 +24,28 @@ class SelfishWorld:
     """One attacker and two groups of honest miners."""
 
     def __init__(self) -> None:
-        self._blocks = BlockFactory()  # `on(parent_hash)` makes a block, and `tree()` a miner's fork choice
-        self._near = self._blocks.tree()  # hears the attacker first
+        self._blocks = BlockFactory()  # `on(parent_hash)` makes a block, and `known` has all blocks by hash
+        self._near = self._blocks.tree()  # a tree's `head` is the hash of the block on which the group mines
         self._far = self._blocks.tree()
-        self._fork = self._blocks.genesis  # the last common block
+        self._fork = self._blocks.genesis  # the head on which all miners last agreed
         self._branch: list[Header] = []  # the attacker's blocks above it
         self._published = 0  # how many of them are public
         self._attacker_hashes: set[bytes] = set()  # the hashes of the attacker's blocks
-        self.gained = 0  # the attacker's blocks up to the fork
-        self.length = 0  # all blocks up to the fork
+        self.length = 0  # the number of blocks in the agreed chain, which ends at `_fork`
+        self.gained = 0  # how many of those are the attacker's
 
     @property
     def decided(self) -> bool:
-        """Whether the attacker has no private branch."""
+        """Whether no race is running, so that `length` and `gained` cover the whole chain."""
         return not self._branch
+
+    def _is_tied(self) -> bool:
+        """Return whether the attacker's whole branch is public. Had it been the longer one, the race would be over."""
+        return 0 < self._published == len(self._branch)
 
     def attacker_finds(self) -> None:
         """Extend the private branch; in a tie, publish it and win."""
-        tied = 0 < self._published == len(self._branch)
+        tied = self._is_tied()
         block = self._blocks.on(self._branch[-1].hash if self._branch else self._fork.hash)
         self._attacker_hashes.add(block.hash)
         self._branch.append(block)
@@ -48,18 +56,18 @@ class SelfishWorld:
     def honest_finds(self, near: bool) -> None:
         """Extend one group's head; the attacker responds before the block propagates."""
         block = self._blocks.on((self._near if near else self._far).head)
-        public, private = block.number - self._fork.number, len(self._branch)
-        tied = 0 < self._published == private
-        if private and not tied:
-            # Eyal and Sirer 2014, algorithm 1: if the lead was one or two, publish the whole branch; with a longer
-            # lead, publish only up to the honest height.
-            publish_count = private if private - public <= 1 else public
+        honest_length = block.number - self._fork.number
+        attacker_length = len(self._branch)
+        lead_left = attacker_length - honest_length
+        tied = self._is_tied()
+        if attacker_length and not tied:
+            publish_count = attacker_length if lead_left <= 1 else honest_length
             self._publish(publish_count, rival=block)
         else:
             self._near.add(block)
             self._far.add(block)
         # The race ends if this block broke a tie, met no private branch, or lost to the published branch.
-        if tied or private == 0 or private - public == 1:
+        if tied or attacker_length == 0 or lead_left == 1:
             self._settle()
 
     def _publish(self, count: int, rival: Header | None = None) -> None:
@@ -80,7 +88,8 @@ class SelfishWorld:
         self.length += cursor.number - self._fork.number
         new_fork = cursor
         while cursor.number > self._fork.number:
-            self.gained += cursor.hash in self._attacker_hashes
+            if cursor.hash in self._attacker_hashes:
+                self.gained += 1
             cursor = self._blocks.known[cursor.parent_hash]
         self._fork = new_fork
         self._branch = []
@@ -88,9 +97,15 @@ class SelfishWorld:
 
 
 def selfish_share(seed: int, stream: int, alpha: float, gamma: float, blocks: int) -> tuple[float, float]:
-    """Return the revenue and its standard error for about `blocks` mined blocks, in independent batches."""
+    """Return the revenue and its standard error for about `blocks` mined blocks, in independent batches.
+
+    `alpha` is the attacker's share of all hash power, and `gamma` the near group's share of the honest hash power.
+    Batch i uses the seed's random sequence number `stream + i`, and runs on until its last race is decided.
+    """
     gained, lengths = [], []
-    alpha_threshold, gamma_threshold = int(alpha * 2**53) << 11, int(gamma * 2**53) << 11  # as fractions of 2**64
+    # A uniform 64-bit draw is below a threshold with that probability, cut to the 53 bits of a float.
+    alpha_threshold = int(alpha * 2**53) << 11
+    gamma_threshold = int(gamma * 2**53) << 11
     for batch in range(BATCHES):
         random = Random(seed, stream + batch)
         world = SelfishWorld()

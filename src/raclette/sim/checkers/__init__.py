@@ -3,9 +3,17 @@
 `make_checkers` selects those that apply to a run's configuration, and `watch` connects them to the simulated network,
 the *world*. They check *whole nodes*, with ledger, gossip and sync; `sim.harness` tests consensus engines alone.
 
-A *liar* is a Byzantine node. A *judge* finds the culprits of a fork (`forensics`). In a run with a *core*, only the
-faults of those nodes must end. `config.changes` are planned changes of the validator set, and `config.restores` faults
-in which a node loses its database. The `subject` is the run under check, and its `view_of` reads an honest node.
+To add a checker, subclass `Base` and list it below, with the condition under which it applies. It takes the `subject`
+(the run's config, genesis and accessors), or only `subject.view_of`, which reads an honest node's state. The conditions
+use these parts of the config, all empty in a plain run:
+
+- `liars`: the Byzantine nodes, each with the name of its strategy.
+- `changes`: planned changes of the validator set. The period of one set is a *term*.
+- `restores`: faults in which a node loses its database.
+- `joins`: faults in which a node joins, perhaps from a `snapshot`, or with a block that it is told to `trust`.
+- `core`: the only nodes that must finish their work; the faults of the others may last.
+- `settings`: the node settings that differ from those of a deployed node.
+- `usage`: clients beside the regular `workload`.
 """
 
 from collections.abc import Sequence
@@ -61,11 +69,14 @@ from raclette.sim.world import Listener, World
 
 def make_checkers(subject: Subject) -> list[RunChecker]:
     """Return the checkers for a run of whole nodes: the general ones and the protocol's own."""
-    audit, view_of = Audit(subject), subject.view_of  # `audit` executes each chain once for three checkers
+    audit = Audit(subject)  # executes each honest chain once, for the three checkers that share it
+    view_of = subject.view_of
     liar_names = {spec.name for spec in subject.config.liars.values()}
-    # Lemmas are invariants that a protocol states about itself.
-    judge, lemmas = judge_of(subject.genesis), lemmas_of(subject.config.protocol)
+    judge = judge_of(subject.genesis)  # finds a fork's culprits; None if the protocol has no forensics
+    lemmas = lemmas_of(subject.config.protocol)  # invariants that the protocol states about itself
     parameter_sets = [subject.genesis.protocol_parameters, *(change.parameters for change in subject.config.changes)]
+    makes_idle_blocks = any(parameters.get("idle_interval_ms") for parameters in parameter_sets)
+    limits_relaying = any(setting.name == "flood_max" for setting in subject.config.settings)
     return [
         NoEngineError(view_of),
         *([LemmasOnNodes(subject, lemmas)] if lemmas else []),
@@ -74,26 +85,26 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         Validity(audit),
         ExactlyOnce(audit),
         Supply(audit),
-        OneVerdict(view_of),
+        OneVerdict(view_of),  # no honest node rejects a block that another has executed
         *([OneMachine(view_of, subject.config.faults)] if subject.config.restores else []),
         *_storage_checkers(subject),
         *([TermsKept(subject)] if subject.config.changes else []),
         *([OneVote(subject)] if ELECTIONS in traits_of(subject.config.ledger).capabilities else []),
         *([Market(subject)] if "market" in subject.genesis.ledger_parameters else []),
         *([FairOrder(subject)] if front_run.NAME in liar_names else []),
-        *([Outcomes(subject)] if subject.config.workload.calls else []),
+        *([Outcomes(subject)] if subject.config.workload.calls else []),  # contract calls end as planned
         *_usage_checkers(subject),
-        # A banned node can neither follow nor vote, so bans are reported before their consequences.
+        # A banned node can neither follow nor vote, so bans are listed, and thus reported, before `Liveness`.
         NoHonestBan(subject),
         TrueSignaturesOfLiars(view_of) if liar_names else TrueSignatures(view_of),
         Liveness(view_of, subject.missing),  # `missing` says why the run has not finished
-        *([IdleBlocks(subject)] if any(each.get("idle_interval_ms") for each in parameter_sets) else []),
+        *([IdleBlocks(subject)] if makes_idle_blocks else []),
         *([Pause(subject)] if must_alternate(subject.config) else []),  # weighted leaders must take turns evenly
         *([RunningQuorum(subject)] if subject.config.changes else []),
-        *([LinkReports(view_of)] if subject.config.core else []),
-        *([ThinRelays(view_of)] if any(setting.name == "flood_max" for setting in subject.config.settings) else []),
+        *([LinkReports(view_of)] if subject.config.core else []),  # validators keep reporting missing links
+        *([ThinRelays(view_of)] if limits_relaying else []),
         LeftBehind(subject),
-        Horizons(subject),
+        Horizons(subject),  # a node warns its clients when it may be out of date
         MemoryBounds(subject),
         SyncRequests(view_of),
         PeriodicTimers(subject),
@@ -123,23 +134,24 @@ def _storage_checkers(subject: Subject) -> list[RunChecker]:
     A single node has no peer to join from. In such a run, joining is tested only on nodes that the checkers create.
     """
     config = subject.config
-    is_single_node = config.nodes == 1 and config.rejoins  # `rejoins`: nodes far behind get a snapshot
+    # `rejoins` means that operators give a snapshot to a node that is too far behind.
+    tests_joining_alone = config.nodes == 1 and config.rejoins
     prunes = any(setting.name == "keep_blocks" for setting in config.settings)
     return [
         *([Storage(subject)] if prunes or config.joins else []),
-        *([Snapshots(subject)] if is_single_node or any(join.snapshot for join in config.joins) else []),
-        *([Trust(subject)] if is_single_node or any(join.trust for join in config.joins) else []),
+        *([Snapshots(subject)] if tests_joining_alone or any(join.snapshot for join in config.joins) else []),
+        *([Trust(subject)] if tests_joining_alone or any(join.trust for join in config.joins) else []),
     ]
 
 
 def _protocol_checkers(subject: Subject, judge: Forensics | None) -> list[RunChecker]:
     """Return the checkers that depend on what the protocol's `lab` package declares."""
     protocol = subject.config.protocol
-    # `on_nodes` returns the protocol's declarations for runs of whole nodes.
-    checks, view_limit, rule = on_nodes(protocol), views_max(subject.genesis), certificate_rule(protocol)
-    # Proof-of-work chains have a module `backbone`, with checkers such as the common prefix. A custom protocol may
-    # declare a function that edits the list of checkers.
-    backbone, customise = find_protocol(protocol).lab("backbone"), declared(protocol, "checkers")
+    checks = on_nodes(protocol)  # its `watched` maps names to factories of invariants on engines
+    view_limit = views_max(subject.genesis)  # the views within which a transaction must be decided, if bounded
+    rule = certificate_rule(protocol)
+    backbone = find_protocol(protocol).lab("backbone")  # a module of proof-of-work properties, or None
+    customise = declared(protocol, "checkers")  # a custom protocol's function that edits the list, or None
     checkers: list[RunChecker] = [
         *(Invariant(subject, name, make()) for name, make in checks.watched.items()),
         *([BoundedViews(subject, view_limit)] if view_limit else []),
@@ -152,8 +164,12 @@ def _protocol_checkers(subject: Subject, judge: Forensics | None) -> list[RunChe
 
 
 def watch(world: World, checkers: Sequence[RunChecker]) -> None:
-    """Register the checkers for the hooks that they have: nodes' notices (observers), frames (listeners) and boots."""
-    # Checkers that inherit the empty `observe` are left out.
+    """Register each checker for the hooks that it implements.
+
+    `observe` gets a node's notices, such as a new head. A `Listener` has `heard`, which gets each received message.
+    `booted` is called when a node is about to start.
+    """
+    # `__func__` is the function behind a bound method: leave out the checkers that inherit the empty `observe`.
     world.observers += [each for each in checkers if getattr(each.observe, "__func__", None) is not Base.observe]
     world.listeners += [checker for checker in checkers if isinstance(checker, Listener)]
     world.on_boot += [checker.booted for checker in checkers if hasattr(checker, "booted")]

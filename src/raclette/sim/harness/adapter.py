@@ -4,11 +4,16 @@ An adapter names the protocol's messages, invariants and Byzantine behaviour, an
 exports its adapter class as `ADAPTER` in its module `lab.adapter`. Without that module it gets the adapter of the *kit*
 (the base classes for users' own protocols) if it is built on that, and otherwise `fallback_adapter.Plain`.
 
-A *world* is a simulated network of *replicas*: consensus engines without the rest of a node, such as sync. It is
-*healed* when its faults have ended, and has *settled* when its replicas have executed all transactions. A *tactic* is
-one way in which the hunt draws a run's faults (docs/reference/hunt-tactics.md); `calm` has steady load and an honest
-leader. A *liar* is a Byzantine replica, and a *lie* a named way to falsify its messages. An *observer* is a replica
-without a vote. A *seal* is a block's proof of work.
+Most methods serve a *world*: a simulated network of *replicas*, which are consensus engines without the rest of a node,
+such as block sync. Only `draw_node_parameters` and `fit_nodes` are specific to runs of whole nodes. For one world:
+
+1. `draw_parameters` gives the values called `drawn`, and `parameters` completes them for the replicas' node ids.
+2. `factory` makes the engines, `checkers` their invariants, and `make_adversary` controls each *liar* (Byzantine
+   replica). A *lie* is a named way to falsify a liar's messages.
+3. A *tactic* supplies the faults (docs/reference/hunt-tactics.md). When they have ended, the world is *healed*.
+4. Within `patience_ms` it must *settle*, that is, execute all transactions. `finish` and `tally` then inspect it.
+
+A *kind* is the name of a type of message, such as "prepare". An *observer* is a replica without a vote.
 """
 
 from abc import ABC, abstractmethod
@@ -50,8 +55,8 @@ class MinedChain(NamedTuple):
 class Adapter(ABC):
     """The hunt's view of one protocol. The defaults suit a BFT protocol without mining.
 
-    Further abilities are optional: see `schedule.Fitter`, `schedule.Planner`, `steady.Paced`, `latency.Bounded` and
-    `lasting_faults.Tolerant` in `lab.hunt.engines`.
+    A subclass can add the methods of these optional interfaces in `lab.hunt.engines`: `schedule.Fitter`,
+    `schedule.Planner`, `steady.Paced`, `latency.Bounded` and `lasting_faults.Tolerant`.
     """
 
     protocol: str
@@ -59,32 +64,33 @@ class Adapter(ABC):
     adversary: type[Adversary[Any]] = Adversary
     # Kinds of messages for which equivocation must lead to an accusation with evidence.
     convicts: Sequence[str] = ()
-    # Kinds of messages without a block that a leader must send.
+    # Kinds of messages without a block that a leader must send. A liar that is to keep leading leaves them intact.
     duties: Sequence[str] = ()
-    # Kinds of messages that tell a replica that a block is decided. Hand-made schedules use them when this protocol
-    # runs inside another one.
+    # Kinds of messages that tell a replica that a block is decided. When this protocol runs inside `hybrid`, tests drop
+    # them to hide a decision from some replicas.
     deciding: tuple[str, ...] = ()
     # True if the ledger's blocks are mined: replicas then keep all blocks on disk, and repeat their `greeting`.
     seals = False
     # True if committees are elected from a proof-of-work chain, and change during a run.
     rotates = False
-    # True if rounds might be fixed time slots. The hunt then measures whether they are, and in its test of quorum sizes
-    # expects progress only from n - f of the votes.
+    # True if rounds may follow the clock instead of votes; the hunt then measures whether they do. Its test of quorum
+    # sizes then demands progress only with all but the tolerated faulty weight, not with a bare quorum.
     may_be_clocked = False
-    # After losing one kind of message for a time T, the tactic `steady` allows this many T more for recovery.
+    # Extra time to recover in the tactic `steady`, as a multiple of the time for which a kind of message was lost.
     recovery_outages = 0
-    # Counters, of `tally` or of the tactics, that a hunt of full length must raise at least once.
+    # Coverage goals: names of counters, of `tally` or of the tactics, that must not stay 0 in a hunt of full length.
     expected: Sequence[str] = ()
     # Unusual values of parameters with which a small world still makes progress quickly (`hunt.parameters`).
     odd_values: Mapping[str, Sequence[Any]] = MappingProxyType({})
-    mined_chain: MinedChain | None = None
+    mined_chain: MinedChain | None = None  # None if a single node cannot grow a branch
 
     def __init__(self, protocol: str = "") -> None:
         """Look up `protocol`, by default the one that the class names. Raise ConfigError if it is unknown."""
         self.protocol = protocol or self.protocol
         self._entry = find_protocol(self.protocol)  # the protocol's entry in the registry of protocols
         self.adversary = find_adversary(self._entry, self.adversary)
-        # The validator registry of the world's chains; `parameters` sets it where votes are weighed by stake.
+        # The validators with their stakes, which `factory` puts into each replica's chain. Empty unless a subclass
+        # that weighs votes by stake sets it in its `parameters`.
         self._roll: tuple[Member, ...] = ()
 
     @property
@@ -95,7 +101,7 @@ class Adapter(ABC):
     @property
     @abstractmethod
     def phases(self) -> Sequence[str]:
-        """Return those `kinds` that belong to a round."""
+        """Return those `kinds` that are the steps of a consensus round, such as its proposal and votes."""
 
     @cached_property
     def lies(self) -> Mapping[str, Sequence[str]]:
@@ -109,17 +115,21 @@ class Adapter(ABC):
 
     @property
     def retorts(self) -> Sequence[str]:
-        """Return the names of the adversary's lies that answer a received message."""
+        """Return the names of the adversary's attacks that answer a received message, instead of replacing its own."""
         return self.adversary.RETORTS
 
     def make_adversary(self, replica: Replica | BareReplica, random: Random) -> Adversary[Any]:
-        """Create the adversary that controls a Byzantine replica; by the method `trickster` if a subclass has one."""
-        adversary: Adversary[Any] = getattr(self, "trickster", self.adversary)(replica, random)
+        """Create the adversary that controls a Byzantine replica."""
+        # A custom adapter may define a method `trickster(replica, random)`, which replaces the class `adversary`.
+        make = getattr(self, "trickster", self.adversary)
+        adversary: Adversary[Any] = make(replica, random)
         return adversary
 
     def factory(self) -> EngineFactory:
         """Return a factory of honest engines whose proof of work is simulated. Call it after `parameters`."""
-        entry, registry, seal = self._entry, self._roll, IdealSeal(b"world")
+        entry = self._entry
+        registry = self._roll  # as the last call of `parameters` left it
+        seal = IdealSeal(b"world")  # the simulated proof of work, shared by all these engines
 
         def make(setup: EngineSetup) -> Engine:
             if registry and isinstance(setup.chain, LightChain):
@@ -141,11 +151,11 @@ class Adapter(ABC):
         return config
 
     def suits_calm(self, drawn: Mapping[str, Any]) -> bool:
-        """Return whether honest replicas meet the expectations of the tactic `calm` with these parameters."""
+        """Return whether these parameters suit the tactic `calm`, which tests steady load under an honest leader."""
         return True
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
-        """Complete the drawn parameters for replicas with these node ids."""
+        """Return `drawn`, with these node ids as the committee if the protocol has a parameter `validators`."""
         return committee_parameters(drawn, ids) if "validators" in self._entry.parameters.model_fields else dict(drawn)
 
     @abstractmethod
@@ -176,11 +186,11 @@ class Adapter(ABC):
         """Return the message's round (view, height...) for partitions by round; None lets it pass all of them."""
 
     def greeting(self, replica: Replica) -> Message | None:
-        """Return what a node's sync would offer its peers periodically; None if the engine repeats its messages."""
+        """Return the head's announcement, sent periodically in place of block sync; None if the engine retransmits."""
         return None
 
     def followers(self, world: EngineWorld) -> list[Replica]:
-        """Return the replicas that must execute all transactions: all honest ones, but only voters if there are liars.
+        """Return the replicas that must settle: the honest ones that are up, without observers if there are liars.
 
         A Byzantine leader may withhold its announcement from observers, and this world has no sync to repair that.
         """
@@ -221,5 +231,7 @@ def find_adapter(protocol: str) -> Adapter:
 
     entry = find_protocol(protocol)
     module = entry.lab("adapter")
-    make: Callable[[str], Adapter] = module.ADAPTER if module is not None else Kit if entry.is_of_kit else Plain
+    if module is None:
+        return Kit(protocol) if entry.is_of_kit else Plain(protocol)
+    make: Callable[[str], Adapter] = module.ADAPTER
     return make(protocol)

@@ -1,11 +1,17 @@
 """Schedules of the hunt's tactic `routines`: events in the life of a small network, without other faults to hide them.
 
-Each run simulates one of `_ROUTINES`. The runs have few validators, since most of these events matter only when a
-quorum needs every remaining validator.
+The *hunt* is randomised testing in the simulator, and a *tactic* one way to turn a seed into a run. This one passes a
+small base config through one of `_ROUTINES`, each of which adds one scenario; the simulator's checkers judge the run.
+There are few validators, since most of these events matter only when a quorum needs every remaining one.
 
-Times are virtual nanoseconds. `Crash(at, node, "lose", lasting)` loses the node's unsynced writes; without `lasting`,
-the node never restarts. If a config has a `core`, only those nodes must make progress and clients stop resending. With
-`new_databases`, nodes watch for signatures of their key that they have not made (TERM-53 in spec/terms.md).
+Times are virtual nanoseconds, nodes are numbered from 0, and `random.chance(a, b)` has probability a/b. In a config:
+
+- `duration` is the run's least length, and `settle` the further time in which nodes must finish their work.
+- `workload` has the clients' regular payments (`count=0`: none), and `usage` adds scripted clients.
+- `observers` is the number of nodes without a vote, which come last. `liars` are the Byzantine nodes.
+- With a `core`, only those nodes must finish, and clients resend nothing after `duration`.
+- With `new_databases`, nodes watch for signatures of their key that they have not made (TERM-53 in spec/terms.md).
+- The fault `Crash(at, node, "lose", lasting)` loses unsynced writes; without `lasting`, the node never restarts.
 """
 
 from dataclasses import replace
@@ -30,20 +36,23 @@ from raclette.sim.usage.plan import DEADLINE_S, TIMED_ELECTION, Payment, Usage
 from raclette.sim.validator_changes import ValidatorChange
 
 _STREAM = 765  # selects this module's random sequence of a seed
-# Jumps of a clock. After most of them, the node's approval of a validator change is dated beyond the end of the run.
+# Jumps of a clock. Validators sign dated approvals of a validator change, and most of these jumps put that date beyond
+# the end of the run.
 _CLOCK_SKEWS_NS = (30 * SECOND, 10 * MINUTE, HOUR, 2 * HOUR, 12 * HOUR, 24 * HOUR, -2 * MINUTE, -2 * HOUR)
 _PAYMENTS = 10
 # The interval of empty blocks on an idle chain; shorter than most timeouts of a view.
 _IDLE_MS = 300
 # The number of validators in a line topology: so many that each quorum has two that are three links apart.
 _LINE_NODES = 5
-_POWER_CUTS, _SLOW_SYNC_US = 4, 10_000  # the number of cuts, and the time of one fsync
+_POWER_CUTS = 4
+_SLOW_SYNC_US = 10_000  # the time of one fsync in a run with power cuts
 
 
 def draw_routines(protocol: str, seed: int) -> NodeSchedule:
     """Draw the run of this seed."""
     random = Random(seed, _STREAM)
-    nodes, network = random.choice((3, 3, 4)), random.choice(("lan", "wan", "internet-2019"))
+    nodes = random.choice((3, 3, 4))
+    network = random.choice(("lan", "wan", "internet-2019"))
     parameters = find_adapter(protocol).draw_node_parameters(random, plain=True)  # only those that keep a run short
     config = SimConfig(
         protocol, nodes=nodes, seed=seed, network=network, parameters=parameters, accounts=5, settle=2 * MINUTE
@@ -52,9 +61,10 @@ def draw_routines(protocol: str, seed: int) -> NodeSchedule:
     if ledger and ELECTIONS in traits_of(ledger).capabilities:
         config = replace(_with_election_deadline(config, random), ledger=ledger)
     else:
-        # The routines take turns. `_with_election_deadline` sets its own ledger, so it does not suit a fixed one.
+        # `_with_election_deadline` sets its own ledger, so it does not suit a fixed one.
         routines = [routine for routine in _ROUTINES if not (ledger and routine is _with_election_deadline)]
-        config = routines[turn_of("routines", seed) % len(routines)](config, random)
+        run_number = turn_of("routines", seed)  # counts this tactic's runs, so that the routines take turns
+        config = routines[run_number % len(routines)](config, random)
     return NodeSchedule(fitted_to_slots(config))  # adapts the timing if rounds follow the clock
 
 
@@ -71,25 +81,28 @@ def _draw_span_ns(random: Random) -> int:
 
 
 def _with_minority_partition(config: SimConfig, random: Random) -> SimConfig:
-    """Cut off a minority of the validators and all followers (nodes without a vote) for about a minute.
+    """Cut off a minority of the validators and all observers for about a minute.
 
-    That is so long that these nodes must doubt that they are up to date. Meanwhile a node may restart, the majority
-    may remove a cut-off validator, or that validator may be Byzantine.
+    That is so long that these nodes must warn their clients that they may be out of date (checker `horizon`). Meanwhile
+    a node may restart, the majority may remove a cut-off validator, or that validator may be Byzantine.
     """
-    validators, followers = random.choice((4, 4, 7)), random.between(1, 2)
-    nodes, at = validators + followers, SECOND + _draw_span_ns(random)
-    minority = (*random.sample(range(validators), (validators - 1) // 3), *range(validators, nodes))
+    validators = random.choice((4, 4, 7))
+    observers = random.between(1, 2)
+    nodes = validators + observers
+    at = SECOND + _draw_span_ns(random)
+    cut_off_validators = random.sample(range(validators), (validators - 1) // 3)  # as many as BFT tolerates
+    minority = (*cut_off_validators, *range(validators, nodes))
     majority = tuple(node for node in range(nodes) if node not in minority)
     faults: list[Fault] = [Partition(at, (minority, majority), random.between(55 * SECOND, 70 * SECOND))]
     if random.chance(1, 2):
         faults.append(Crash(at + random.below(45 * SECOND), random.below(nodes), "lose", _draw_span_ns(random)))
     parameters = {**config.parameters, "idle_interval_ms": 0}  # no empty blocks
-    config = replace(config, nodes=nodes, observers=followers, faults=tuple(faults), parameters=parameters)
+    config = replace(config, nodes=nodes, observers=observers, faults=tuple(faults), parameters=parameters)
     if random.chance(1, 3):
         config = replace(config, changes=(ValidatorChange(at - SECOND + _draw_span_ns(random), remove=minority[:1]),))
     elif random.chance(1, 3):
         config = replace(config, liars={minority[0]: LiarSpec(random.choice(("silent", "equivocate")))})
-    # Run long enough after the partition for the checkers to notice a node that still doubts.
+    # Run long enough after the partition for the checkers to notice a node that still warns.
     return replace(_with_payments(config, random), duration=quiet_from(faults) + 20 * SECOND)
 
 
@@ -100,9 +113,9 @@ def _with_clock_step(config: SimConfig, random: Random) -> SimConfig:
     parameters = {**config.parameters, "validators": config.nodes}  # an added node is no validator at genesis
     config = replace(config, nodes=config.nodes + len(added), parameters=parameters)
     skewed = random.choice([node for node in range(config.nodes) if node != leaving])
-    faults: list[Fault] = [
-        SkewClock(at - random.below(SECOND), skewed, _draw_span_ns(random), random.choice(_CLOCK_SKEWS_NS))
-    ]
+    skewed_at = at - random.below(SECOND)  # shortly before the change
+    skewed_for = _draw_span_ns(random)
+    faults: list[Fault] = [SkewClock(skewed_at, skewed, skewed_for, random.choice(_CLOCK_SKEWS_NS))]
     if random.chance(7, 8):
         faults.append(Crash(random.below(at), leaving))
     change = ValidatorChange(at, add=added, remove=(leaving,))
@@ -114,7 +127,7 @@ def _with_power_cuts(config: SimConfig, random: Random) -> SimConfig:
     load = Workload(count=_POWER_CUTS + 1, start=SECOND // 2, interval=SECOND)
     faults: list[Fault] = []
     for paid_at in load.times(config.seed)[:_POWER_CUTS]:
-        at = paid_at + random.below(5 * _SLOW_SYNC_US * MICROSECOND)
+        at = paid_at + random.below(5 * _SLOW_SYNC_US * MICROSECOND)  # within five fsyncs of the payment
         crashed_nodes = random.sample(range(config.nodes), random.between(1, config.nodes))
         faults += (Crash(at, node, "lose", SECOND // 10) for node in crashed_nodes)
     parameters = find_adapter(config.protocol).draw_node_parameters(random, plain=False)  # vary more than usual
@@ -135,7 +148,7 @@ def _with_bridge(config: SimConfig, random: Random) -> SimConfig:
 
 
 def _with_election_deadline(config: SimConfig, random: Random) -> SimConfig:
-    """Hold an election that must close on an idle chain. Shortly before, all validators restart or the first dies."""
+    """Hold a users' election that must close on an idle chain. Just before, node 0 may die, or all may restart."""
     at = (DEADLINE_S - 2) * SECOND
     config = replace(config, ledger="poll", network="lan", workload=Workload(count=0), duration=DEADLINE_S * SECOND)
     # Without `deadline_blocks`, the chain makes empty blocks until the deadline.
@@ -169,8 +182,8 @@ def _with_missing_transactions(config: SimConfig, random: Random) -> SimConfig:
     stream = tuple(Payment(SECOND + nonce * interval, node=0, payer=0, nonce=nonce) for nonce in range(_PAYMENTS))
     small_pools = tuple(Setting("mempool.count_max", 1, node) for node in range(1, config.nodes))
     config = replace(config, network="internet-2019", workload=Workload(count=0), duration=2 * SECOND)
-    # If another validator becomes leader, its pool takes one payment per republication, which comes once a minute. So
-    # the deadline (`settle`) allows a minute for each payment.
+    # Pending transactions are gossiped again once a minute. A leader with a small pool takes only one of them each
+    # time, so `settle` allows a minute for each payment.
     return replace(config, usage=Usage(payments=stream), settings=small_pools, settle=_PAYMENTS * MINUTE)
 
 
@@ -181,6 +194,7 @@ def _with_censor(config: SimConfig, random: Random) -> SimConfig:
     return replace(config, workload=Workload(count=1, start=random.below(SECOND)), duration=SECOND)
 
 
+# Each maps (base config, random) to a run's config. Adding or moving one changes which run a seed stands for.
 _ROUTINES = (
     with_sequence,  # a series of validator changes and restores from backups
     _with_clock_step,

@@ -1,17 +1,25 @@
 """Valid certificates and lists of borders, and ones that narrowly break a rule (TERM-30 to TERM-33).
 
-These are test cases for the rules in spec/terms.md. A *term* is the period of one validator set. It starts above its
-`base` block and ends at a *border*, whose certificate includes *approvals* of the next set's *record*. A *reset* is a
-border without a certificate, which the user must trust. A *handover* is a message with a border.
+A node that accepts a forged change of validators follows the forger from then on. So these tests take valid proofs,
+spoil one detail at a time, and compare the engine's verdict with spec/terms.md.
 
-A `Stage` is one prepared term: its `ordinary` blocks, the block `marked` as border, and the blocks `above` it. Only the
-first block above is a true *filler*, whose certificate may replace the border's. A block's `inner` certificate is the
-protocol's own. After term 0 it needs a *label* in front: the term's number, base height and signing `domain`.
-`term.certificate` adds that label. A header's `nonce` marks it as BORDER or FILLER. The stage's `end` is the `Border`
-that really ends the term: the marked block, or a reset.
+A *term* is the period of one validator set, which its *record* describes. Its last block, the *border*, names the next
+record. Operators can instead end a term by a *reset*: a `Border` without a certificate, which a verifier must be told
+to trust. A `Stage` is a prepared term, whose `end` is either its `marked` block or a reset. Its chain is:
 
-A `Bench` holds the engine under test, and its `expect` reports a difference. `verdict` runs a check and verifies the
-signatures (*claims*) that it returns. The result is ACCEPTED, REFUSED, or POSTPONED if the check raises `NotYet`.
+    term.base <- ordinary blocks <- marked (nonce BORDER) <- above[0] (nonce FILLER) <- above[1:]
+
+`above[0]` is a *filler*: an empty block that names the border, and so can prove it. The later blocks are decoys, such
+as a filler of another border, or a border of another chain. `above` may be empty.
+
+Each block after the base has an `inner` certificate, made by the consensus protocol. A term wraps it in two ways:
+
+- `term.certificate` prefixes a *label*: the term's number, base height and signing `domain`. Term 0 omits it.
+- `term.border_certificate` always has the label, and adds *approvals*: validators' signatures of the next record. If
+  the inner certificate is a filler's, it also takes that filler's header.
+
+`verdict` runs a check and verifies the signatures (*claims*) that it returns. It gives ACCEPTED, REFUSED, or POSTPONED
+if the check raises `NotYet`. `bench` holds the engine, and `bench.expect(actual, expected, what)` reports a mismatch.
 """
 
 from collections.abc import Iterator, Sequence
@@ -42,7 +50,7 @@ class Case(NamedTuple):
 
 
 def cases_of(stage: Stage, random: Random) -> Iterator[Case]:
-    """Yield the cases for a term whose rules the node knows. The default verdict is REFUSED."""
+    """Yield cases for the ordinary blocks, fillers and border of a term whose version of the rules the node knows."""
     term, number, base = stage.term, stage.term.number, stage.term.base.number
     for certified in stage.ordinary[-1:]:  # the last one, if the term has any
         header = certified.header
@@ -59,7 +67,7 @@ def cases_of(stage: Stage, random: Random) -> Iterator[Case]:
             "a label of the next term", header, label(number + 1, base, term.domain) + certified.inner, POSTPONED
         )
     for certified in stage.above:
-        if certified.header.nonce == FILLER:
+        if certified.header.nonce == FILLER:  # no certificate makes a filler itself final (TERM-31)
             yield Case("a filler's certificate", certified.header, term.certificate(certified.inner))
     yield from _cases_of_border(stage, random)
 
@@ -71,15 +79,17 @@ def _cases_of_border(stage: Stage, random: Random) -> Iterator[Case]:
     def with_approvals(what: str, approvals: Approvals, expected: str = REFUSED) -> Case:
         return Case(f"a border with {what}", marked.header, term.border_certificate(approvals, marked.inner), expected)
 
-    # These approvals have expired long ago, which a verifier does not check.
+    # A border needs approvals from a quorum of each set and from all newcomers; `minimal` has none to spare. Signed at
+    # second 1, they have long expired, which must not matter (TERM-30). `signed` has one approval per signer.
     minimal = approvals_of(record, term.draw_minimal_signers(record, random), now_s=1)
-    yield (valid := with_approvals("just enough approvals", minimal, ACCEPTED))
+    valid = with_approvals("just enough approvals", minimal, ACCEPTED)
+    yield valid
     for missing in minimal.signed:
         others = [other for other in minimal.signed if other != missing]
         if others:
             yield with_approvals("one approval too few", Approvals(record, tuple(others)))
             yield with_approvals("an approval twice in place of another", Approvals(record, (*others, others[0])))
-    *others, last = random.sample(minimal.signed, len(minimal.signed))
+    *others, last = random.sample(minimal.signed, len(minimal.signed))  # a shuffle, to forge a random one
     for forged in (last._replace(issued=last.issued + 1), last._replace(expires=last.expires + 1)):
         yield with_approvals("an approval whose date is changed", Approvals(record, (*others, forged)))
     # The rival differs only in its version of the rules. All old and new validators (`members`) approve it.
@@ -96,10 +106,9 @@ def _cases_of_border(stage: Stage, random: Random) -> Iterator[Case]:
     for index, certified in enumerate(stage.above):
         # Only the true filler, at index 0, can prove the border.
         certificate = term.border_certificate(minimal, certified.inner, certified.header)
-        yield Case(
-            f"a border with the block {index + 1} above it", marked.header, certificate, REFUSED if index else ACCEPTED
-        )
-        if certified.header.nonce == BORDER:
+        expected = ACCEPTED if index == 0 else REFUSED
+        yield Case(f"a border with the block {index + 1} above it", marked.header, certificate, expected)
+        if certified.header.nonce == BORDER:  # the decoy that names `for_other_chain(record)`
             approvals = approvals_of(for_other_chain(record), term.members(record), now_s=1)
             yield Case(
                 "a border for another chain", certified.header, term.border_certificate(approvals, certified.inner)
@@ -107,8 +116,12 @@ def _cases_of_border(stage: Stage, random: Random) -> Iterator[Case]:
 
 
 def check_case(bench: Bench, stage: Stage, case: Case) -> None:
-    """Check the verdicts of sync, of a wallet, and of the receiver of a handover."""
-    engine, (what, header, certificate, expected) = bench.engine, case
+    """Present the case in three ways: as block sync does, as a wallet does, and in a *handover* message.
+
+    A handover announces a border to a peer, so it must be refused for any other block, however well certified.
+    """
+    engine = bench.engine
+    what, header, certificate, expected = case
     bench.expect(verdict(partial(engine.check_certificate, header, certificate)), expected, what)  # as sync does
     # A wallet cannot postpone its verdict, so it refuses whatever it does not accept.
     actual = verdict(partial(engine.terms.verify, header, certificate, SIGNATURES))
@@ -125,8 +138,8 @@ def check_case(bench: Bench, stage: Stage, case: Case) -> None:
 
 def check_borders(bench: Bench, stages: Sequence[Stage], random: Random) -> None:
     """Check the verification of all borders from genesis on, and of lists with one fault (TERM-33, TERM-42)."""
-    # The verifier starts with term 0 only.
-    verifier, borders = Terms(bench.engine.terms.all[:1]), [stage.end for stage in stages]
+    verifier = Terms(bench.engine.terms.all[:1])  # knows only term 0
+    borders = [stage.end for stage in stages]
     resets = [border for border in borders if border.is_reset]
 
     def check(what: str, presented: Sequence[Border], trusted: Sequence[Border], expected: str = REFUSED) -> None:
@@ -139,6 +152,7 @@ def check_borders(bench: Bench, stages: Sequence[Stage], random: Random) -> None
     for index, stage in enumerate(stages):
         earlier, end, term = borders[:index], stage.end, stage.term
         check("a border that is listed twice", [*earlier, end, end], resets)
+        # Even a trusted reset must fit the term that it ends.
         wrong_resets = {
             "of another chain": Border(end.header, for_other_chain(end.record)),
             "that skips a term": Border(end.header, replace(end.record, number=end.record.number + 1)),

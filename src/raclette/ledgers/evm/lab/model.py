@@ -3,13 +3,20 @@
 The contracts are small enough to compute their gas by formula. Source: Ethereum Yellow Paper, 6; EIP-170, 1559, 2028,
 2200, 2929, 2930, 3529, 3607, 3860, 7623, 7702 and 7825.
 
-Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). `read` predicts decoding, `admit` the
-mempool's check and `perform` execution; each returns None for a refusal. The `draw_*` methods make the input: a
-*setting* (genesis) and *orders* (unencoded transactions). `near` draws one of its arguments, sometimes off by one.
+Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). The `draw_*` methods make the input: a
+`Setting` (genesis) and `Order`s (unencoded transactions). Their odds and sizes only steer coverage; `near` draws one of
+its arguments, sometimes off by one. Three methods predict the ledger's results, with None for a refusal:
 
-An order's `cap` is its maximum fee per gas, `bid` its maximum tip, `envelope` its EIP-2718 type, and `lent` its
-EIP-7702 authorizations (*grants*). A transaction to DIRECTORY or ROLL registers a name or a validator node. A `fork` is
-an index into FORKS.
+- `read`: decoding. An order that passes is handed to the other two as a `Sent`.
+- `admit`: the mempool's check. Its `Standing` has the sender's next nonce and balance, and the order's maximum cost.
+- `perform`: execution, which changes the model's state. Its `Done` has the success and the gas used.
+
+An order's `cap` is its maximum fee per gas, `bid` its maximum tip, and `envelope` its EIP-2718 type. `to` and `data`
+are hex, and an empty `to` creates a contract. `payload` is `data` as bytes, with padding. `access` lists (address,
+*slots). `lent` has the EIP-7702 authorizations: its `grants` if the type is SET_CODE, and otherwise none.
+
+Unlike in Ethereum, a transaction to the address DIRECTORY registers a name, and one to ROLL a validator node. TRANSFER
+is the 21,000 gas of a plain payment. A `fork` is a position in FORKS.
 """
 
 from collections.abc import Collection, Mapping
@@ -88,9 +95,9 @@ PROGRAMS = (
     Program(ending=b"\x00"),  # STOP
     Program(ending=_REVERT),
     Program(ending=_INVALID),
-    Program(((0, 0), (1, 0), (2, 0))),
+    Program(((0, 0), (1, 0), (2, 0))),  # clears slots, for a refund
     Program(((0, 1), (1, 2), (2, 1))),
-    Program(((0, 0), (3, 1)), _REVERT),
+    Program(((0, 0), (3, 1)), _REVERT),  # its writes and refund must be undone
 )
 CONTRACTS = {(0xC0DE00 + number).to_bytes(20): program for number, program in enumerate(PROGRAMS)}
 
@@ -108,15 +115,16 @@ class EvmModel(BankModel):
     """Reference model of `evm`.
 
     It inherits `balances`, `nonces`, the current `block`, the gas `used` in it, and `pay`, which adds to a balance.
+    `registers` has the registered names and validators, and `sent` the orders drawn so far, for `_draw_again`.
     """
 
-    # A proposer skips at most this many transactions that exceed the block's remaining gas.
+    # A proposer ends its block once this many transactions have exceeded the remaining gas.
     patience = 32
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         rules = setting.parameters
-        fork_setting = rules.get("fork", "osaka")
+        fork_setting = rules.get("fork", "osaka")  # a fork's name, or a schedule as `fork_activations` takes it
         self.forks = fork_activations(fork_setting if isinstance(fork_setting, Mapping) else {FORKS[fork_setting]: 0})
         self.base_fee_moves, self.burns_base_fee = bool(rules.get("movingBaseFee")), bool(rules.get("burnBaseFee"))
         self.target_gas_limit = rules.get("targetGasLimit", setting.gas_limit)
@@ -132,7 +140,7 @@ class EvmModel(BankModel):
             if entry is not None:
                 self.codes[contract], self.nonces[contract], self.balances[contract] = program.code, 1, 0
                 self.storage |= {(contract, int(slot, 16)): int(word, 16) for slot, word in entry["storage"].items()}
-        self.base_fee, self.gas_limit = self.terms(used=0)
+        self.base_fee, self.gas_limit = self.terms(used=0)  # those of block 1, which follows the empty genesis
 
     @classmethod
     def versions(cls) -> list[dict[str, Any]]:
@@ -188,6 +196,7 @@ class EvmModel(BankModel):
         return bool(code) and not code.startswith(DELEGATION)
 
     def price(self, sent: Sent) -> int | None:
+        """Return the price per gas in the next block; None if the order exceeds that block's gas limit."""
         order = sent.order
         return min(order.cap, self.base_fee + order.bid) if order.gas <= self.gas_limit else None
 
@@ -238,6 +247,7 @@ class EvmModel(BankModel):
                 continue
             refund += 12_500 if current_nonce or self.balances.get(authority) else 0
             self.nonces[authority] = nonce + 1
+            # Delegating to the zero address removes the delegation.
             self.codes[authority] = DELEGATION + bytes.fromhex(delegate) if int(delegate, 16) else b""
         return refund
 
@@ -269,8 +279,10 @@ class EvmModel(BankModel):
                 return CallResult(gas=0)
             before = self.storage.get((storage_owner, slot), 0)
             gas -= 0 if slot in warm else 2_100  # the first access to a slot (EIP-2929)
-            # SSTORE's cost for an unchanged value, a changed one, and a slot that was zero.
-            gas -= 100 if word == before else 2_900 if before else 20_000
+            if word == before:
+                gas -= 100  # SSTORE without a change
+            else:
+                gas -= 2_900 if before else 20_000  # overwriting a slot, or filling an empty one
             if gas < 0:
                 return CallResult(gas=0)
             if before and not word:  # clearing a slot earns a refund
@@ -282,13 +294,15 @@ class EvmModel(BankModel):
         return CallResult(gas, succeeded=True, refund=refund, writes=dict(program.writes))
 
     def _create(self, order: Order, fork: int) -> CallResult:
-        """Evaluate a creation; PUSH2 size PUSH1 0 RETURN deploys `size` zero bytes."""
+        """Apply a creation, for the kinds of init code that the tests draw.
+
+        PUSH2 size PUSH1 0 RETURN deploys `size` zero bytes. Empty code and STOP deploy nothing, `_REVERT` keeps the
+        remaining gas, and anything else fails with none left.
+        """
         data, gas, code = order.payload, order.gas - intrinsic_gas(order, fork), b""
         if data[:1] == b"\x61" and data[3:6] == b"\x60\x00\xf3":
             code = bytes(int.from_bytes(data[1:3]))
-            words = (len(code) + 31) // 32
-            # Two pushes, the memory expansion, and 200 per byte of deployed code.
-            gas -= 6 + 3 * words + words * words // 512 + 200 * len(code)
+            gas -= _deployment_gas(len(code))
         elif data.startswith(_REVERT):
             return CallResult(max(0, gas - 6))
         elif data[:1] not in (b"", b"\x00"):
@@ -302,7 +316,7 @@ class EvmModel(BankModel):
         return CallResult(gas, succeeded=True)
 
     def records(self) -> Mapping[bytes, bytes | None]:
-        """Return the expected records of accounts without code, and of storage slots."""
+        """Return the expected state entries of slots, and of accounts without code or storage. None means absent."""
         records = {key: record for key, record in super().records().items() if not self.codes.get(key)}
         for account in {owner for owner, _ in self.storage}:
             records.pop(account, None)
@@ -326,7 +340,7 @@ class EvmModel(BankModel):
             alloc[next(iter(alloc))] |= {"code": "0x00", "nonce": 1}
         fork: Any = list(FORKS)[newest]
         keys = list(FORKS.values())
-        # Sometimes give a schedule, in which the newest fork can begin after genesis.
+        # Sometimes give a schedule, in which the newest fork can begin after genesis: at a block number or a time (s).
         if newest > LONDON and random.chance(1, 3):
             begin = random.below(4) if "Block" in keys[newest] else random.choice((0, 1, 2, 12, 13))
             fork = dict.fromkeys(keys[:newest], 0) | {keys[newest]: begin}
@@ -339,7 +353,8 @@ class EvmModel(BankModel):
             rules["targetGasLimit"] = max(TRANSFER, near(random, gas_limit, gas_limit + gas_limit // 1024, TRANSFER))
         # Test a mempool only if the fork never changes, since it cannot know the fork of a later block.
         pool = draw_limits(random) if isinstance(fork, str) else {}
-        return Setting(random.choice((1, 2, 21057)), fee, gas_limit, rules, alloc, pool)
+        chain_id = random.choice((1, 2, 21057))
+        return Setting(chain_id, fee, gas_limit, rules, alloc, pool)
 
     def draw_order(self, random: Random) -> Order:
         if self.sent and random.chance(1, 8):
@@ -355,11 +370,12 @@ class EvmModel(BankModel):
         # Measure what the code needs, so that the gas limit can be drawn right at that boundary.
         dry_run = self.run(self.codes.get(to, b""), to, 10**6)
         if self.codes.get(to) and random.chance(3, 4):
-            gas += near(random, 10**6 - dry_run.gas if dry_run.gas else 50_000, 50_000)
-        elif not to:  # a creation: the gas formula is that of `_create`, and 0x61 is PUSH2
+            ample_gas = 50_000  # also for code that burns all its gas, and so has no boundary
+            needed_gas = 10**6 - dry_run.gas if dry_run.gas else ample_gas
+            gas += near(random, needed_gas, ample_gas)
+        elif not to:  # a creation; 0x61 is the PUSH2 of the size to deploy
             size = int.from_bytes(order.payload[1:3]) if order.data.startswith("61") else 0
-            words = (size + 31) // 32
-            gas += near(random, 6 + 3 * words + words * words // 512 + 200 * size)
+            gas += near(random, _deployment_gas(size))
         order = replace(order, gas=near(random, GAS_MAX) if random.chance(1, 25) else gas)
         self.sent.append(order)
         # Choose the value, and often move one field to a boundary of its validity.
@@ -370,7 +386,7 @@ class EvmModel(BankModel):
         kind = random.below(8)
         if kind < 2:  # a call of one of the CONTRACTS
             to = random.choice(list(CONTRACTS)).hex()
-            access = ((to, *range(random.below(4))),) if order.envelope and random.chance(1, 2) else ()
+            access = ((to, *range(random.below(4))),) if order.envelope != LEGACY and random.chance(1, 2) else ()
             zeros = random.below(3_000) if random.chance(1, 3) else 0
             return replace(order, to=to, access=access, data="", zeros=zeros)
         if kind == 2:  # a creation, with one of the kinds of init code that `_create` knows
@@ -379,9 +395,8 @@ class EvmModel(BankModel):
             zeros = near(random, INITCODE_MAX) - len(data) // 2 if random.chance(1, 20) else random.below(40)
             return replace(order, to="", data=data, zeros=max(0, zeros))
         if kind == 3 and fork >= PRAGUE:
-            grants = tuple(
-                self._draw_authorization(random) for _ in range(random.between(0 if random.chance(1, 8) else 1, 3))
-            )
+            fewest = 0 if random.chance(1, 8) else 1  # an empty list makes the order invalid
+            grants = tuple(self._draw_authorization(random) for _ in range(random.between(fewest, 3)))
             return replace(order, envelope=SET_CODE, grants=grants)
         return order
 
@@ -394,13 +409,21 @@ class EvmModel(BankModel):
         return signer, chain, delegate.hex(), min(NONCE_MAX + 1, near(random, nonce, nonce, nonce + 1))
 
 
+def _deployment_gas(size: int) -> int:
+    """Return the gas of PUSH2 size PUSH1 0 RETURN: two pushes, the memory expansion, and 200 per deployed byte."""
+    words = (size + 31) // 32
+    return 6 + 3 * words + words * words // 512 + 200 * size
+
+
 def fork_activations(begins: Mapping[str, int]) -> list[tuple[int, int, int]]:
     """Return (fork, first number, first time) for each fork that blocks can have.
 
     `begins` maps geth's keys to a block number or a time. Forks that are already superseded at genesis are left out.
     """
     keys = list(FORKS.values())
-    activations = [(keys.index(key), at * ("Block" in key), at * ("Time" in key)) for key, at in begins.items()]
+    activations = [
+        (keys.index(key), at if "Block" in key else 0, at if "Time" in key else 0) for key, at in begins.items()
+    ]
     first = max(fork for fork, number, time in activations if not number and not time)
     return [(fork, number, time) for fork, number, time in activations if fork >= first]
 

@@ -1,9 +1,17 @@
 """Forensics of `hybrid`: finds evidence against committee members, so that the simulator can explain a fork.
 
-The proof-of-work *snail chain* elects a committee for each *day*; an *election* is the electing block's hash. The
-committee orders the *log* with an *inner* BFT protocol, which tolerates f of its *seats* (votes). Members sign an
-*entry* for each log block, and the signatures of more than f seats are its *proof*. A day that does not end in time is
-*cut* (its members must stop signing), and later *closed by force*. HYB-n are rules of spec/hybrid.md. Evidence is:
+After a fork, the simulator demands proof against more voting weight than the protocol tolerates. This module collects
+the signatures that honest nodes saw, and decides whether such proof exists, or cannot be expected. In `hybrid`:
+
+- The proof-of-work *snail chain* elects a committee for each period, or *day*. Branches can elect different committees
+  for one day number, so a committee is identified by its *election*: the hash of the electing snail block.
+- The committee orders the *log*, the chain of transactions, with an *inner* BFT protocol. That tolerates f faulty
+  *seats* (votes), of which a member may own several.
+- Members then sign an *entry* for each log block: its day, election, height (`number`), hash, and whether it `ends` the
+  day. Signatures of more than f seats are the block's *proof*, and a `certificate` is an encoded proof.
+- A day that does not end in time is *cut* (its members must stop signing), and later *closed by force*.
+
+Three kinds of evidence convict a member (HYB-n are rules of spec/hybrid.md):
 
 1. Two entries of one member for one position of its day (HYB-27).
 2. An entry that contradicts its block's header: another day, or a false end of the day (HYB-21).
@@ -49,8 +57,9 @@ from raclette.sim.harness.seats import faults_of, weigh
 class HybridForensics:
     """Collector of a run's signatures; implements `Forensics` and `Attending` of `sim.checkers.forensics`.
 
-    The simulator calls `hear` with messages. From time to time it calls `attend` for each honest node, and then
-    `looked`.
+    The simulator passes in what honest nodes receive (`hear`) and finalise (`certified`), with verified signatures.
+    From time to time it calls `attend` for each running honest node, and then `looked` to say that all were inspected.
+    After a fork it reports `culprits` and `remark`, and a violation if `lacking` is not empty.
     """
 
     def __init__(self, genesis: Genesis) -> None:
@@ -61,7 +70,7 @@ class HybridForensics:
         # `snail.days` has the committees by election. A day's `snail_hash` is its election.
         self.snail = SnailWatch(parameters)
         self._inner_forensics = find_protocol(parameters.inner).lab("forensics")  # a module, or None
-        # By election; created when an honest node starts that day's inner engine.
+        # Election -> the inner protocol's own collector (its *judge*), once an honest node has run that committee.
         self._inner: dict[bytes, Forensics] = {}
         # (election, log height, member) -> the entries that it signed there, as an ordered set.
         self._entries: dict[tuple[bytes, int, bytes], dict[Entry, None]] = {}
@@ -73,7 +82,8 @@ class HybridForensics:
         self._recorded: set[bytes] = set()  # certificates, and hashes of snail blocks, that are already recorded
         # The messages since the last call of `looked`.
         self._waiting: list[ConsensusMessage] = []
-        # `snail.broken` at the time when the log forked; None before. A later failure cannot explain the fork.
+        # None until the log forks. Then `snail.broken` as of that moment, so "" if the snail chain was sound: a later
+        # failure cannot explain the fork.
         self._broken_assumption: str | None = None
 
     # --- recording ----------------------------------------------------------------------------------------------------
@@ -88,7 +98,7 @@ class HybridForensics:
             self._inner[run.day.snail_hash] = self._inner_forensics.make_inner_judge(run.engine)
 
     def hear(self, content: Any) -> None:
-        """Queue a message until `looked`."""
+        """Queue a consensus message until `looked` can tell whether it counts. Other traffic is ignored."""
         if isinstance(content, ConsensusMessage) and not self.snail.broken:
             self._waiting.append(content)
 
@@ -123,7 +133,7 @@ class HybridForensics:
                 self._record_snail_block(block.hash, block.transactions)
 
     def certified(self, header: Header, certificate: bytes) -> None:
-        """Record a final block's entry for each of its signers."""
+        """Record that an honest node finalised this log block; its signatures are evidence unless `snail.broken`."""
         try:
             proof = decode_proof(certificate)
         except DecodeError:
@@ -150,7 +160,8 @@ class HybridForensics:
         self._entries.setdefault((entry.election, entry.number, node_id), {})[entry] = None
 
     def _record_header(self, header: Header) -> None:
-        self._marks[header.hash] = (day_number(header), header.mix_hash)
+        next_election = header.mix_hash  # log headers use the field for this
+        self._marks[header.hash] = (day_number(header), next_election)
 
     # --- verdicts -----------------------------------------------------------------------------------------------------
 
@@ -205,7 +216,10 @@ class HybridForensics:
         return entry.day != ordering_day or entry.ends != (next_election != entry.election)
 
     def lacking(self, fork: Fork) -> str:
-        """Return which evidence the fork should have left but did not; empty if none is missing or can be expected."""
+        """Return the end of the violation "expected proof ...", or "" if no proof is missing or can be expected.
+
+        The cases are those of the module docstring; `remark` must tell the same ones apart.
+        """
         finals = self._final.get(fork.height, {})
         if self._convicts_enough(finals) or self._broken_assumption:
             return ""
@@ -213,9 +227,10 @@ class HybridForensics:
             # `late` describes each block that an honest node finalised although its day was cut, which is a bug.
             late = [self.snail.late[entry.block_hash] for entry in finals if entry.block_hash in self.snail.late]
             return f"against any member, and {late[0]}" if late else ""
-        if not all(fork.honest & signers for signers in finals.values()):
+        if not _each_proof_has_honest_signer(finals, fork):
             # One proof has only Byzantine signers, who need not have signed anything contradictory.
             return ""
+        # All entries are of one election here, so there is one committee, or none if it is unknown.
         seats = min((len(day.seats) for day in self._committees_of(finals)), default=0)
         return f"against the owners of {faults_of(seats) + 1} seats of its day"
 
@@ -231,8 +246,8 @@ class HybridForensics:
                 "all members may be honest, since an assumption of the protocol failed: a published block was not "
                 "recorded in time, and its day was closed by force below it"
             )
-        if all(fork.honest & signers for signers in finals.values()):
-            return ""
+        if _each_proof_has_honest_signer(finals, fork):
+            return ""  # nothing excuses the missing evidence, which `lacking` reports
         return "all signers of one of its blocks are suspected, without proof, of signing an unordered block"
 
     def _convicts_enough(self, finals: dict[Entry, set[bytes]]) -> bool:
@@ -250,7 +265,12 @@ class HybridForensics:
         return [days[election] for election in dict.fromkeys(entry.election for entry in finals) if election in days]
 
     def _count_days(self, finals: dict[Entry, set[bytes]]) -> int:
+        """Count the committees behind these entries; two elections for one day number count as two."""
         return len({entry.election for entry in finals})
+
+
+def _each_proof_has_honest_signer(finals: dict[Entry, set[bytes]], fork: Fork) -> bool:
+    return all(fork.honest & signers for signers in finals.values())  # both are sets of node ids
 
 
 # The simulator looks this name up in each protocol's `lab.forensics`.

@@ -1,16 +1,21 @@
 """Planted bugs of `senate`: grindable seeds, unverified lots, votes counted without seats, forgotten locks.
 
-Each *mutant* monkey-patches the real code (`Swap`), and randomised tests must then report one of its `invariants`.
-`SAFETY` and `PROGRESS` list the checkers of agreement and of liveness. `source` says where the bug or the rule was
-published. SENATE-n are rules of spec/senate.md.
+These bugs test the tests. Each *mutant* has an id, a protocol and a title, and monkey-patches the real code with
+`Swap(class or module, attribute, replacement)`. Randomised runs must then fail one of the checkers that `invariants`
+names: `SAFETY` lists those of agreement, `PROGRESS` those of liveness; "rules" and "leaders" check a single node's
+conduct. `source` says where the bug or the rule was published. SENATE-n are rules of spec/senate.md.
 
-Voting *seats* are drawn among the *holders* of stake, and T seats may be malicious. A *senator*, or *owner*, has seats.
-A *lot* is a verifiable random output. Holders announce lots (*tickets*) in *entries*. The best ticket makes its holder
-the *director*, whose block (*candidate*) a round's leader proposes. A *lock* is a quorum's PREPAREs, and a
-*justification* the TIMEOUTs that began a round.
+At each height, the correct protocol works like this:
 
-In a replacement, `self` is the patched object. `core.work` is the engine's state for the current height, and
-`work.record` the node's voting record.
+1. A *seed* from the last block draws N voting *seats* among the *holders* of stake. A *senator*, or *owner*, is a
+   holder with seats. A quorum is N - f seats, where f = (N - 1) // 3.
+2. During a *window* of time, holders announce *tickets* in `Entry` messages. A ticket is a *lot*: the output of a
+   verifiable random function. The best one makes its holder the *director*, who builds the block (`Candidate`).
+3. A round's *leader*, one of the senators, proposes that block. A quorum's PREPARE votes for it are a *lock*.
+4. If the round fails, a quorum's TIMEOUTs, with their locks, are the *justification* of the next round.
+
+The functions below are the replacements, so they are wrong on purpose, and `self` is the patched object. `core.work` is
+the engine's state for the current height, and `work.record` has the node's own votes and lock.
 """
 
 from collections.abc import Mapping, Sequence
@@ -44,7 +49,7 @@ _real_make_proposal = Voting._make_proposal
 
 
 def _seed_of_the_block(self: Statements, header: Header) -> bytes:
-    """Derive the seed from the block hash, which the director can grind."""
+    """Derive the seed from the block hash, which the director can grind: vary until the draw favours it."""
     return sha256(header.hash)
 
 
@@ -69,11 +74,11 @@ def _quorum_of_heads(self: Voting, votes: Mapping[bytes, Vote], round_number: in
 
 
 def _accept_any_signers(self: Codec, weights: Mapping[bytes, int], votes: Votes) -> None:
-    """Accept signers regardless of their seats."""
+    """Skip the check that signers own a quorum of seats, which would refuse the quorums by head count."""
 
 
 def _quorum_of_owners(self: Voting, votes: Mapping[bytes, Vote], round_number: int) -> tuple[bytes, Votes] | None:
-    """Count one vote per owner against a quorum of seats."""
+    """Give each voter the weight 1, but still demand N - f. Unlike `_quorum_of_heads`, this only hinders quorums."""
     unweighted = Tally[Vote](dict.fromkeys(votes, 1))
     for sender, vote in votes.items():
         unweighted[sender] = vote
@@ -81,6 +86,7 @@ def _quorum_of_owners(self: Voting, votes: Mapping[bytes, Vote], round_number: i
 
 
 def _timeout_without_lock(self: Rounds) -> None:
+    """Hide the node's lock while it sends its TIMEOUT."""
     record = self.core.work.record
     real_lock, record.lock = record.lock, None
     try:
@@ -90,7 +96,7 @@ def _timeout_without_lock(self: Rounds) -> None:
 
 
 def _with_small_quorum(self: Rounds, action: Any) -> Any:
-    """Return the result of `action`, run with a quorum of only T+1 seats."""
+    """Return `action()`, run with a quorum of T+1 seats. T is `parameters.faults`, the seats assumed malicious."""
     senate = self.core.work.senate
     real_quorum, senate.quorum = senate.quorum, self.core.parameters.faults + 1
     try:
@@ -115,12 +121,12 @@ def _propose_ignoring_lock(self: Voting) -> Proposal | None:
     proposal = _real_make_proposal(self)
     candidate = self.directing.best_candidate()
     if proposal is None or candidate is None or candidate.block is None or work.justification is None:
-        return proposal
+        return proposal  # nothing to swap in, or the first round, which has no lock
     core, block = self.core, candidate.block
     claim = core.sign(
         core.statements.proposal_digest(work.height, work.round, block.hash, hash_justification(work.justification))
     )
-    # A proposal whose justification has a lock carries no director's signature.
+    # A proposal whose justification has a lock carries no director's signature, so this one imitates that form.
     director_signature = b"" if work.justification.lock is not None else candidate.claim.signature
     faulty = core.codec.make_proposal(
         work.round, block.header, work.justification, director_signature, core.me, claim.signature
@@ -147,12 +153,14 @@ def _leader_by_seat(self: Senate, round_number: int) -> bytes:
 
 
 def _each_owner_once(self: Senate, round_number: int) -> bytes:
+    """Rotate through the owners, however many seats each has. An empty senate has no leader: b""."""
     owners = tuple(dict.fromkeys(self.seats))
     return owners[round_number % len(owners)] if owners else b""
 
 
 def _make_room_without_evicting(self: SenateEngine, kind: str, author: bytes) -> bool:
     """Admit a message to the buffer for the next height (`_early`) only while it has room; evict none."""
+    # `_early` is keyed by (kind, author). Only the kinds that carry a block are subject to EARLY_BLOCKS_MAX.
     blocks = sum(early_kind in WITH_BLOCK for early_kind, _ in self._early) if kind in WITH_BLOCK else 0
     return len(self._early) < EARLY_MAX and blocks < EARLY_BLOCKS_MAX
 
@@ -163,12 +171,12 @@ def _turns_by_node_id(self: Senate, node: bytes) -> list[bytes]:
 
 
 def _seat_by_seat(members: Sequence[Member], seed: bytes, count: int) -> tuple[bytes, ...]:
-    """Draw each seat independently, even where genesis asks for the `residual` draw."""
+    """Draw each seat independently, in place of first giving each holder the whole part of its share."""
     # Each seat goes to the holder in whose stake a random point falls.
     return walk_seats(members, draw_points(seed, sum(member.stake for member in members), count))
 
 
-# Bugs that are planted outside any protocol, and that need stakes to show, are also tested under `senate`.
+# Read by `lab.mutants.registry`: mutants of shared code that need stakes (ON_STAKE) are also run under `senate`.
 HOSTS = (ON_STAKE,)
 MUTANTS: tuple[Mutant, ...] = (
     mutant(

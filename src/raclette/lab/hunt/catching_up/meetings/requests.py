@@ -1,17 +1,20 @@
 """Checker `sync-requests` in meetings: whom sync asks, for what, and when it gives up on a request.
 
-A *meeting* tests sync against scripted peers, and a *turn* is one call of sync. `Turn` has the state before the call
-and the call's effects. `SyncingNode` has the state after it, and computes which peers sync should choose.
+Sync is the state machine by which a node catches up: it downloads headers, queues those that pass its checks, and then
+requests their bodies. A *meeting* runs it against scripted peers. After each call of sync, this checker works out
+what sync was allowed to do, and yields a text for each difference.
 
-- The *queue* (`_wanted`) has the blocks whose headers are checked. Sync asks its peers for each body, and *gives
-  up* a block after `rounds_max` rounds. A block's `source` is the peer that sent its header.
-- The *main* download *follows* one of the peers that claim a better chain. A download has `taken` some
-  number of headers, the last being its `tip`; the `held` ones are not queued yet.
-- A *fetch* downloads a `target` block that the engine wants. Its `owner` is the peer that named the block. Without room
-  it is deferred, and DEFERRED_TIMER later starts one deferred fetch in any case.
-- A peer *rests* during its back-off. A slow request is *overtaken* if sync repeats it to a faster peer.
-- A request is `late` once it has expired or was overtaken. A peer's failure is *noted* if sync reports a penalty.
-- An `ask` is the message to a peer, and a `Request` is sync's record of it. The main download has no `target`.
+`turn` describes the call: its event, its effects, and sync's tables before it (`*_before`). Those are shallow copies,
+so their entries show what the call changed. `node.sync` is the state afterwards, and `limits` its configuration.
+
+- The *queue* (`_wanted`) maps hashes to blocks that await import. Sync asks its peers for each body, and *gives up* a
+  block after `rounds_max` rounds of asking. A block's `source` is the peer that sent its header.
+- A *download* gets headers from one peer. It has `taken` so many, the last being its `tip` (None at first); the `held`
+  ones are not queued yet. The *main* download follows a peer that claims a better chain, and has an empty `target`.
+- A *fetch* is a download up to a `target` hash that the consensus engine wants. Its `owner` is the peer that named the
+  block. A fetch that may not start yet is *deferred*.
+- An `ask` is the message to a peer, and a `Request` is sync's record of it.
+- A peer *rests* during its back-off, and its failure is *noted* if sync reports a penalty.
 """
 
 from collections import Counter
@@ -28,7 +31,8 @@ from raclette.node.sync.requests import TICK_TIMER, Request
 def check_requests(node: SyncingNode, turn: Turn) -> Iterator[str]:
     """Yield what is wrong with the turn's requests, deadlines and fetches."""
     # Giving up blocks is sync's last step in a call. It alters the queue, so that call's requests cannot be checked.
-    for peer, ask in turn.sent_requests if not turn.given_up else ():
+    checkable_asks = () if turn.given_up else turn.sent_requests
+    for peer, ask in checkable_asks:
         request = node.sync._requests._open.get(ask.request)  # by request id
         if isinstance(ask, GetBodies):
             yield from _check_bodies(node, turn, peer, ask)
@@ -60,9 +64,10 @@ def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) ->
     if node.is_busy(peer, sent=1):  # not counting the request just sent
         yield f"{peer!r} has too many open requests"
     # `_window_count` counts the bodies that are requested or await import, and `_asked_count` only the requested ones.
-    # Beyond the limit of blocks, a single body may be open; beyond the limit of bytes, a single request.
-    is_too_many = queue._window_count > limits.bodies_ahead_max and queue._asked_count > 1
-    if is_too_many or (queue._bytes >= limits.bytes_ahead_max and queue._asked_count > len(wanted)):
+    # Over the limit of blocks, sync may still wait for one body; over that of bytes, for this request alone.
+    exceeds_blocks = queue._window_count > limits.bodies_ahead_max and queue._asked_count > 1
+    exceeds_bytes = queue._bytes >= limits.bytes_ahead_max and queue._asked_count > len(wanted)
+    if exceeds_blocks or exceeds_bytes:
         yield f"bodies are requested with {queue._window_count} blocks and {queue._bytes} bytes ahead"
 
 
@@ -71,20 +76,21 @@ def _check_headers(node: SyncingNode, turn: Turn, ask: GetHeaders, download: Hea
     limits, queued = node.sync.limits, list(node.sync._queue._wanted)[::-1]  # newest first
     batch_max = min(limits.headers_per_request, node.sync._peers[download.peer].header_batch)
     # A fetch's first request is short: its target is near the head, or else the main download brings the headers.
-    if ask.count != (min(batch_max, limits.fetch_gap) if download.target and not download.taken else batch_max):
+    expected_count = min(batch_max, limits.fetch_gap) if download.target and not download.taken else batch_max
+    if ask.count != expected_count:
         yield f"{ask.count} headers are requested at once"
     # The queued hashes at distances 0, 1, 3, 7, ... from the newest.
     queued_sample = [queued[(1 << step) - 1] for step in range(len(queued).bit_length())]
     locator = expected_locator(node.chain, queued_sample if download.tip is None else [download.tip.hash])
-    # The blocks up to the height `bare` are stored without certificates, so sync must request their headers again.
+    # The node began with blocks up to the height `bare`, perhaps without certificates of finality. Those come with
+    # headers, so until these blocks are final, the main download must start at the last final block.
     if download.tip is None and not download.target and node.bare > node.chain.finalized.number:
         locator = (node.chain.finalized.hash,)
     if (ask.locator, ask.target) != (locator, download.target):
         yield "the locator does not name the blocks that the node has, or the target is wrong"
     # Whether this request continues the download whose answer has just arrived.
-    continues_download = turn.download is not None and (turn.peer, turn.download.target) == (
-        download.peer,
-        download.target,
+    continues_download = (
+        turn.download is not None and turn.peer == download.peer and turn.download.target == download.target
     )
     if continues_download and download.tip is not None:
         # A download may continue if another full answer fits, or if the queue is at most half full.
@@ -99,9 +105,10 @@ def _check_headers(node: SyncingNode, turn: Turn, ask: GetHeaders, download: Hea
         # A new main download has begun.
         if download.peer not in node.ready_peers(node.peers_ahead()):
             yield f"{download.peer!r} is followed, although it lacks the next block, rests or is slow"
-        if node.awaits_border():  # the last block of a validator set is queued
+        if node.awaits_border():  # a validator set's last block is queued; no header above it can be checked yet
             yield "a download starts before the border is imported"
-        # These fields mark the start of the peer's time slice as the main download: in headers, and in time.
+        # Peers serve the main download in slices. `download.turn` (no `Turn`) is the value of `taken` when the slice
+        # began, and `turn_since` the time.
         if (download.turn, download.turn_since) != (download.taken, node.now):
             yield "a peer's turn does not begin with its download"
 
@@ -109,8 +116,11 @@ def _check_headers(node: SyncingNode, turn: Turn, ask: GetHeaders, download: Hea
 def _check_deadline(node: SyncingNode, turn: Turn, request_id: int, request: Request) -> Iterator[str]:
     """Check, after a tick of the deadline timer, whether sync rightly treats the request as late or overtaken.
 
-    Up to `unheard_ticks` ticks are ignored while the peer's frames wait in the node's input queue.
-    `node.ticks` counts the ignored ticks under `-request_id`, and the others under `request_id`.
+    A request becomes *slow* at `overtake_ticks`. If a peer that is not slow could answer, sync must then turn to that
+    one, and mark the request `overtaken` and `late`. Otherwise it expires after its deadline, and is only `late`.
+
+    This function also advances the checker's own count, `node.ticks[request_id]`. Up to `unheard_ticks` ticks are
+    ignored while the peer's messages wait unread in the node's input queue; the key `-request_id` counts those.
     """
     limits, peer = node.sync.limits, request.peer
     if peer in turn.backlogged_peers and node.ticks[-request_id] < limits.unheard_ticks:
@@ -121,32 +131,33 @@ def _check_deadline(node: SyncingNode, turn: Turn, request_id: int, request: Req
     # `patience` multiplies the deadline for a peer that has answered late before.
     has_expired = ticks > request.patience * (limits.deadline // limits.tick)
     is_slow = ticks >= limits.overtake_ticks
-    # Exactly the expired requests are late without being overtaken, and only a slow request may be overtaken.
-    if has_expired != (request.late and not request.overtaken) or (request.overtaken and not is_slow):
+    is_marked_expired = request.late and not request.overtaken
+    if has_expired != is_marked_expired or (request.overtaken and not is_slow):
         yield f"after {ticks} ticks the request to {peer!r} {'is' if request.late else 'is not'} late"
-    if request.late != (request_id in node.sync._requests._late) or (
-        request.late and "stalled" not in turn.penalty_reasons(peer)
-    ):
+    is_listed_late = request_id in node.sync._requests._late
+    if request.late != is_listed_late or (request.late and "stalled" not in turn.penalty_reasons(peer)):
         yield f"the late request to {peer!r} is not noted"
     if is_slow and not has_expired and node.sync._peers[peer].slow_until != node.now + limits.slow_rest:
         yield f"{peer!r} does not count as slow after {ticks} ticks"
     # Check overtaking only if no other request became late in this tick, since that changes which peers could answer.
-    # The number of late requests is then 1 if this request is overtaken, and otherwise 0.
-    if is_slow and not has_expired and sum(other.late for other in turn.requests_before.values()) == request.overtaken:
+    late_count = sum(other.late for other in turn.requests_before.values())
+    is_no_other_late = late_count == (1 if request.overtaken else 0)
+    if is_slow and not has_expired and is_no_other_late:
         others = _alternative_peers(node, turn, request)
-        if others is not None and request.overtaken != any(
-            not node.is_slow(other) for other in others if other != peer
-        ):
+        if others is None:
+            return
+        has_faster_peer = any(not node.is_slow(other) for other in others if other != peer)
+        if request.overtaken != has_faster_peer:
             yield f"after {ticks} ticks {peer!r} is overtaken without a faster peer, or the reverse"
 
 
 def _alternative_peers(node: SyncingNode, turn: Turn, request: Request) -> list[bytes] | None:
-    """Return the peers that could have answered the request in this turn; None if the turn has changed that."""
+    """Return the peers that could have answered the request in this call; None if that can no longer be told."""
     download, peers = request.download, node.sync._peers
     first_block = next(
         (turn.queue_before[block_hash] for block_hash in request.hashes if block_hash in turn.queue_before), None
     )
-    # `doubted` is a claim of the peer that sync disbelieves for a while.
+    # The state after the call is no guide if the call dropped blocks, or changed which peers' claims sync disbelieves.
     if turn.given_up or any(before != peers[peer].doubted for peer, before in turn.doubted_before.items()):
         return None
     # The request is for bodies, for the main download, or for a fetch. `ready_peers` takes each candidate with the
@@ -170,12 +181,13 @@ def _check_fetches(node: SyncingNode, turn: Turn) -> Iterator[str]:
     started = [
         download for target, download in downloads.fetches.items() if download is not turn.fetches_before.get(target)
     ]
-    # In both comparisons the Boolean counts as 1: DEFERRED_TIMER may start one fetch regardless of room and rest.
-    if len(started) > (turn.event == DEFERRED_TIMER) and not turn.given_up:
+    # DEFERRED_TIMER may start one deferred fetch even without room, or with a peer that rests.
+    exempt_starts = 1 if turn.event == DEFERRED_TIMER else 0
+    if len(started) > exempt_starts and not turn.given_up:
         # With over `fetch_gap` blocks queued, the node is far behind and leaves the work to the main download.
         if len(downloads.fetches) > limits.fetches_at_once or len(node.sync._queue._wanted) > limits.fetch_gap:
             yield "a fetch starts although there is no room for it"
-        if sum(peers[download.peer].backoff_end > node.now for download in started) > (turn.event == DEFERRED_TIMER):
+        if sum(peers[download.peer].backoff_end > node.now for download in started) > exempt_starts:
             yield "a fetch starts with a peer that rests"
     for target, download in downloads.fetches.items():
         # `tried` has the peers that this fetch has asked in vain.
@@ -204,8 +216,9 @@ def _check_fetches(node: SyncingNode, turn: Turn) -> Iterator[str]:
 def _check_admission(node: SyncingNode, turn: Turn, owners: dict[bytes, bytes]) -> Iterator[str]:
     """Check whether sync rightly takes or refuses a new fetch. `owners` maps each target after the call to its owner.
 
-    A full table makes room by dropping a deferred fetch of the worst-ranked owner, if that ranks worse than the new
-    owner. Non-validators rank worse than validators, and then peers with more fetches worse than those with fewer.
+    The table of running and deferred fetches holds `fetches_max`. When it is full, sync drops a deferred fetch of the
+    worst-ranked owner, if that ranks worse than the new owner. A rank is (is no validator, number of fetches with the
+    new one), and greater is worse.
     """
     limits, validators = node.sync.limits, node.rules.validators()
     owners_before = {
@@ -228,7 +241,8 @@ def _check_admission(node: SyncingNode, turn: Turn, owners: dict[bytes, bytes]) 
         default=ranks[turn.peer],
     )
     has_room = len(owners_before) < limits.fetches_max or worst_rank > ranks[turn.peer]
-    if (turn.block_hash in owners) != (has_room and fetch_counts[turn.peer] <= limits.fetches_per_peer):
+    must_be_taken = has_room and fetch_counts[turn.peer] <= limits.fetches_per_peer
+    if (turn.block_hash in owners) != must_be_taken:
         yield f"the fetch of {turn.peer!r} is wrongly taken or refused, with these shares: {dict(fetch_counts)}"
     if any(
         ranks[owner] != worst_rank
