@@ -1,9 +1,11 @@
 """Assembly of a consensus protocol's *exam* (conformance tests), for `raclette exam PROTOCOL` and the tests.
 
-The exam runs a few engines in a simulated network (*world*). They are made the protocol's voters, either in its
-parameter `validators` or in the validator registry (*roll*), and the mining difficulty is low. `protocol.declared.exam`
-adds parameters for fast blocks, one set per run. A *question* is the title and hint of one check; iterating over the
-questions runs the checks.
+The checks, in `exams.engine` and `exams.mining`, run a few consensus engines in a simulated network (*world*). This
+module configures them for one protocol. A world picks its own node ids, so it takes two functions of them that make
+the nodes voters: one fills the parameter `validators`, and the other (`roll`) the validator registry, which has stakes.
+
+Checks are lazy. Each group of them is a generator that yields a `Question` (a title, and a hint in case of failure),
+and runs that check when it is resumed. A caller can thus show each title first, and must exhaust the generator.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -36,8 +38,9 @@ def exam_runs(
 ) -> Iterator[ExamRun]:
     """Yield the exam runs of a protocol, or a single run with the `chosen` parameters.
 
-    `without` names invariants of the protocol that are not checked. Raises ConfigError. Each iterator of questions
-    raises InvariantBroken for the first violated property.
+    `chosen` has the user's values. If it is None or empty, there is one run for each set of parameters in
+    `protocol.declared.exam`, which the protocol's author has tuned for fast blocks. `without` names invariants to skip.
+    Raises ConfigError. Each iterator of questions raises InvariantBroken for the first violated property.
     """
     # This loads a custom protocol, and raises if the loaded code differs from its files.
     measured_code([name])
@@ -45,10 +48,15 @@ def exam_runs(
     # A mining rule is a variant of Bitcoin's fork choice, rewards or difficulty. Only the first run checks it, since
     # that run exhausts the iterator.
     rule_checks = mining.questions(protocol, chosen or {}, seed) if protocol.has_mining_rule else iter(())
-    for overrides in [chosen] if chosen else protocol.declared.exam:
+    overrides_by_run = [chosen] if chosen else protocol.declared.exam
+    chosen_names: Collection[str] = chosen or ()
+    for overrides in overrides_by_run:
         parameters = _low_difficulties(protocol) | dict(overrides)
-        parameters_for_ids, roll = partial(_with_validators, protocol, parameters), partial(_registry, protocol)
+        parameters_for_ids = partial(_with_validators, protocol, parameters)
+        roll = partial(_registry, protocol)
+        # If this is False, as always with the user's values, a protocol that halts without one engine still passes.
         tolerates_one_failure = not chosen and _tolerates_one_failure(protocol)
+        # The contract of every engine, such as agreement, valid certificates and determinism.
         generic_checks = questions(
             protocol.make,
             parameters_for_ids,
@@ -61,15 +69,17 @@ def exam_runs(
         make_world = partial(
             ExamWorld, protocol.make, parameters_for_ids, seed, roll=roll, engines=protocol.fewest_nodes
         )
-        invariant_checks = invariants.questions(protocol, make_world, chosen=chosen or (), without=without)
-        # Targeted checks for bugs that random schedules rarely reveal.
+        # The protocol's own invariants, with crashes and with a Byzantine engine.
+        invariant_checks = invariants.questions(protocol, make_world, chosen=chosen_names, without=without)
+        # Targeted checks for bugs that random schedules rarely reveal. They build their own worlds, with their own
+        # stand-in for mining, from `overrides` without the low difficulties.
         direct_checks = direct.questions(
             protocol,
             partial(_with_validators, protocol),
             overrides,
             seed=seed,
             roll=roll,
-            chosen=chosen or (),
+            chosen=chosen_names,
             tolerates_one_failure=tolerates_one_failure,
             without=without,
         )
@@ -83,6 +93,7 @@ def _of_kit(protocol: Protocol) -> Iterator[Question]:
     if protocol.is_of_kit:
         from raclette.exams.engine.kit import outage_questions, questions
 
+        # This is the kit's `questions`, not the module's. Both calls take a factory of worlds.
         yield from questions(partial(world_of, protocol.name, silent=0))
         yield from outage_questions(partial(world_of, protocol.name))
 
@@ -124,15 +135,16 @@ def _low_difficulties(protocol: Protocol) -> dict[str, Any]:
 
 
 def _with_validators(protocol: Protocol, parameters: Mapping[str, Any], ids: Sequence[bytes]) -> Mapping[str, Any]:
+    """Add the nodes as `validators`, if the protocol has that parameter. A value in `parameters` takes precedence."""
     if "validators" not in protocol.parameters.model_fields:
         return parameters
     return {"validators": ["0x" + node_id.hex() for node_id in ids], **parameters}
 
 
 def _tolerates_one_failure(protocol: Protocol) -> bool:
-    """Return whether the protocol claims to tolerate the loss of any one of the exam's engines."""
-    # `liars(n)` is how many of n nodes may be Byzantine. That number does not apply if the protocol declares another
-    # bound (`claim`), or weighs votes by stake (`enrolls`).
+    """Return whether the protocol claims to tolerate the loss of any one engine; always True on `protocols.kit`."""
+    # The exam runs `fewest_nodes` engines, and `liars(n)` is how many of n may be Byzantine. That number does not apply
+    # if the protocol declares another bound (`claim`), or weighs votes by the stakes in its registry (`enrolls`).
     tolerates_one = (
         protocol.declared.claim is None and not protocol.enrolls and protocol.liars(protocol.fewest_nodes) > 0
     )

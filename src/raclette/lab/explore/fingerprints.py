@@ -1,6 +1,7 @@
 """State hashing: equal for equivalent states, and the same in every process and on every machine.
 
-States are equivalent if they differ only in
+The model checker (`lab.explore`) skips a state whose hash it has seen before, so the more states share a hash, the
+smaller its search. States are equivalent if they differ only in
 
 - the insertion order of dictionaries;
 - absolute time: times are taken relative to the replica's clock;
@@ -8,8 +9,11 @@ States are equivalent if they differ only in
 
 An engine that depends on these could behave differently; only the first of several equivalent states is explored.
 
-The model checker (`lab.explore`) uses these hashes to recognise states that it has visited. A *certificate* is a list
-of signatures over one digest.
+`Fingerprints` walks an engine's objects without knowing the protocol, so it recognises values by their form. A time is
+any huge integer. A *certificate* is a sequence of two or more signatures over one digest, as objects or inside encoded
+bytes; `Signatures` tells which bytes are signatures. So [A's, B's] and [B's, C's] signatures of a digest hash alike.
+
+Python's `hash` combines the parts. It is applied only to numbers and their containers, for which it is not randomised.
 """
 
 import gc
@@ -61,15 +65,23 @@ class Signatures(IdealSignatures):
 
 
 class Fingerprints:
-    """Hasher of values signed with `signatures`. Values of the types in `stateless_types` count as constant."""
+    """Recursive hasher, with one hash function per type. `of` is the entry point.
+
+    `signatures` must have made all signatures in the values. The contents of `stateless_types` are ignored.
+
+    A mutable object contributes its contents at its first visit in a call of `of`, and `_VISITED` after that, which
+    ends cycles. Built-in containers are hashed at every visit. An immutable object is hashed only once for all calls,
+    so a time inside it stays relative to the clock of the first call.
+    """
 
     def __init__(self, signatures: Signatures, stateless_types: Iterable[type] = ()) -> None:
         self._signed = signatures.signed
         self._string_hashes: dict[bytes | str, int] = {}  # cache of `hash_string`
         # Hashes of immutable objects by id; each object is kept so that its id is not reused.
         self._immutable_hashes: dict[int, tuple[object, int]] = {}
-        self._clock = 0
-        # True inside an immutable object, whose bound methods do not contribute their owner's state.
+        self._clock = 0  # the argument of the running call of `of`
+        # True while an immutable object is hashed. Its hash is cached, so the state that it reaches through closures
+        # and bound methods, which may change, is left out.
         self._inside_immutable = False
         # Ids of the mutable objects already visited in the current value.
         self._visited_ids: set[int] = set()
@@ -114,7 +126,7 @@ class Fingerprints:
         return self.hash_part(value)
 
     def hash_part(self, value: Any) -> int:
-        """Hash a part of the current value."""
+        """Hash a part of the value that `of` is hashing. Registered hash functions call this to recurse."""
         hasher = self._hashers.get(type(value))
         return (hasher or self._choose_hasher(type(value)))(value)
 
@@ -122,17 +134,11 @@ class Fingerprints:
         """Hash text or bytes, without Python's `hash`, which differs between processes for these types."""
         cached = self._string_hashes.get(value)
         if cached is None:
-            certificate_hash = (
-                self._hash_encoded_certificate(value)
-                if isinstance(value, bytes) and len(value) >= CERTIFICATE_MIN_BYTES
-                else None
-            )
-            data = value.encode() if isinstance(value, str) else value
-            cached = (
-                int.from_bytes(blake2b(data, digest_size=7).digest(), "big")
-                if certificate_hash is None
-                else certificate_hash
-            )
+            if isinstance(value, bytes) and len(value) >= CERTIFICATE_MIN_BYTES:
+                cached = self._hash_by_structure(value)
+            if cached is None:
+                data = value.encode() if isinstance(value, str) else value
+                cached = int.from_bytes(blake2b(data, digest_size=7).digest(), "big")
             self._string_hashes[value] = cached
         return cached
 
@@ -148,11 +154,11 @@ class Fingerprints:
             hasher = self._hash_dict
         elif issubclass(kind, int):
             hasher = self._hash_int
-        elif is_immutable_type(kind):
+        elif is_immutable_type(kind):  # trusted to hold nothing that changes
             hasher = self._object_hasher(kind, immutable=True)
         elif is_frozen(kind):  # a frozen dataclass or pydantic model
             hasher = self._frozen_hasher(kind)
-        elif is_opaque(kind):
+        elif is_opaque(kind):  # written in C, or a subclass of such a type
             hasher = self._opaque_hasher(kind)
         else:
             hasher = self._object_hasher(kind, immutable=False)
@@ -201,7 +207,8 @@ class Fingerprints:
 
     def _hash_each(self, values: Iterable[Any]) -> list[int]:
         """Hash many values, with fast paths for integers and bytes; this is the hot loop."""
-        string_hashes, hashers, hashes = self._string_hashes, self._hashers, list[int]()
+        string_hashes, hashers = self._string_hashes, self._hashers
+        hashes = list[int]()
         for value in values:
             kind = type(value)
             if kind is int and value < TIME_MIN_NS:
@@ -223,7 +230,8 @@ class Fingerprints:
     def _named_tuple_hasher(self) -> _Hasher:
         """Return a hash function for one named tuple type, cached while its values are plain.
 
-        The cache is given up at the first value that fails `_is_plain`.
+        The cache is keyed by value. At the first value that fails `_is_plain`, it becomes None for good, which saves
+        that test on the type's later values.
         """
         cached: dict[Any, int] | None = {}
 
@@ -244,7 +252,8 @@ class Fingerprints:
     def _hash_dict(self, value: Any) -> int:
         if not value:
             return 0
-        return hash(frozenset(map(hash, zip(self._hash_each(value), self._hash_each(value.values()), strict=True))))
+        key_and_value_hashes = zip(self._hash_each(value), self._hash_each(value.values()), strict=True)
+        return hash(frozenset(map(hash, key_and_value_hashes)))
 
     def _object_hasher(self, kind: type, *, immutable: bool) -> _Hasher:
         """Return a function that hashes an object's attributes; only once for each object if it is `immutable`."""
@@ -256,10 +265,10 @@ class Fingerprints:
             hashes = [type_hash]
             if attributes:
                 # Of an immutable dataclass take only the fields, since its `__dict__` also holds cached properties.
-                names = kind.__dataclass_fields__ if immutable and hasattr(kind, "__dataclass_fields__") else attributes
-                hashes += self._hash_each(
-                    attributes.values() if names is attributes else [attributes[field] for field in names]
-                )
+                if immutable and hasattr(kind, "__dataclass_fields__"):
+                    hashes += self._hash_each([attributes[field] for field in kind.__dataclass_fields__])
+                else:
+                    hashes += self._hash_each(attributes.values())  # in order of first assignment, without names
             if slots:
                 hashes += self._hash_each([getattr(value, slot, None) for slot in slots])
             return hash(tuple(hashes))
@@ -268,7 +277,8 @@ class Fingerprints:
             entry = cached.get(id(value))
             if entry is None:
                 cached[id(value)] = (value, _VISITED)  # breaks reference cycles
-                was_inside, self._inside_immutable = self._inside_immutable, True
+                was_inside = self._inside_immutable
+                self._inside_immutable = True
                 entry = cached[id(value)] = (value, hash_attributes(value))
                 self._inside_immutable = was_inside
             return entry[1]  # the hash
@@ -300,9 +310,8 @@ class Fingerprints:
             return self._signed.get(item[1])
         return None
 
-    def _hash_encoded_certificate(self, data: bytes) -> int | None:
-        """Hash encoded data that may hold a quorum's signatures; return None if it cannot be parsed."""
-        # The signatures are either simply concatenated, or part of an RLP list.
+    def _hash_by_structure(self, data: bytes) -> int | None:
+        """Hash concatenated signatures of one digest, or any RLP list, which may contain some; else return None."""
         if len(data) % SIGNATURE_BYTES == 0 and data[:SIGNATURE_BYTES] in self._signed:
             digests = {self._signed.get(data[at : at + SIGNATURE_BYTES]) for at in range(0, len(data), SIGNATURE_BYTES)}
             if len(digests) == 1:
@@ -314,7 +323,11 @@ class Fingerprints:
         return self._hash_rlp(items) if isinstance(items, list) else None
 
     def _hash_rlp(self, items: rlp.Item) -> int:
-        """Hash decoded RLP. The item before concatenated signatures names their signers, and is left out."""
+        """Hash decoded RLP (nested lists of bytes) without the signers of its certificates.
+
+        It assumes the layout [..., bit field of signers, concatenated signatures, ...], and drops any item that
+        precedes the signatures.
+        """
         if isinstance(items, bytes):
             return self.hash_string(items)
         hashes: list[int] = []

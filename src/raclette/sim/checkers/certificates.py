@@ -1,13 +1,18 @@
 """Checker `certificates`: an honest node stores a valid certificate for each block that it finalises.
 
-The protocol's invariant decides what is valid. Of blocks announced together only the newest is checked, since it
-commits to the others. A certificate may follow its block by `CERTIFICATE_DELAY_NS`.
+A *certificate* holds the votes that prove a block final. `observe` checks it when a node announces the block; of blocks
+announced together only the newest, which commits to the others. If the certificate is not there yet, `finish` looks
+again at the end of the run. The votes themselves are judged by the protocol's invariant (`certificate_rule`).
 
-A *term* is the period of one validator set, and its last block is its *border*. The validators of a block's term must
-have signed its certificate. That of a border also needs *approvals*: validators' signatures of the *record* that
-defines the next term. The checker derives the terms itself (`term_archive`), and decodes their certificates with an
-engine of its own, `term.judge`. A border's `nonce` is BORDER, and its `mix_hash` is the record's hash. *Seats* are the
-validators' voting weights. `view.terms()` is None if the protocol has no terms. TERM-n are rules of spec/terms.md.
+Most of the code deals with changing validators (rules TERM-n of spec/terms.md); `view.terms()` is None without them.
+
+- A *term* is the period of one validator set, which must have signed the certificates of its blocks. The checker
+  derives the terms itself (`TermArchive`), and does not trust those of the node.
+- A term's *record* defines its parameters and *seats*, the validators' voting weights.
+- A term's last block is its *border*. Its header has BORDER as `nonce`, and the next record's hash as `mix_hash`. Its
+  certificate wraps an ordinary one (`inner`), and adds *approvals*: validators' signatures of that record.
+
+Votes for a descendant also prove a block final. The certificate then includes the headers that link the two.
 
 A final block may lack a certificate only if it lies:
 
@@ -61,41 +66,45 @@ def certificate_rule(protocol: str) -> invariants.Certificates | None:
     if make_rule is not None:
         return make_rule()
     # `bears_liars` says whether the protocol tolerates Byzantine nodes, and not only crashes.
-    return (
-        invariants.Certificates(lies=parameter_class.bears_liars)
-        if issubclass(parameter_class, CommitteeParameters)
-        else None
-    )
+    if issubclass(parameter_class, CommitteeParameters):
+        return invariants.Certificates(lies=parameter_class.bears_liars)
+    return None
 
 
 class Certificates(OnReplicas):
-    """Checker for protocols that certify every final block."""
+    """Checker for protocols that certify every final block. It adapts `rule`, written for bare engines, to whole nodes.
+
+    From its base it has `replicas` (the honest nodes by index) and `_world_of` (a term's validators and parameters),
+    both in the form that `rule` reads; `view_of`, which reads a host's chain; and `report`, which records a violation.
+    """
 
     name = "certificates"
 
     def __init__(self, subject: Subject, rule: invariants.Certificates) -> None:
         super().__init__(subject)
-        self._rule, self._core = rule, subject.config.core
+        self._rule = rule
+        self._core = subject.config.core  # indexes of the only nodes whose faults must end; empty for all nodes
         self._archive = TermArchive(subject)
         configured_limits = (
             setting.value for setting in subject.config.settings if setting.name == "sync.descendants_max"
         )
+        # The most linking headers in a certificate. If the nodes' settings differ, the lowest is applied to all.
         self._descendants_max = min(configured_limits, default=DESCENDANTS_MAX)
         self._uncertified: dict[tuple[int, bytes], _UncertifiedBlock] = {}  # by (node index, block hash)
 
     @property
     def counted(self) -> int:
         """The number of distinct valid certificates."""
-        return len(self._rule.right)
+        return len(self._rule.right)  # the (block hash, certificate) pairs that have passed
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
-        # `replicas` has the watched nodes, in the form that a protocol's invariants read.
+        """Check the certificate of an honest node's new final block, or note the block for `finish`."""
         if not isinstance(notice, NewFinal) or not host.honest or host.index not in self.replicas:
             return
         certificate = self.view_of(host).certificate(notice.header.hash)
         if certificate:
             self._check(world, host, notice.header, certificate)
-        # If the run names `core` nodes, only their faults must end. The other nodes may never hear a quorum again.
+        # A node outside the core may never hear a quorum again, so no late certificate is required of it.
         elif not self._core or host.index in self._core:
             chain = cast(Node, host.node).chain
             stored = max(header.number for header in (chain.head, *chain.headers_beside()))  # includes side branches
@@ -107,11 +116,8 @@ class Certificates(OnReplicas):
         """Check the blocks that have been final for longer than `CERTIFICATE_DELAY_NS`, unless they are pruned."""
         for uncertified in self._uncertified.values():
             host, header, since, _ = uncertified
-            if (
-                host.alive
-                and since + CERTIFICATE_DELAY_NS < world.kernel.now
-                and header.number >= self.view_of(host).first  # lower blocks are pruned
-            ):
+            is_overdue = since + CERTIFICATE_DELAY_NS < world.kernel.now
+            if host.alive and is_overdue and header.number >= self.view_of(host).first:  # lower blocks are pruned
                 self._check_uncertified(world, uncertified)
 
     def _check_uncertified(self, world: World, uncertified: _UncertifiedBlock) -> None:
@@ -122,23 +128,25 @@ class Certificates(OnReplicas):
             term = self._archive.at(header.number)
             descendants = filter(None, map(view.canonical, range(header.number + 1, view.finalized.number + 1)))
             next_certified = next((descendant for descendant in descendants if view.certificate(descendant.hash)), None)
-            # These are the three exceptions that the module's docstring lists.
+            # These are the three exceptions that the module's docstring lists. If none applies, `_check` gets the
+            # empty certificate and reports it.
             if next_certified is None or self._archive.at(next_certified.number) is not term:
                 if self._archive.is_ended_by_reset(term):
                     return
             else:
-                top = _highest_header_in_certificate(view, next_certified)
-                if self._is_too_deep(uncertified, term, top) or _is_proven_by_filler(view, top):
+                voted_block = _highest_header_in_certificate(view, next_certified)
+                if self._is_too_deep(uncertified, term, voted_block) or _is_proven_by_filler(view, voted_block):
                     header = next_certified
         self._check(world, uncertified.host, header, view.certificate(header.hash))
 
-    def _is_too_deep(self, uncertified: _UncertifiedBlock, term: Term, top: Header) -> bool:
-        """Return whether a certificate would be too long if it linked the block to `top` by the headers in between."""
+    def _is_too_deep(self, uncertified: _UncertifiedBlock, term: Term, voted_block: Header) -> bool:
+        """Return whether linking the block to `voted_block` would take more headers than a certificate may have."""
         parameters = parse_parameters(term.protocol.parameters, term.record.parameters)
         # `pbft` has a limit of its own, the parameter `window`.
         depth_limit = min(self._descendants_max, getattr(parameters, "window", DESCENDANTS_MAX))
-        # Sync imports ancestors before their proof. After a crash, the blocks above may get other certificates.
-        return max(top.number, uncertified.stored + 1) - uncertified.header.number > depth_limit
+        # Sync imports ancestors before their proof. After a crash, the blocks above may get other certificates. So the
+        # votes that made this block final may have been for a block just above all that the host had stored then.
+        return max(voted_block.number, uncertified.stored + 1) - uncertified.header.number > depth_limit
 
     def _check(self, world: World, host: Host, header: Header, certificate: bytes) -> None:
         """Report the certificate unless it proves the block final under the validators of the block's term."""
@@ -152,7 +160,8 @@ class Certificates(OnReplicas):
                     raise Violation(self.name, f"the certificate of block {header.number} names another term")
                 # The invariant reads the validators and the decoder from the replica, which may be in a later term.
                 replica = copy(replica)
-                replica.world, replica.engine = self._world_of(world, term), term.judge
+                replica.world = self._world_of(world, term)
+                replica.engine = term.judge  # an engine that only serves to decode this term's certificates
                 if header.nonce == BORDER:
                     proof = read_border(header, certificate)
                     _check_approvals(world, term, header, proof.approvals)
@@ -167,6 +176,7 @@ class Certificates(OnReplicas):
 def _highest_header_in_certificate(view: NodeView, header: Header) -> Header:
     """Return the last canonical block whose header the block's certificate contains; else the block itself."""
     certificate = view.certificate(header.hash)
+    # Each protocol has its own format, so search the certificate's bytes for the encoded header.
     while (child := view.canonical(header.number + 1)) is not None and child.encoded in certificate:
         header = child
     return header
@@ -180,7 +190,8 @@ def _is_proven_by_filler(view: NodeView, header: Header) -> bool:
 
 def _check_approvals(world: World, term: Term, border: Header, approvals: Approvals) -> None:
     """Raise Violation unless quorums of the old and the new seats, and all newcomers, signed the border's record."""
-    old, new, parameter_class = term.record.seats, approvals.record.seats, term.protocol.parameters
+    old, new = term.record.seats, approvals.record.seats
+    parameter_class = term.protocol.parameters  # determines the size of a quorum
     signers = {claim.author for claim in approvals.claims() if world.verifier.holds(claim)}  # with valid signatures
     has_quorums = all(
         weigh(seats, signers) >= quorum_under(parameter_class, sum(seats.values())) for seats in (old, new)

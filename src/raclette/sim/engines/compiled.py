@@ -1,16 +1,23 @@
 """Compiled loops that simulate voting protocols: arrival times of a broadcast, and sorted lists of votes in flight.
 
-The first half, called by `fast_links`, mirrors `links.LinkModel`. A *frame* is one message on a *link* (one direction),
-and its *fate* is its arrival time or loss. A node's *calendar* holds the spans of time in which its receiving port is
-booked, as *edges*: each span's begin and end.
+A round among n nodes has n * n votes, too many for one Python event each. These loops avoid that in two steps.
 
-The second half, called by `rows` and `fast_delivery`, holds votes back until their count at a node reaches a
-*threshold*, such as a quorum; a *wake* then hands them to the node's consensus engine. A *row* holds the votes for one
-value in one phase, view and height. Inserting into these nearly sorted lists is cheaper than one heap of all pending
-votes.
+1. `launch` computes each receiver's arrival time already when a message is sent; all crashes and partitions are planned
+   in advance. A *frame* is one message on a *link* (one direction), and its *fate* is its arrival time or loss. It
+   queues at the sender's *uplink*, is delayed by the link, and occupies the receiver's *port*. The port's *calendar*
+   lists its booked spans by their *edges*: [10, 20, 35, 40] is busy from 10 to 20 and from 35 to 40. The results must
+   equal those of `links.LinkModel`, the reference in plain Python.
+2. `insert_broadcast` sorts a vote into each receiver's list by that time. A *row* of the `VoteTable` has these lists
+   for one value in one phase, view and height. A consensus engine acts only at certain counts of votes, the row's
+   ascending `thresholds`. For a quorum of 67, `next_wake` thus finds the time of the 67th vote, and one event then (a
+   *wake*) calls `wake_up` to hand over all 67. The lists are nearly sorted, so this is cheaper than a heap.
 
-All functions use only integers and the caller's buffers. Times are in ns. A *draw* is a random 64-bit number, which
-`draw(key, counter)` computes from its arguments alone.
+`@compiled` translates a function, with the helpers that it calls, to machine code. All therefore use only integers
+(`Number`) and arrays that `fast_links` and `rows` allocate; named column indexes take the place of records.
+
+Times are in ns. A *draw* is a random 64-bit number, which `draw(key, counter)` computes from its arguments alone. Frame
+k of a link owns eight counters from 8 * k + 1 on. By offset they decide: 0 its delay, 1 loss, 2 reordering, 3 the extra
+delay of that, 4 duplication, and 5 the duplicate's delay. The other two are unused.
 """
 
 from typing import Any, NamedTuple
@@ -41,9 +48,12 @@ UPLOAD, DOWNLOAD, EDGES = 0, 1, 2
 # Columns of `LinkArrays.state`: the next frame's number, the last in-order arrival, the bits per second, and how long
 # the link has occupied the receiving port without a pause.
 NEXT_NUMBER, LAST_ARRIVAL, RATE, BURST = range(4)
-# Indices of `LinkArrays.figures`: the delay law, its constant part, its jitter, whether the first quantile (the tail)
-# is computed exactly, the longest extra delay of a reordered or duplicated frame, the shift from a draw to its
-# quantile, and how long a link keeps one draw of its delay (0: for one frame).
+# Indices of `LinkArrays.figures`:
+# - LAW: one of the delay laws. BASE_DELAY is its constant part, and JITTER the range of the jitter under CONSTANT.
+# - HAS_TAIL: whether quantile 0, the distribution's tail, is computed by the model instead of read from the table.
+# - LATE_LIMIT: the longest extra delay of a reordered or duplicated frame.
+# - QUANTILE_SHIFT: the right shift that turns a draw into the index of a quantile.
+# - DELAY_PERIOD: how long a link keeps one draw of its delay (0: for one frame).
 LAW, BASE_DELAY, JITTER, HAS_TAIL, LATE_LIMIT, QUANTILE_SHIFT, DELAY_PERIOD = range(7)
 # Columns of `LinkArrays.noise`, in the order of `fault_plan.LinkNoise`. `LinkArrays.spans` has the first two.
 BEGIN, END, LOSS_PPM, DUPLICATE_PPM, REORDER_PPM = range(5)
@@ -56,8 +66,8 @@ FATE_ARRIVAL, FATE_DUPLICATE, FATE_NUMBER = range(3)
 USELESS_FROM, SPENT_FROM = range(2)
 # Columns of `VoteTable.again`, which `insert_broadcast` describes.
 AGAIN_NODE, AGAIN_TIME, AGAIN_NUMBER, AGAIN_OVERTAKEN = range(4)
-_PHASE_SHIFT = U64(PHASE_SHIFT)
-_MASK63 = np.int64((1 << 63) - 1)
+_PHASE_SHIFT = U64(PHASE_SHIFT)  # turns a link's key into the time offset of its delay periods
+_MASK63 = np.int64((1 << 63) - 1)  # keeps a sum of hashes a non-negative int64
 # Negative arrival times, as in `links`: random loss, a blocked link, or a crash.
 _LOST, _BLOCKED, _DOWN = -1, -2, -3
 
@@ -69,7 +79,7 @@ def _chance(key: Number, counter: Number, ppm: Number) -> bool:
 
 
 def _noise_at(noise: IntArray, time: Number) -> Number:
-    """Return the row of `noise` that applies at `time`, or -1."""
+    """Return the index of the last period in `noise` that contains `time`, or -1."""
     for index in range(len(noise) - 1, -1, -1):
         if noise[index, BEGIN] <= time < noise[index, END]:
             return index
@@ -186,6 +196,7 @@ def _next_port_start(net: LinkArrays, link: Number, begin: Number, port_ns: Numb
     """Return when a frame may begin at the receiving port, and add the frame to the link's burst.
 
     The frame follows the link's last one. After a burst of `BURST_NS`, the link pauses to let other links use the port.
+    The pause is the burst's length divided by 2**PAUSE_SHIFT.
     """
     burst = 0
     if begin <= net.state[link, LAST_ARRIVAL]:
@@ -252,17 +263,18 @@ def _decide_fate(
     """
     link = sender * len(net.free) + receiver
     number = net.state[link, NEXT_NUMBER]
-    first_draw = 8 * number + 1  # each frame has eight draws; `links` names their purposes
+    first_draw = 8 * number + 1  # the module's docstring lists the offsets
     net.state[link, NEXT_NUMBER] = number + 1
-    noise_row = _noise_at(net.noise, sent_at)
-    if noise_row >= 0 and _chance(net.keys[link], first_draw + 1, net.noise[noise_row, LOSS_PPM]):
+    period = _noise_at(net.noise, sent_at)
+    if period >= 0 and _chance(net.keys[link], first_draw + 1, net.noise[period, LOSS_PPM]):
         return _LOST, 0
-    is_reordered = noise_row >= 0 and bool(_chance(net.keys[link], first_draw + 2, net.noise[noise_row, REORDER_PPM]))
+    is_reordered = period >= 0 and bool(_chance(net.keys[link], first_draw + 2, net.noise[period, REORDER_PPM]))
     if is_reordered:
         extra_ns = product3(draw(net.keys[link], U64(first_draw + 3)), net.figures[LATE_LIMIT], 1, 64)
         due, flight_ns = due + extra_ns, flight_ns + extra_ns
     arrival = due
     if port_ns:
+        # A booking cannot be undone, so first rule out the faults that strike even if no other link uses the port.
         reason = _fault_on_path(net, now, sender, receiver, sent_at, due)
         if not reason:
             earliest = due if is_reordered else max(due, net.state[link, LAST_ARRIVAL] + port_ns)
@@ -282,7 +294,7 @@ def _decide_fate(
     if reason:
         return reason, 0
     duplicate_at = 0
-    if noise_row >= 0 and _chance(net.keys[link], first_draw + 4, net.noise[noise_row, DUPLICATE_PPM]):
+    if period >= 0 and _chance(net.keys[link], first_draw + 4, net.noise[period, DUPLICATE_PPM]):
         net.state[link, NEXT_NUMBER] = number + 2  # the duplicate takes the next frame number
         duplicate_at = arrival + 1 + product3(draw(net.keys[link], U64(first_draw + 5)), net.figures[LATE_LIMIT], 1, 64)
         if port_ns:
@@ -298,8 +310,11 @@ def launch(
 ) -> tuple[Number, Number, Number, Number, Number, Number, Number]:
     """Send one frame to each of `receivers[first:]`, and write the outcomes to `fates`.
 
-    Returns the position reached and `_summarise_fates`. On an early return the second result is CALENDAR_FULL (grow
-    `edges`) or DELAY_WANTED (compute the next receiver's delay and pass it as `model_delay`; 0: none).
+    When done, it returns `len(receivers)` followed by the results of `_summarise_fates`. If it needs Python's help, it
+    returns (position, reason, zeros) instead, and the caller resumes it with that position as `first`:
+
+    - after CALENDAR_FULL, with a larger `edges`;
+    - after DELAY_WANTED, with that receiver's delay from the network model as `model_delay`, which is otherwise 0.
 
     `bits` is the frame's bits times 10**9, so that dividing it by a rate gives ns.
     """
@@ -311,8 +326,8 @@ def launch(
     for position in range(first, len(receivers)):
         receiver = receivers[position]
         link = sender * nodes + receiver
-        net.free[sender] = send_start
-        # A frame and its second copy add at most four edges.
+        net.free[sender] = send_start  # saved for the call that resumes after an early return
+        # A frame and its duplicate add at most four edges.
         if net.ports[receiver, EDGES] + 4 > net.edges.shape[1] and not _prune_calendar(net, receiver, now):
             return position, CALENDAR_FULL, 0, 0, 0, 0, 0
         if law == CONSTANT:
@@ -337,8 +352,9 @@ def launch(
         if download_rate:
             port_ns = max(1, path_ns if download_rate == rate else bits // download_rate)
         sending_ns = upload_ns if upload_rate else path_ns
+        # The three stages overlap, so only the slowest counts.
         due = send_start + max(path_ns, max(sending_ns, port_ns)) + max(1, delay)
-        send_start += sending_ns
+        send_start += sending_ns  # this frame's last bit leaves, and the next frame starts
         net.fates[FATE_NUMBER, position] = net.state[link, NEXT_NUMBER]
         arrival, duplicate_at = _decide_fate(net, now, sender, receiver, send_start, due, max(1, delay), port_ns)
         net.fates[FATE_ARRIVAL, position], net.fates[FATE_DUPLICATE, position] = arrival, duplicate_at
@@ -362,19 +378,20 @@ class VoteTable(NamedTuple):
     """Arrays of all rows. `votes[row, receiver]` holds arrived and in-flight votes in order of arrival.
 
     A vote is (VOTE_TIME, VOTE_ORDER, VOTE_TAG). Its *order* breaks ties in time: sender << SENDER_SHIFT | frame number.
-    Its *tag* is the author's index with two flags: ALONE if the vote is delivered by an event of its own, and OWN for
-    the receiver's own vote. `tag < ALONE` means that neither is set, so the vote must be delivered from the row.
+    Its *tag* is the author's index with two flags: ALONE if an event of its own delivers the vote, as when its message
+    carries more than the vote, and OWN for the receiver's own vote. Both kinds count towards thresholds, but are never
+    handed over from the row. The flags lie above the index, so `tag < ALONE` means that neither is set.
     """
 
     votes: IntArray
     filled: IntArray  # by row and node: the number of votes
     handed: IntArray  # by row and node: how many of the first votes the engine has received
-    stage: IntArray  # by row and node: the index of the next threshold
+    stage: IntArray  # by row and node: the index of the next threshold; `len(thresholds)` after the last
     contents: IntArray  # by row and author: 63 bits of the vote's hash, for the run's trace
     spoke: IntArray  # by row and author: whether it has sent a vote
     limits: IntArray  # by row: the final heights that make its votes irrelevant (`VoteInfo`)
     listeners: IntArray  # by node: whether any vote was sent by it or to it
-    again: IntArray  # the output of `insert_broadcast`
+    again: IntArray  # the surplus copies of a vote, from the last `insert_broadcast`
     authors: IntArray  # the output of `take_votes`
 
 
@@ -454,7 +471,7 @@ def insert_broadcast(
     (receiver, time, frame number, overtaken). `overtaken` is 1 for a copy that was sent before this one but arrives no
     earlier.
 
-    Returns (the threshold reached at the sender or 0, the rows written to `again`, *the result of `next_wake`).
+    Returns (the threshold reached at the sender or 0, the entries written to `again`, *the result of `next_wake`).
     """
     is_repeated = table.spoke[row, sender]
     table.spoke[row, sender], table.listeners[sender] = 1, 1
@@ -480,7 +497,7 @@ def insert_broadcast(
             repeats = _append_repeat(table, repeats, node, arrival, number, 0)
         else:
             if existing >= 0:
-                if table.votes[row, node, existing, VOTE_TAG] < ALONE:
+                if table.votes[row, node, existing, VOTE_TAG] < ALONE:  # else it needs no new event
                     old_number = table.votes[row, node, existing, VOTE_ORDER] & ((1 << SENDER_SHIFT) - 1)
                     repeats = _append_repeat(
                         table, repeats, node, table.votes[row, node, existing, VOTE_TIME], old_number, 1
@@ -496,7 +513,7 @@ def insert_broadcast(
 def _append_repeat(
     table: VoteTable, repeats: Number, node: Number, time: Number, number: Number, overtaken: Number
 ) -> Number:
-    """Append a copy to `again`, which has `repeats` rows so far; return the new number of rows."""
+    """Append a copy to `again`, which has `repeats` entries so far; return their new number."""
     again = table.again
     (
         again[repeats, AGAIN_NODE],
@@ -585,7 +602,7 @@ def insert_now(
 
 @compiled
 def drop_arrived(table: VoteTable, row: Number, node: Number, now: Number) -> None:
-    """Drop the votes that arrived before `now`, keep those in flight, and start again at the first threshold."""
+    """Make a crashed node forget the votes that arrived before `now`, and its thresholds. Those in flight stay."""
     votes = table.votes[row, node]
     dropped = 0
     while dropped < table.filled[row, node] and votes[dropped, VOTE_TIME] < now:

@@ -1,12 +1,14 @@
 """Fallback adapter, which describes a protocol to the randomised tests if the protocol has no adapter of its own.
 
-It learns the protocol's timeouts and message kinds from a short fault-free run. A *phase* is a kind of signed message
-that belongs to a round. A protocol *seals* if it mines blocks, and is *clocked* if its rounds follow the clock
-(`slots`). The *kit* is the set of base classes for users' own protocols. There, a `Word` is a signed message, a `Note`
-an unsigned one, and a `Speaker` an engine that declares both.
+To aim their faults, the tests must know a protocol's kinds of messages and its pace. `profile_of` observes both in a
+short fault-free run, and the adapter `Plain` answers from that `Profile`. Its checkers suit any protocol.
 
-A *world* is a simulated network of engines, and `world[0]` its first replica. An adapter's `_entry` is its protocol's
-entry in the registry of protocols. The argument `drawn` has a run's randomly drawn parameters.
+- A *world* is a simulated network of engines, and `world[0]` its first replica. A replica's `place` is its index there,
+  and its `number` the index of its key.
+- A message's *kind* is its name, such as "prepare". A *phase* is a kind that is signed and belongs to a round.
+- A protocol *seals* if it mines blocks, and is *clocked* if its rounds are fixed slots of time.
+- The *kit* has the base classes for users' own protocols. Its engine, a `Speaker`, declares its message classes: each
+  is a `Word` (signed) or a `Note` (unsigned).
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -33,7 +35,7 @@ from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 ROUNDS = ("view", "round", "iteration", "slot", "epoch", "term", "height")
 # Replicas and virtual milliseconds of the fault-free run.
 NODES, PROFILE_RUN_MS = 4, 3_000
-# Longer timers do not count as leader timeouts.
+# The longest timer is taken for the protocol's leader timeout; timers above this limit are ignored.
 PATIENCE_NS_MAX = 30 * SECOND
 # Lower bound of the protocol's unit of time (`Plain.unit_ms`).
 UNIT_MS_MIN = 50
@@ -69,16 +71,22 @@ class OneWord(Checker):
             author, position, statement = message.sender, (message.kind, message.round), message.claim.digest
         else:
             return
-        if author == replica.node_id and self.words.setdefault((replica.number, position), statement) != statement:
+        if author != replica.node_id:  # it only relays the message
+            return
+        first_statement = self.words.setdefault((replica.number, position), statement)
+        if first_statement != statement:
             raise Violation("equivocation", f"{replica.name} equivocated at {position}", replica.number)
 
 
 class _WithAncestors(Checker):
-    """A mixin that also checks the ancestors of a finalised block, since an engine need not finalise each by name."""
+    """A mixin that also checks the ancestors of a finalised block, since an engine need not finalise each by name.
+
+    List it before the real checker among the bases, so that `super().finalized` is that checker's.
+    """
 
     def __init__(self) -> None:
         super().__init__()
-        self._heights: dict[int, int] = {}  # replica's index -> height of its last final block
+        self._heights: dict[int, int] = {}  # replica's place -> height of its last final block
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         checked_height = self._heights.get(replica.place, 0)
@@ -97,31 +105,27 @@ class _Validity(_WithAncestors, Validity):
 
 
 class Profile(NamedTuple):
-    """Behaviour of a protocol in a run without faults.
+    """Behaviour of a protocol in a run without faults. Kinds are in order of first appearance."""
 
-    `kinds` are the kinds of all messages and `phases` the signed ones with a round, in order of appearance. On the kit,
-    both end with the declared `words` that only faults cause; `fault_free_phases` lacks those. `patience_ms` is the
-    longest timeout, and `work` the expected number of hashes for a block (0 without mining).
-    """
-
-    kinds: Sequence[str]
-    phases: Sequence[str]
-    patience_ms: int
-    work: int
-    fault_free_phases: Sequence[str] = ()
+    kinds: Sequence[str]  # all that were sent, then the remaining keys of `words`, which only faults cause
+    phases: Sequence[str]  # `fault_free_phases`, then the remaining keys of `words`
+    patience_ms: int  # the protocol's unit of time: its longest timeout, or its slots' unit if that is longer
+    work: int  # the expected number of hashes for a block; 0 without mining
+    fault_free_phases: Sequence[str] = ()  # the phases that were sent
+    # The declared classes by kind, empty outside the kit: only the signed ones, and both signed and unsigned ones.
     words: Mapping[str, type[Word]] = MappingProxyType({})
-    # On the kit: all declared messages, and the names of the timers.
     messages: Mapping[str, type] = MappingProxyType({})
-    timers: Sequence[str] = ()
+    timers: Sequence[str] = ()  # the sorted names of the timers that were set
 
 
 @cache
 def profile_of(protocol: Protocol) -> Profile:
     """Measure a protocol in a short run, once per process."""
-    adapter = Plain(protocol.name)
+    adapter = Plain(protocol.name)  # use only methods that need no profile, or this would recurse
     ids = [bytes((0xA0, number)) * 16 for number in range(NODES)]  # arbitrary 32-byte node ids
     world = EngineWorld(adapter.factory(), adapter.parameters({}, ids), ids)
-    world.wire, world.trace = False, []  # skip encoding, and record (replica, event, effects) of every event
+    world.wire = False  # pass messages as objects, without encoding
+    world.trace = []  # record (replica, event, effects) of every event
     slots = slots_of(protocol.name)  # None unless the protocol is clocked
     unit_ms = slots.unit_ms if slots else 0
     try:
@@ -138,6 +142,7 @@ def profile_of(protocol: Protocol) -> Profile:
     sent = [effect.message for effect in effects if isinstance(effect, Broadcast | Publish | Send)]
     signed = [message for message in sent if adapter.round_of(message) is not None and message.claims()]
     delays = [effect.delay for effect in effects if isinstance(effect, SetTimer) and effect.delay <= PATIENCE_NS_MAX]
+    # `Seal` asks for a 256-bit hash of at most `target`.
     work = next(((1 << 256) // (effect.target + 1) for effect in effects if isinstance(effect, Seal)), 0)
     patience_ms = max(UNIT_MS_MIN, unit_ms, max(delays, default=SECOND) // MILLISECOND)
     engine = world[0].engine
@@ -155,9 +160,13 @@ def _kinds(messages: Iterable[Message | type[Word]]) -> Sequence[str]:
 
 
 class Plain(Adapter):
-    """An adapter that learns a protocol's messages and pace from a fault-free run, and keeps its default parameters."""
+    """An adapter that learns a protocol's messages and pace from a fault-free run, and keeps its default parameters.
 
-    may_be_clocked = True
+    The base class sets `protocol` (the name), `_entry` (its `Protocol`) and `adversary` (the class that controls
+    Byzantine replicas). The hooks' argument `drawn` has the parameters that a test has picked for its run.
+    """
+
+    may_be_clocked = True  # makes the tests measure whether it is
 
     def __init__(self, protocol: str = "") -> None:
         super().__init__(protocol)
@@ -174,7 +183,7 @@ class Plain(Adapter):
 
     @property
     def phases(self) -> Sequence[str]:
-        """Kinds of signed messages that belong to a round."""
+        """Kinds of signed messages that belong to a round; all kinds if the profile has no such message."""
         return profile_of(self._entry).phases or self.kinds
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
@@ -183,7 +192,10 @@ class Plain(Adapter):
 
     def power(self, parameters: Mapping[str, Any], nodes: int) -> Sequence[int]:
         """Return hash rates that give one block a second."""
-        return [max(1, (profile_of(self._entry).work or nodes) // nodes)] * nodes if self.seals else ()
+        if not self.seals:
+            return ()
+        total_rate = profile_of(self._entry).work or nodes
+        return [max(1, total_rate // nodes)] * nodes
 
     def with_one_liar(self, parameters: Mapping[str, Any], nodes: int) -> Mapping[str, Any] | None:
         """Return parameters with which one replica may be Byzantine, or None if there are none."""
@@ -229,7 +241,9 @@ class Plain(Adapter):
 
     def patience_ms(self, world: EngineWorld) -> int:
         """Return the time in which a world must settle after its faults. `Profile.patience_ms` is one unit of it."""
-        return UNITS_TO_SETTLE * self.unit_ms({}) + (CLOCK_SKEW_MS if slots_of(self.protocol) else 2_000)
+        settle_ms = UNITS_TO_SETTLE * self.unit_ms({})
+        margin_ms = CLOCK_SKEW_MS if slots_of(self.protocol) else 2_000
+        return settle_ms + margin_ms
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
         """Count what happened in the run."""

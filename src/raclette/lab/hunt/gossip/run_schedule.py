@@ -1,8 +1,15 @@
 """Execution of a gossip schedule: every honest machine must get every item in bounded time, without sync.
 
-This is a small discrete-event simulation for randomised tests. A *machine* is one node's Plumtree state machine
-(`raclette.gossip`): IHAVE announces items, GRAFT requests them, and PRUNE asks a peer only to announce. A *silent*
-machine announces items but never sends them. A *flooder* is a peer without a machine that announces invented ids.
+In a whole node, block sync could hide an item (transaction or block) that gossip has lost. This discrete-event
+simulation thus runs only the nodes' Plumtree state machines (*machines*). A machine pushes items to some peers, and
+announces them to the others (IHAVE). A peer requests a missing item by GRAFT, and stops the pushes by PRUNE.
+
+`play` publishes items and breaks links during `ACTIVE_PERIOD_MS`, waits for a grace period, and checks the result.
+`Mesh` is the network: it passes events to the machines and carries out the effects that they return. It also plays two
+kinds of attackers:
+
+- A *silent* node (`schedule.lies`) has an ordinary machine, but the mesh turns the items that it sends into IHAVEs.
+- A *flooder* has no machine. It announces invented ids to crowd out real ones, and answers nothing.
 
 Items are represented by their ids, and nodes by index. Times are nanoseconds here, and milliseconds in the schedule.
 """
@@ -39,9 +46,9 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.log import Entry
 
-_STREAM = 129
+_STREAM = 129  # selects a seed's random sequence for latencies; the next one is for publications
 _EVENT_OF_VERB: Mapping[Verb, Callable[..., Event]] = {Verb.IHAVE: GotIHave, Verb.GRAFT: GotGraft, Verb.PRUNE: GotPrune}
-LATENCY_NS = (MILLISECOND, 40 * MILLISECOND)
+LATENCY_NS = (MILLISECOND, 40 * MILLISECOND)  # the least and the greatest delay of a message
 # Time that the deadline allows for round trips and batching, besides the delays of the machine's own limits.
 SLACK_NS = 300 * MILLISECOND
 # In a run with flooders, the most announced but missing items that a machine tracks for one peer.
@@ -60,19 +67,20 @@ class Mesh:
         self.happened: Counter[str] = Counter()
         self.node_ids = [sha256(b"gossip %d" % node) for node in range(schedule.nodes)]
         self.received_at: list[dict[bytes, int]] = [{} for _ in self.node_ids]
-        # The limits of the tested topic. A peer is pruned when its duplicates exceed its new items by `waste_max`, and
-        # a machine remembers at most `seen_max` ids.
+        # A run tests one topic (kind of item). `self.limits` is that topic's part of `machine_limits`. A peer is pruned
+        # when its duplicates exceed its new items by `waste_max`. A machine remembers at least `seen_max` / 2 ids to
+        # detect duplicates, so it forgets no real item, and the limit is still cheap to overflow.
         topic_defaults = GossipLimits().topics[self.topic]
         self.limits = replace(topic_defaults, waste_max=schedule.waste, seen_max=4 * schedule.items)
         machine_limits = GossipLimits(topics={self.topic: self.limits})
         self._flooders = [sha256(b"flooder %d" % number) for number in range(schedule.flooders)]
         if self._flooders:
-            # Make the table of missing items small enough to flood. A peer's equal share of it still holds all real
-            # items.
-            links = schedule.nodes + schedule.flooders
+            # Make the table of announced but missing items small enough to flood. A peer's equal share of it still
+            # holds all real items (at most ITEMS_MAX), as does the least quota of a peer that fails to deliver.
+            participants = schedule.nodes + schedule.flooders
             machine_limits = replace(
                 machine_limits,
-                missing_max=links * ITEMS_MAX,
+                missing_max=participants * ITEMS_MAX,
                 missing_peer_max=MISSING_PER_PEER,
                 missing_peer_min=ITEMS_MAX,
             )
@@ -81,12 +89,12 @@ class Mesh:
         self._random = Random(schedule.seed, _STREAM)
         self._node_of_id = {node_id: node for node, node_id in enumerate(self.node_ids)}
         # How often each link came up or broke; odd while it is up. A message is lost if this changes in flight.
-        self._sessions: Counter[frozenset[int]] = Counter()
-        # How many breaks keep a link down.
+        self._link_changes: Counter[frozenset[int]] = Counter()
+        # How many breaks keep a link down; they may overlap.
         self._active_breaks: Counter[frozenset[int]] = Counter()
         # How often each (node, timer name) was set. Only the latest setting fires.
         self._timer_generations: Counter[tuple[int, str]] = Counter()
-        # A heap of (due time, sequence number, action).
+        # A heap of (due time, sequence number, action). The number keeps simultaneous actions in order.
         self._events: list[tuple[int, int, Callable[[], None]]] = []
         self._sequence = 0
         for a in range(schedule.nodes):
@@ -114,7 +122,7 @@ class Mesh:
         self._handle(node, Publish(self.now, self.topic, (item,)))
 
     def flood(self, real_ids: tuple[bytes, ...]) -> None:
-        """Let the flooders announce `real_ids` and invented ones, now and in each later period."""
+        """Let the flooders announce `real_ids` and invented ones, now and again every `flood_ms`."""
         self.later(self.schedule.flood_ms * MILLISECOND, partial(self.flood, real_ids))
         self.happened["floods"] += 1
         for flooder in self._flooders:
@@ -124,7 +132,8 @@ class Mesh:
 
     def count_remembered_after_overflow(self, node: int) -> int:
         """Publish more items than a machine may remember, without sending any; return how many it remembers."""
-        machine, surplus = self._machines[node], range(2 * self.limits.seen_max)
+        machine = self._machines[node]
+        surplus = range(2 * self.limits.seen_max)
         machine.handle(Publish(self.now, self.topic, tuple(number.to_bytes(32) for number in surplus)))
         return machine.stats()[self.topic.name.lower()]["seen"]
 
@@ -132,7 +141,7 @@ class Mesh:
 
     def _connect(self, link: frozenset[int]) -> None:
         """Bring a link up; each end announces all its items to the other."""
-        self._sessions[link] += 1
+        self._link_changes[link] += 1
         a, b = sorted(link)
         for node, peer in ((a, b), (b, a)):
             self._handle(node, PeerUp(self.now, self.node_ids[peer]))
@@ -143,8 +152,8 @@ class Mesh:
         link = frozenset((link_failure.a, link_failure.b))
         self._active_breaks[link] += 1
         self.later(link_failure.lasting * MILLISECOND, partial(self._repair, link))
-        if self._sessions[link] % 2:  # it is up
-            self._sessions[link] += 1
+        if self._link_changes[link] % 2:  # it is up
+            self._link_changes[link] += 1
             self.happened["broken-links"] += 1
             for node, peer in ((link_failure.a, link_failure.b), (link_failure.b, link_failure.a)):
                 self._handle(node, PeerDown(self.now, self.node_ids[peer]))
@@ -161,10 +170,11 @@ class Mesh:
             self._carry_out(node, effect)
 
     def _carry_out(self, node: int, effect: Effect) -> None:
+        """Do what the machine's node would. A message travels as the receiver's event, with 0 as a stand-in time."""
         match effect:
             case Deliver(peer, topic, ids):
                 self.received_at[node] |= dict.fromkeys(ids, self.now)
-                # A machine forwards new items only when its node has validated and published them.
+                # A machine forwards new items only when its node has validated and published them. Here all are valid.
                 self._handle(node, Publish(self.now, topic, ids, peer))
             case SendItems(peers, topic, ids):
                 held = tuple(item for item in ids if item in self.received_at[node])
@@ -187,11 +197,11 @@ class Mesh:
         """Deliver the event to each peer but the flooders after a random delay. `_arrive` fills in its time."""
         for peer in [self._node_of_id[node_id] for node_id in peers if node_id in self._node_of_id]:
             link = frozenset((node, peer))
-            arrive = partial(self._arrive, link, self._sessions[link], peer, event)
+            arrive = partial(self._arrive, link, self._link_changes[link], peer, event)
             self.later(self._random.between(*LATENCY_NS), arrive)
 
-    def _arrive(self, link: frozenset[int], session: int, node: int, event: Event) -> None:
-        if self._sessions[link] != session:
+    def _arrive(self, link: frozenset[int], changes_at_send: int, node: int, event: Event) -> None:
+        if self._link_changes[link] != changes_at_send:
             return
         if self._sink is not None:
             (peer,) = link - {node}
@@ -200,20 +210,26 @@ class Mesh:
 
 
 def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule, and report the first violation: a missing item, or too many remembered ids."""
+    """Run the schedule, and report the first violation: a missing item, or too many remembered ids.
+
+    `tactic` is the name of the kind of test, and only labels the outcome.
+    """
     mesh, random = Mesh(schedule, sink), Random(schedule.seed, _STREAM + 1)
     for link_break in schedule.breaks:
         mesh.later(link_break.at * MILLISECOND, partial(mesh.cut, link_break))
     items = [sha256(b"item %d" % number) for number in range(schedule.items)]
     for item in items:
-        node, at = random.choice(schedule.honest), random.below(ACTIVE_PERIOD_MS) * MILLISECOND
+        node = random.choice(schedule.honest)
+        at = random.below(ACTIVE_PERIOD_MS) * MILLISECOND
         mesh.later(at, partial(mesh.publish, node, item))
     if schedule.flooders:
         mesh.flood(tuple(items) if schedule.echo else ())
     limits = mesh.limits
-    # The deadline allows a request to each silent peer and to an honest one. If flooders announce real items too
-    # (`echo`), it allows about log2(flooders) further rounds of requests.
-    rounds = schedule.silent + 1 + (schedule.flooders.bit_length() + 1) * schedule.echo
+    # An item is announced within `ihave_delay`, and first requested `missing_delay` later. Each round of requests takes
+    # `graft_delay`. At worst, every silent peer is asked before an honest one.
+    rounds = schedule.silent + 1
+    if schedule.echo:  # flooders announce real items too, which may cost about log2(flooders) further rounds
+        rounds += schedule.flooders.bit_length() + 1
     grace_ns = limits.ihave_delay + limits.missing_delay + rounds * limits.graft_delay + SLACK_NS
     mesh.run_until(ACTIVE_PERIOD_MS * MILLISECOND + grace_ns)
     breaches = []
@@ -222,7 +238,7 @@ def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Out
         if lacking:
             detail = f"it lacks item {lacking[0]}, {grace_ns // MILLISECOND} ms after all links are whole"
             breaches.append(Breach("gossip", detail, mesh.now, node))
-    node = schedule.honest[0]
+    node = schedule.honest[0]  # all machines have the same limits, so one stands for all
     if (seen := mesh.count_remembered_after_overflow(node)) > limits.seen_max:
         breaches.append(Breach("memory", f"gossip remembers {seen} ids, at most {limits.seen_max}", mesh.now, node))
     # A fingerprint of the run, which a replay must reproduce.

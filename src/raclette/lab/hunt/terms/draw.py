@@ -1,14 +1,18 @@
 """Random schedules (test plans) of the hunt's tactic `terms`, which changes the validators of consensus engines.
 
-A *term* is the period of one validator set, and its last block is the *border* (spec/terms.md has the rules TERM-n). A
-schedule has several phases, each with one change, general faults and faults at that border. The network then heals.
+The *hunt* is randomised testing with faults. The hand-over between two validator sets is brief, so this module aims
+faults at it. It only draws the data; `run_schedule` plays it. A change of validators goes as follows (spec/terms.md has
+the rules TERM-n):
 
-*Seats* are a tuple of each node's voting weight, 0 for a non-validator. A *liar* is a Byzantine node. A *place* is the
-index of a running engine: one for each node, and one more for each *twin*, a second engine with a liar's key. Times are
-virtual milliseconds.
+1. Validators sign *approvals* of the new *seats*: here a tuple of each node's voting weight, 0 for a non-validator.
+2. With enough approvals, a leader proposes a block that is marked as the *border*.
+3. Once the border is final, it ends the *term*, the period of the old set.
 
-A change needs the signed *approvals* of the current validators. Headers mark which block is a border, and a `Marking`
-is a period in which a liar sets such marks falsely. The *deaf* places of a loss are those that miss the messages.
+A schedule has one *phase* (span of time) for each term, with a `Change`, general faults, and faults at that border.
+Failing proposals may precede a phase. After the last phase the network *heals*: all faults end.
+
+A *liar* is a Byzantine node. A *place* is the index of a running engine: first the nodes, then each *twin*, a second
+engine with a liar's key. The `deaf` places of a loss miss its messages. Times are virtual milliseconds.
 """
 
 from dataclasses import replace
@@ -43,16 +47,16 @@ _STREAM, _SEALS_STREAM = 190, 193  # independent random sequences of a seed
 NODES = (2, 3, 4, 4, 4, 5, 5, 5, 5, 6, 8, 9)
 VALIDATORS = (1, 2, 3, 4, 4, 4, 4, 5, 7)
 CHANGES_MAX = 4
-# Each seed enables a random subset of these (swarm testing).
+# Each seed enables a random subset of these (swarm testing), beside the base class's, such as "twins" and "hush".
 FEATURES = (
-    "load",
-    "weights",
-    "parameters",
-    "rivals",
-    "refused",
-    "withdrawals",
-    "sleeper",
-    "late-border",
+    "load",  # transactions
+    "weights",  # unequal voting weights
+    "parameters",  # changes that also set protocol parameters
+    "rivals",  # two competing proposals in a term
+    "refused",  # see `add_refused`
+    "withdrawals",  # see `add_withdrawn`
+    "sleeper",  # see `absent_node`
+    "late-border",  # for the last three, see `add_border_faults`
     "border-faults",
     "forgeries",
 )
@@ -63,11 +67,14 @@ SEALS = ("seal", "settled")
 
 
 class _Builder(SwarmBuilder):
-    """Builder of one schedule.
+    """Builder of one schedule. Call `draw` once. It inherits:
 
-    From its base class, `now` is the start of the phase being drawn, and `steps` has the general faults and
-    transactions. `draw_subset()` draws any subset of places, and `draw_all_but_few()` all but at most two. `features`
-    names what this seed enables, `unit` is the protocol's unit of time, and `submitted` counts the transactions.
+    - `adapter`, which describes the protocol, the drawn `parameters`, and `unit`, the protocol's unit of time.
+    - `now`: the start of the phase being drawn. `draw`, `add_refused` and `add_withdrawn` advance it.
+    - `steps`: the general faults (`add_faults`) and transactions (`add_load`). `submitted` counts the latter.
+    - `places`, their number. `draw_subset` draws any of them, and `draw_all_but_few` all but at most two.
+
+    The constructor replaces the base class's random stream and participants, and adjusts its enabled `features`.
     """
 
     def __init__(self, adapter: Adapter, seed: int) -> None:
@@ -75,7 +82,8 @@ class _Builder(SwarmBuilder):
         self.random = random = Random(seed, _STREAM)
         self._seals_random = Random(seed, _SEALS_STREAM)
         self.nodes, self.observers = random.choice(NODES), 0
-        self.liars = sorted(random.sample(range(self.nodes), random.between(0, min(2, adapter.liars_max(self.nodes)))))
+        liar_count = random.between(0, min(2, adapter.liars_max(self.nodes)))
+        self.liars = sorted(random.sample(range(self.nodes), liar_count))
         self.twins = [liar for liar in self.liars if "twins" in self.features and random.chance(1, 2)]
         # Drop about half of the base class's faults; with all of them, few changes would complete before the healing.
         self.features = [name for name in self.features if name == "lies" or random.chance(1, 2)]
@@ -91,11 +99,10 @@ class _Builder(SwarmBuilder):
     def draw_seats(self, before: tuple[int, ...], *, with_liars: bool = True) -> tuple[int, ...]:
         """Draw the seats that follow `before`. Each liar gets one seat, as far as the protocol tolerates that."""
         random = self.random
-        honest = [
-            node for node in random.sample(range(self.nodes), self.nodes) if node not in (*self.liars, self.absent_node)
-        ]
+        shuffled = random.sample(range(self.nodes), self.nodes)
+        honest = [node for node in shuffled if node not in (*self.liars, self.absent_node)]
         if direction := random.choice((-1, 0, 1)):  # -1 prefers the current validators, and 1 the other nodes
-            honest.sort(key=lambda node: direction * bool(before[node]))
+            honest.sort(key=lambda node: direction if before[node] else 0)
         liar_count = len(self.liars) if with_liars else 0
         members = honest[: max(1, random.choice(VALIDATORS) - liar_count)]
         weights = (1, 1, 2, 3) if self.draws_feature("weights", one_in=2) else (1,)
@@ -109,30 +116,37 @@ class _Builder(SwarmBuilder):
     def draw_change(self, before: tuple[int, ...], phase_ms: int) -> Change:
         """Draw a change from the seats `before`, in the first quarter of the phase."""
         random = self.random
-        approvers = random.sample(range(self.nodes), self.nodes - random.choice((0, 0, 0, 0, 0, 1)))
+        abstainers = random.choice((0, 0, 0, 0, 0, 1))
+        approvers = random.sample(range(self.nodes), self.nodes - abstainers)  # only the validators among them act
         parameters = self.adapter.draw_parameters(random) if self.draws_feature("parameters", one_in=2) else {}
-        at, gap = self.now + random.below(phase_ms // 4), random.choice((0, 0, 3, 20))  # gap: between two approvals
+        at = self.now + random.below(phase_ms // 4)
+        gap = random.choice((0, 0, 3, 20))  # the time between two approvals
         shown = random.choice((tuple(range(self.places)), self.draw_subset()))  # the receivers of the liars' approvals
         return Change(at, self.draw_seats(before), tuple(approvers), parameters, shown, gap)
 
     def add_refused(self, before: tuple[int, ...]) -> Change | None:
-        """Add a proposal with few approvers, an absent newcomer, a bad parameter, another chain or expiring approvals.
+        """Add a proposal with a defect that should usually make it fail, and leave time for it.
 
-        In the last case, return the same change with the normal lifetime, so that it can be approved again.
+        If the defect is early expiry, return the change with the normal lifetime, to be proposed again; otherwise None.
         """
         random, change = self.random, self.draw_change(before, PHASE_MS)
         few_approvers = change.approvers[: random.between(1, self.nodes)]
         unapproved = replace(change, approvers=few_approvers)
-        flawed = unapproved, replace(change, absent=True), replace(change, foreign=True)
+        dead_newcomer = replace(change, absent=True)  # adds a validator that never runs; unrelated to `absent_node`
+        other_chain = replace(change, foreign=True)
+        bad_parameter = replace(change, parameters={"unknown": 1})
         # A leader proposes a border only if its approvals last another 20 s (TERM-20).
         expiring = replace(change, lifetime_s=random.choice((1, 1, 20, 21)), gap=random.choice((0, 150, 500)))
-        change = random.choice((*flawed, unapproved, expiring, expiring, replace(change, parameters={"unknown": 1})))
+        change = random.choice((unapproved, dead_newcomer, other_chain, unapproved, expiring, expiring, bad_parameter))
         self.changes.append(change)
         self.now += PHASE_MS + change.gap * self.nodes
         return replace(change, lifetime_s=LIFETIME_S, gap=0) if change is expiring else None
 
     def add_withdrawn(self, before: tuple[int, ...]) -> Change:
-        """Add a proposal that some approvers withdraw, before or after it is complete. One of them may restart."""
+        """Add a proposal that some approvers withdraw, before or after it is complete. One of them may restart.
+
+        Return the change without the withdrawals, to be proposed again.
+        """
         random, change = self.random, self.draw_change(before, PHASE_MS)
         withdrawers = tuple(random.sample(change.approvers, random.between(1, len(change.approvers))))
         # `gap` is the time between two approvals, and `regret` the time from an approval to its withdrawal.
@@ -149,7 +163,8 @@ class _Builder(SwarmBuilder):
         random = self.random
         if self.draws_feature("late-border", one_in=2):
             # Delay the border by losing one kind of its votes: mostly the protocol's last, which usually decides.
-            kind = random.choice((self.adapter.phases[-1], random.choice(self.adapter.phases)))
+            round_kinds = self.adapter.phases  # the kinds of message in a round, not the schedule's phases
+            kind = random.choice((round_kinds[-1], random.choice(round_kinds)))
             deaf = random.choice((tuple(range(self.places)), self.draw_all_but_few()))
             self.changes.append(BorderLoss(change.at, lasting=1 + random.below(phase_ms), kinds=(kind,), deaf=deaf))
             # Let liars build false blocks above the border. They seldom get to lead there unless the border is delayed.
@@ -170,13 +185,17 @@ class _Builder(SwarmBuilder):
         # A `Forgery` is a false message that a non-validator sends `after` the border has become final.
         for name in random.sample(list(FORGERIES), 2) if self.draws_feature("forgeries") else ():
             self.changes.append(Forgery(term, name, after=random.choice((0, 0, 10, 50))))
+        # During a `Marking`, a liar falsifies the marks in its headers that say where the term ends.
         for place in self.lying_places():
             if random.chance(1, 2):
                 at, lasting = self.draw_window(phase_ms)
                 self.changes.append(Marking(at, lasting, place, random.choice(MARKINGS)))
 
     def add_lost_seals(self, before: tuple[int, ...], change: Change) -> None:
-        """Let one validator finalise a block and the border above it without certificates (TERM-28)."""
+        """Let one validator finalise a block and the border above it without certificates (TERM-28).
+
+        It misses the `SEALS`, while a transaction causes that block. Protocols without such messages are unaffected.
+        """
         honest = [node for node, weight in enumerate(before) if weight and node not in self.liars]
         if SEALS[0] in self.adapter.phases and len(honest) > 1 and self._seals_random.chance(3, 4):
             self.steps.append(KindLoss(change.at, PHASE_MS // 2, SEALS, (self._seals_random.choice(honest),)))
@@ -209,7 +228,7 @@ class _Builder(SwarmBuilder):
             self.add_lost_seals(seats, change)
             if self.draws_feature("load"):
                 self.add_load(phase_ms)
-                for _ in range(random.below(4)):
+                for _ in range(random.below(4)):  # extra transactions that race with the change
                     self.steps.append(Submit(change.at + random.below(100), self.submitted, tuple(range(self.places))))
                     self.submitted += 1
             seats, self.now = change.seats, self.now + phase_ms

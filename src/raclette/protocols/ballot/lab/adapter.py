@@ -1,9 +1,18 @@
 """Adapter that describes `ballot` to the hunt (randomised testing with faults): parameters, checkers and liveness.
 
-The base class documents the hooks. A *world* is a simulated network of engines. It is *healed* when its faults have
-ended, and must then *settle*: agree and execute all transactions. A *liar* is a Byzantine replica, and `faults` is the
-share of the weight that liars may have. The *roll* is the validator registry. Voting version 1 weighs voters by their
-rank in stake, and version 2 by their stake. `quorum` is a share of the weight too. BAL-n are rules of spec/ballot.md.
+In `ballot`, miners propose *candidates* for each height, and the accounts in the validator registry (*roll*) elect one
+by weighted votes (BAL-n are rules of spec/ballot.md). What the protocol guarantees depends on three parameters:
+
+- `voting_version`: 1 weighs voters by their rank in stake, and 2 by their stake.
+- `quorum`: the share that an election's turnout must exceed: of the voters in version 1, of the weight in version 2.
+- `faults`: the share of the weight that *liars* (Byzantine replicas) are assumed to have at most.
+
+The hunt calls `draw_parameters`, passes the result (`drawn`) through `parameters`, and builds a *world*, a simulated
+network of engines. It then plays a *schedule* of failures. Afterwards the world is *healed*, and must *settle* (agree
+and execute all transactions) within `patience_ms`.
+
+Not all parameters guarantee progress, so three methods deal with that: `promises_progress` judges a running world,
+`tolerates` a schedule whose failures never end, and `promised` adjusts a test of latency beforehand.
 """
 
 from collections.abc import Mapping, Sequence
@@ -40,7 +49,7 @@ from raclette.sim.harness.invariants import Evidence, FinalityKept, Validity
 from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
 _STREAM_PLAN = 154  # selects the sequence of random numbers for `plan`
-INITIAL_DIFFICULTY = 1 << 20
+INITIAL_DIFFICULTY = 1 << 20  # expected hashes for a block; mining is simulated
 # From this many voters on, the heaviest has at most a third of the weight, which a two-thirds quorum tolerates.
 VOTERS_FOR_A_LIAR = 6
 # A healed world has the time of this many voting windows, plus this many longest round timeouts, to settle.
@@ -49,7 +58,8 @@ WINDOWS_TO_SETTLE, ROUNDS_TO_SETTLE = 40, 24
 FAULTS_BY_QUORUM: Mapping[str, Sequence[str]] = {
     "1/3": ("0/1",),
     "1/2": ("0/1",),
-    # Repeated values are drawn more often. With the last value of each row, only agreement is promised, not progress.
+    # Repeated values are drawn more often. The first is (2 * quorum - 1) / 3, the most that promises progress in
+    # version 1. The last is 2 * quorum - 1, which promises only agreement.
     "2/3": ("1/9", "1/9", "1/9", "1/3"),
     "3/4": ("1/6", "1/6", "1/6", "1/2"),
     "4/5": ("1/5", "1/5", "1/5", "3/5"),
@@ -79,7 +89,11 @@ ODD_VALUES: Mapping[str, Sequence[Any]] = {
 
 
 class Ballot(Adapter):
-    """The hunt's adapter for `ballot`."""
+    """The hunt's adapter for `ballot`.
+
+    The inherited `factory` gives each engine the roll in `_roll`. Every call of `parameters` overwrites that field,
+    also through `promised` and `tolerates`, so a world must be built directly after its own call.
+    """
 
     protocol = "ballot"
     # The kinds of messages that the network may lose selectively, and those of them that belong to a round.
@@ -100,7 +114,8 @@ class Ballot(Adapter):
     def draw_parameters(self, random: Random) -> dict[str, Any]:
         quorum = random.choice(tuple(FAULTS_BY_QUORUM))
         window_ms = random.choice((100, 300, 1_000))
-        version, faults = random.choice((1, 2)), random.choice(FAULTS_BY_QUORUM[quorum])
+        version = random.choice((1, 2))
+        faults = random.choice(FAULTS_BY_QUORUM[quorum])
         return {
             "quorum": quorum,
             "faults": faults if version == 1 else FAULTS_BY_QUORUM[quorum][0],  # the first value promises progress
@@ -133,7 +148,10 @@ class Ballot(Adapter):
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
-        """Set `_roll` for these node ids, and return `drawn` without the keys that only describe the roll."""
+        """Set `_roll` for these node ids, and return `drawn` without the keys that only describe the roll.
+
+        These optional keys are two counts: "names" of idle accounts, and "pseudonyms", which hand-made schedules set.
+        """
         node_stakes = list(zip(ids, stakes_of(len(ids)), strict=True))
         by_stake = drawn.get("voting_version") == 2
         if by_stake:  # Make the stakes about equal, so that no replica has an outsized share.
@@ -144,9 +162,8 @@ class Ballot(Adapter):
         # The last member splits its stake evenly between its node and pseudonyms, for which it can sign too.
         if pseudonym_count := int(drawn.get("pseudonyms", 0)):
             node, stake = node_stakes.pop()
-            extra_stakes += [
-                (name, stake // (pseudonym_count + 1)) for name in (node, *map(pseudonym, range(pseudonym_count)))
-            ]
+            identities = (node, *map(pseudonym, range(pseudonym_count)))
+            extra_stakes += [(identity, stake // len(identities)) for identity in identities]
         self._roll = tuple(
             sorted(Member(node, account=node[:20], stake=stake) for node, stake in (*node_stakes, *extra_stakes))
         )
@@ -157,7 +174,7 @@ class Ballot(Adapter):
         return int(drawn["window_ms"]) + int(drawn["round_ms"])
 
     def power(self, parameters: Mapping[str, Any], nodes: int) -> Sequence[int]:
-        """Return each replica's hashes per second."""
+        """Return equal hashes per second for all replicas, which together meet the difficulty once per interval."""
         return [max(1, parameters["initial_difficulty"] // parameters["block_interval_s"] // nodes)] * nodes
 
     def liars_max(self, nodes: int) -> int:
@@ -174,7 +191,7 @@ class Ballot(Adapter):
         return {**parameters, "faults": f"{limit.numerator}/{limit.denominator}"}
 
     def checkers(self) -> list[Checker]:
-        received = ReceivedVotes()  # shared by the last three checkers
+        received = ReceivedVotes()  # records the votes that the last three checkers read
         general = [Agreement(), FinalityKept(), Validity(), Certificates(), Honesty(), Evidence()]
         return [received, *general, ForkChoice(received), Rounds(received), StoredCandidates(received)]
 
@@ -185,7 +202,7 @@ class Ballot(Adapter):
         return message.header.number if isinstance(message, Candidate) else None
 
     def greeting(self, replica: Replica) -> Message | None:
-        """Return the replica's head as a message that stands in for block sync; None for a Byzantine replica."""
+        """Return the head as a candidate, which is resent in place of block sync; None at genesis or for a liar."""
         block = replica.chain.block(replica.chain.head.hash)
         if block is None or not block.number or not replica.honest:
             return None
@@ -204,7 +221,9 @@ class Ballot(Adapter):
             weights = stake_weights(self._roll)
             honest_weight = sum(weights[node] for number, node in enumerate(world.ids) if number not in world.liars)
             return byzantine <= faults and honest_weight > quorum * sum(weights.values())
-        if len(world.ids) - len(world.liars) <= quorum * len(world.ids):  # BAL-22 counts voters; liars may be silent
+        # Version 1. Liars may be silent, so the honest voters alone must make the turnout (BAL-22).
+        honest_count = len(world.ids) - len(world.liars)
+        if honest_count <= quorum * len(world.ids):
             return False
         # With a larger `faults`, split votes could leave two candidates possible for ever, and no new round opens.
         return 3 * faults <= 2 * quorum - 1 and byzantine <= faults and byzantine < 1 - quorum
@@ -214,10 +233,10 @@ class Ballot(Adapter):
         if not self.promises_progress(world):
             world.excuse("liveness: the quorum promises no progress with these liars and this value of faults")
             return ""
-        heads = {replica.chain.head.hash for replica in world.alive}
+        heads = {replica.chain.head.hash for replica in world.alive}  # the honest replicas that run
         missing = sum(1 for tx in world.submitted if any(tx not in replica.chain.included for replica in world.alive))
         if not missing and len({replica.chain.head.number for replica in world.alive}) > 1:
-            return ""  # a new block is on its way
+            return ""  # all is executed; unequal heights are taken for a new block on its way, not for a fork
         if len(heads) > 1:
             return f"{len(heads)} different heads"
         return f"{missing} transactions are not executed everywhere" if missing else ""
@@ -225,15 +244,16 @@ class Ballot(Adapter):
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
         """Adjust a run's conditions so that progress is promised: version 2, with more than a quorum online."""
         drawn = {**conditions.parameters, "voting_version": 2}
-        ids = [bytes((0xA0, number)) * 16 for number in range(conditions.nodes)]
-        quorum, offline = Fraction(drawn["quorum"]), list[int]()
-        self.parameters(drawn, ids)  # sets `_roll`, with stand-ins for the node ids
+        ids = _stand_in_ids(conditions.nodes)
+        quorum = Fraction(drawn["quorum"])
+        self.parameters(drawn, ids)  # sets `_roll`
         weights = stake_weights(self._roll)
+        offline = list[int]()
         # Keep each member offline only if the rest still exceeds the quorum.
-        for place in conditions.offline:
-            online = [weights[node] for number, node in enumerate(ids) if number not in (*offline, place)]
+        for member in conditions.offline:
+            online = [weights[node] for number, node in enumerate(ids) if number not in (*offline, member)]
             if sum(online) > quorum * sum(weights.values()):
-                offline.append(place)
+                offline.append(member)
         drawn |= {"faults": FAULTS_BY_QUORUM[drawn["quorum"]][0], "names": random.choice(IDLE_ACCOUNT_COUNTS)}
         return replace(conditions, offline=tuple(offline), parameters=drawn)
 
@@ -246,12 +266,12 @@ class Ballot(Adapter):
         )
         if drawn.get("voting_version") != 2 or delay_ms >= drawn["round_cap_ms"]:
             return False
-        ids = [bytes((0xA0, number)) * 16 for number in range(schedule.nodes)]
-        self.parameters(drawn, ids)  # sets `_roll`, with stand-ins for the node ids
+        ids = _stand_in_ids(schedule.nodes)
+        self.parameters(drawn, ids)  # sets `_roll`
         weights, quorum = stake_weights(self._roll), Fraction(drawn["quorum"])
         shares = [weights[node] / sum(weights.values()) for node in ids]
         honest = sum(share for number, share in enumerate(shares) if number not in schedule.faulty)
-        # Twins are two replicas with one key, which therefore equivocate.
+        # `faulty` includes members that only stay down. Only liars and twins (two replicas with one key) equivocate.
         byzantine = sum(shares[number] for number in {*schedule.liars, *schedule.twins})
         return honest > quorum and (2 * quorum < 1 or byzantine <= Fraction(drawn["faults"]))
 
@@ -274,6 +294,11 @@ class Ballot(Adapter):
             "evidence": sum(bool(effect.evidence) for _, effect in world.accusations),
             "accusations": len(world.accusations),
         }
+
+
+def _stand_in_ids(nodes: int) -> list[bytes]:
+    """Return arbitrary 32-byte node ids, with which the voters can be weighed before a world exists."""
+    return [bytes((0xA0, number)) * 16 for number in range(nodes)]
 
 
 ADAPTER = Ballot

@@ -1,15 +1,20 @@
 """Invariants of simulated `senate` engines, and a reference implementation (`true_*`) of seeds, seats and leaders.
 
-The simulator calls a checker's `said` for each message that an honest replica sends, and `after` for each event of any
-replica. A `Violation` takes the name of the broken invariant first. A replica's `place` is its index in the simulated
-network (`world`), and its `number` the index of its key.
+The checkers compute who may vote and lead from spec/senate.md (rules SENATE-n), so that a bug in the engine's own
+draws cannot hide itself. One height of `senate` goes as follows:
 
-Voting *seats* are drawn by stake for each height. A *lot* is a verifiable random output for an input `alpha`. Holders
-announce lots (*tickets*) in *entries* during a time *window*, and the winner, the *director*, writes the block. A
-*lock* is a quorum's PREPAREs; its *rank* is its round plus 1, or 0 for none. A *justification* holds the TIMEOUTs that
-began a round, as *excuses*. `core.work` is the engine's state at its height. SENATE-n are rules of spec/senate.md.
+1. The parent block fixes a random *seed*, from which N voting *seats* are drawn by stake. A quorum is N - f seats.
+2. Stakeholders each draw a *lot*, a verifiable random output, as their *ticket*, and announce it in an *entry* during
+   the *entry window*. The winner, the *director*, writes the block (`Candidate`), with a second lot for the next seed.
+3. In each round a *leader*, a separate role, proposes a block. The seats' owners vote PREPARE, then COMMIT. A quorum's
+   PREPAREs are a *lock*, whose *rank* is its round plus 1; rank 0 means no lock.
+4. If the round fails, each sends a TIMEOUT, whose `excuse` states its highest lock. A quorum's excuses are the next
+   round's *justification*.
 
-Each round also has a *leader*, which proposes a block for the vote. That role is separate from the director's.
+The simulator calls a checker's `said` for each message that an honest replica sends, `after` for each event of any
+replica, and `finalized` for final blocks. A `Violation` takes the broken invariant's name first. A replica's `place` is
+its index in the simulated network (`world`), and its `number` the index of its key; they differ only where two replicas
+share a key. `engine.core.work` is the engine's state at its current height.
 """
 
 from collections import Counter
@@ -72,12 +77,13 @@ def _residual(stakes: dict[bytes, int], seed: bytes, seats: int) -> tuple[bytes,
     owners = [node for node in sorted(stakes) for _ in range(seats * stakes[node] // total)]
     remainders = {node: seats * stakes[node] % total for node in sorted(stakes)}
     open_seats = seats - len(owners)
-    stream = shake_256(b"rest" + seed).digest(64 * open_seats)
+    stream = shake_256(b"rest" + seed).digest(64 * open_seats)  # 64 random bytes for each seat
     for index in range(open_seats):
         point = int.from_bytes(stream[64 * index : 64 * index + 64], "big") % sum(remainders.values())
         owners.append(_owner_of_point(remainders, point))
     keys = shake_256(b"order" + seed).digest(32 * seats)
-    return tuple(owners[index] for _, index in sorted((keys[32 * i : 32 * i + 32], i) for i in range(seats)))
+    order = sorted(range(seats), key=lambda index: keys[32 * index : 32 * index + 32])
+    return tuple(owners[index] for index in order)
 
 
 def _owner_of_point(lengths: dict[bytes, int], point: int) -> bytes:
@@ -91,7 +97,9 @@ def _owner_of_point(lengths: dict[bytes, int], point: int) -> bytes:
 
 def _multinomial(stakes: dict[bytes, int], seed: bytes, seats: int) -> tuple[bytes, ...]:
     """Draw each seat independently by stake (SENATE-11, SENATE-12)."""
-    total, owners, digest = sum(stakes.values()), list[bytes](), seed
+    total = sum(stakes.values())
+    owners = list[bytes]()
+    digest = seed
     while total and len(owners) < seats:
         digest = sha256(digest)
         number = int.from_bytes(digest, "big")
@@ -109,7 +117,8 @@ def true_weights(members: tuple[Member, ...], seed: bytes, seats: int, draw: str
 def true_leader(seats: Sequence[bytes], seed: bytes, round_number: int, draw: str, order: str) -> bytes:
     """Return the leader of a round (SENATE-20, SENATE-63, SENATE-64).
 
-    `seats` lists each seat's owner; `draw` and `order` are the parameters `seat_draw` and `leader_order`.
+    `seats` lists each seat's owner; `draw` and `order` are the parameters `seat_draw` and `leader_order`. In the order
+    "draw", leaders follow `seats`, after a "residual" draw with one turn per owner. Otherwise they follow `true_turns`.
     """
     if order == "draw":
         leaders = list(dict.fromkeys(seats)) if draw == "residual" else seats
@@ -121,9 +130,9 @@ def true_turns(seats: Sequence[bytes], seed: bytes) -> Iterator[bytes]:
     """Return the order of leaders by stake: each owner has one turn per seat, spread evenly (SENATE-64)."""
 
     def turns(node: bytes, count: int) -> Iterator[tuple[int, bytes]]:
-        """Yield (position, node) of the owner's evenly spaced turns, in ascending order."""
-        phase = int.from_bytes(sha256(b"turn" + seed + node)[:8], "big")
-        return (((turn * 2**64 + phase) // count, node) for turn in range(count))
+        """Yield (position, node) of the owner's turns, ascending and evenly spaced over the range 0 to 2**64."""
+        offset = int.from_bytes(sha256(b"turn" + seed + node)[:8], "big")
+        return (((turn * 2**64 + offset) // count, node) for turn in range(count))
 
     return (node for _, node in merge(*(turns(node, count) for node, count in Counter(seats).items())))
 
@@ -140,19 +149,22 @@ def _seats_above(replica: Replica, parent: Header) -> tuple[bytes, ...] | None:
     """
     parameters, chain = _parameters_of(replica), replica.chain
     members = invariants.members_after(chain, below(chain, parent, parameters["stake_age"]).hash)
-    return (
-        None
-        if members is None
-        else true_seats(members, true_seed(chain, parent), parameters["seats"], parameters["seat_draw"])
-    )
+    if members is None:
+        return None
+    return true_seats(members, true_seed(chain, parent), parameters["seats"], parameters["seat_draw"])
 
 
 class Certificates(invariants.Certificates):
-    """Invariant: a final block has valid COMMITs of N - f seats (SENATE-1), and its director's valid lots."""
+    """Invariant: a final block has valid COMMITs of N - f seats (SENATE-1), and its director's valid lots.
+
+    The inherited `check` verifies the signatures and passes their authors to the method `weigh`. That raises Violation
+    for a bad block; its result only says whether the check was complete, and so need not be repeated.
+    """
 
     def __init__(self) -> None:
         super().__init__()
-        # The last block whose lots were checked, and its seats; each replica may have another certificate for it.
+        # A cache, since a block may have several certificates: the hash of the last block whose lots were
+        # checked, and its seats by owner (None at first, or if the stakes were pruned).
         self._block = b""
         self._weights: Counter[bytes] | None = None
 
@@ -171,11 +183,13 @@ class Certificates(invariants.Certificates):
                 raise Violation("seed", f"block {header.number} is on a seed that its parent's director did not draw")
             self._check_lots(replica, header, extra)
             seat_owners = _seats_above(replica, parent)
-            self._block, self._weights = header.hash, None if seat_owners is None else Counter(seat_owners)
+            self._block = header.hash
+            self._weights = None if seat_owners is None else Counter(seat_owners)
         if self._weights is None:
             return False
         # `faults_of` is f, the most seats that may be Byzantine.
-        seats, signed_seats = _parameters_of(replica)["seats"], weigh(self._weights, signers)
+        seats = _parameters_of(replica)["seats"]
+        signed_seats = weigh(self._weights, signers)  # the imported function, which sums the signers' seats
         require_weight(replica, f"final block {header.number}", signed_seats, seats, seats - faults_of(seats))
         return True
 
@@ -186,8 +200,8 @@ class Certificates(invariants.Certificates):
             (extra.ticket, digest_of("raclette/senate/ticket", chain_id, header.number, extra.seed)),
             (extra.next_lot, digest_of("raclette/senate/seed", chain_id, header.number, extra.seed)),
         )
-        for lot, alpha in inputs:
-            if len(lot) != LOT_BYTES or not replica.world.signatures.holds(Lot(extra.director, alpha, lot)):
+        for lot, lot_input in inputs:
+            if len(lot) != LOT_BYTES or not replica.world.signatures.holds(Lot(extra.director, lot_input, lot)):
                 raise Violation("lots", f"block {header.number}: a lot was not drawn by its director", replica.number)
 
 
@@ -250,7 +264,8 @@ class Rounds(Checker):
         # The last justification checked for each place, and the last proposal sent.
         self.checked_justifications: dict[int, Justification] = {}
         self._last_sent: Proposal | None = None
-        # By (place, height, round, block): the proposals that a replica has made or received, and its PREPAREs.
+        # By (place, height, round, block hash): the proposals that a replica has made or received, valid or not. They
+        # are judged when it first sends a PREPARE for that block, and the key then moves to `_prepared`.
         self._proposals: dict[tuple[int, int, int, bytes], list[Proposal]] = {}
         self._prepared: set[tuple[int, int, int, bytes]] = set()
         # Places whose window for entries is running.
@@ -300,8 +315,8 @@ class Rounds(Checker):
         A PREPARE names only the block, so it may answer any of several proposals of that block.
         """
         violations = [self._violation_of(replica, proposal) for proposal in proposals]
-        if all(violations) and (violation := next(iter(violations), None)):
-            raise violation
+        if violations and all(violations) and (first := violations[0]):
+            raise first
 
     def _check_window(self, replica: Replica, proposals: Sequence[Proposal]) -> None:
         """Raise Violation if a replica prepares a block without a lock while its entry window is open."""
@@ -333,11 +348,9 @@ class Rounds(Checker):
     def _quorum_violation(self, replica: Replica, parent: Header, justification: Justification) -> Violation | None:
         """Return a violation if the justification has too few seats. It passes if the stakes are pruned."""
         seat_owners, seats = _seats_above(replica, parent), _parameters_of(replica)["seats"]
-        weight = (
-            seats
-            if seat_owners is None
-            else weigh(Counter(seat_owners), (excuse.sender for excuse in justification.excuses))
-        )
+        if seat_owners is None:
+            return None
+        weight = weigh(Counter(seat_owners), (excuse.sender for excuse in justification.excuses))
         if weight >= seats - faults_of(seats):
             return None
         detail = f"{replica.name} entered round {justification.round} by {weight} of {seats} seats"
@@ -345,7 +358,7 @@ class Rounds(Checker):
 
 
 class Memory(Checker):
-    """Invariant: a node keeps one message of each kind per stakeholder, and a few blocks."""
+    """Invariant: a node keeps one message of each kind per stakeholder, and stores at most four blocks for each."""
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:

@@ -1,11 +1,20 @@
 """Checker `sync-state`: sync's counts are right, its queries true, and nothing waits without a timer.
 
-It runs after each *turn* (one call of sync) of a test against scripted peers, and recomputes sync's private state. The
-*queue* (`_wanted`) has the blocks whose headers are checked and that are not imported yet. The `main` download
-*follows* a peer that claims a better chain; a *fetch* downloads one `target` block for the engine.
+*Sync* is the state machine that downloads the blocks which a node lacks. It acts only when it is called, so a wrong
+counter or a forgotten timer can stall it silently. After each *turn* (one call of sync) in a test against scripted
+peers, this checker recomputes such values from sync's private tables and from the test's own records in `node`.
+
+A block passes through sync in three steps:
+
+1. A *download* gets headers from one peer. The `main` download *follows* a peer that claims a better chain. A *fetch*
+   is a download for one `target` block that the consensus engine wants; it is *deferred* if it may not start yet.
+2. The download *holds* the headers until their branch has enough work or a proof of finality. They then enter the
+   *queue*: `_queue._wanted` maps each block's hash to its entry.
+3. Sync requests each queued block's body, and imports the block once its parent is stored.
 
 Sync has four timers: IMPORT_TIMER for the next batch of imports, TICK_TIMER for the deadlines of requests,
-DEFERRED_TIMER for deferred fetches, and RETRY for the end of a back-off.
+DEFERRED_TIMER for deferred fetches, and RETRY for the end of a back-off, in which a peer is not asked. `node.timers`
+maps those that are set to their due times.
 
 `turn.given_up` lists blocks that sync has dropped from the queue for lack of a body. Sync uses the freed room only when
 a peer's next status message arrives, so two checks skip such turns.
@@ -40,16 +49,19 @@ def _check_queue(node: SyncingNode) -> Iterator[str]:
     ahead = asked = size = decided = 0
     for block_hash, wanted in queue._wanted.items():
         state, header = wanted.state, wanted.header
-        ahead += state is State.ASKED or bool(wanted.body)
-        asked += state is State.ASKED
+        if state is State.ASKED or wanted.body:
+            ahead += 1
+        if state is State.ASKED:
+            asked += 1
         size += len(wanted.body[0]) if wanted.body else 0  # a test block has at most one transaction
-        decided += wanted.proven or bool(wanted.certificate)
+        if wanted.proven or wanted.certificate:
+            decided += 1
         is_parent_stored = header.parent_hash in node.chain.blocks
         if block_hash in node.chain.blocks or not (is_parent_stored or header.parent_hash in queue._wanted):
             yield f"block {header.number} is queued, although it is stored or its parent is gone"
-        if (state is State.WAITING and block_hash not in queue._to_request) or (
-            state is State.ASKED and block_hash not in requested
-        ):
+        is_unlisted = state is State.WAITING and block_hash not in queue._to_request
+        has_lost_request = state is State.ASKED and block_hash not in requested
+        if is_unlisted or has_lost_request:
             yield f"the body of block {header.number} is neither requested nor listed for a request"
         if state is State.HERE and is_parent_stored and IMPORT_TIMER not in node.timers:
             yield f"block {header.number} is ready, but its import is not due"
@@ -58,8 +70,9 @@ def _check_queue(node: SyncingNode) -> Iterator[str]:
     counts = (queue._window_count, queue._asked_count, queue._bytes, queue.decided)
     if counts != (ahead, asked, size, decided):
         yield f"the blocks ahead, asked, their bytes and the decided are {(ahead, asked, size, decided)}, not {counts}"
-    # While many decided blocks await import, the node ignores votes above the height `ceiling()`.
-    if sync.ceiling() != (node.chain.head.number + sync.limits.fetch_gap if decided > sync.limits.fetch_gap else None):
+    # A node that is more than `fetch_gap` decided blocks behind has no use for votes above the height `ceiling()`.
+    expected_ceiling = node.chain.head.number + sync.limits.fetch_gap if decided > sync.limits.fetch_gap else None
+    if sync.ceiling() != expected_ceiling:
         yield f"with {decided} decided blocks queued, votes are ignored above {sync.ceiling()}"
 
 
@@ -78,8 +91,8 @@ def _check_downloads(node: SyncingNode, turn: Turn) -> Iterator[str]:
     for download in active if not turn.given_up else ():
         if download.request not in requests and not (download.paused and queued > limits.headers_max // 2):
             yield f"the download from {download.peer!r} waits for nothing"
-    # A `waiting` download has yielded to another peer's. `held` headers still lack the proof or weight to be queued;
-    # they continue from the block `fork`, which `awaits` must protect from deletion.
+    # A `waiting` download has yielded to another peer's. Held headers continue from the block `fork`. Except for a
+    # fetch, `sync.awaits` must be true of that block, which keeps the node from deleting it.
     for download in (*active, *downloads.waiting.values()):
         if download.peer not in sync._peers:
             yield f"the download from {download.peer!r} outlasts its link"
@@ -87,6 +100,7 @@ def _check_downloads(node: SyncingNode, turn: Turn) -> Iterator[str]:
             yield f"a download holds {len(download.held)} headers"
         if download.fork is not None and not download.target and not sync.awaits(download.fork.hash):
             yield f"block {download.fork.number} may be deleted, although a download continues from it"
+    # A full queue (`headers_max`) may still receive all that a download holds: as many again, plus one answer.
     if queued > 2 * limits.headers_max + limits.headers_per_request:
         yield f"{queued} headers are queued"
     # A download that holds only its last header does not count towards this limit.
@@ -109,9 +123,10 @@ def _check_queries(node: SyncingNode) -> Iterator[str]:
     highest = max((wanted.header.number for wanted in queue.values()), default=0)
     main, progress = sync._downloads.main, sync.progress()
     # The followed peer's claimed height counts only once its branch has qualified for the queue (`released`).
-    goal = max(highest, sync._peers[main.peer].height if queue and main is not None and main.released else 0)
+    claimed_height = sync._peers[main.peer].height if queue and main is not None and main.released else 0
+    goal = max(highest, claimed_height)
     expected_progress = (head.number, goal) if goal > head.number else None
-    # The progress is None, or ends with the current height and the goal.
+    # The progress is None, or (starting height, current height, goal). The starting height is not checked.
     if sync.highest() != highest or (progress and progress[1:]) != expected_progress:
         yield f"at height {head.number} of {goal}, the progress is {progress} and the highest header {sync.highest()}"
     if queue and not sync.awaits(next(iter(queue.values())).header.parent_hash):
@@ -122,9 +137,8 @@ def _check_queries(node: SyncingNode) -> Iterator[str]:
     # The node is behind if blocks are queued, or if most peers, and at least two, claim a better chain. If two or more
     # peers are validators, only those count.
     counted_peers = voters if len(voters) > 1 else list(sync._peers)
-    if sync.is_behind(validators) != (
-        bool(queue) or len(claiming_more.intersection(counted_peers)) > max(1, len(counted_peers) // 2)
-    ):
+    most_claim_more = len(claiming_more.intersection(counted_peers)) > max(1, len(counted_peers) // 2)
+    if sync.is_behind(validators) != (bool(queue) or most_claim_more):
         yield f"`is_behind` is wrong where {sorted(claiming_more)} of {counted_peers} claim more"
     # Sync expects more blocks only from a claimant without failed requests and without fruitless downloads.
     if sync.may_be_shown_more() != any(
@@ -155,15 +169,16 @@ def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
     if next_block is not None and (has_body_room or not queue._asked_count):  # one request may exceed the room
         holders = node.body_holders(next_block)  # peer -> end of its back-off
         wake_times += [at for at in holders.values() if at > node.now]
-        ready = node.peers_to_ask(next_block)
-        awaited = [holder for holder in holders if sync._peers[holder].failures < 2 * limits.rounds_max]
-        # The body may stay unrequested only if all eligible peers are busy or, if none is eligible now, while sync
-        # waits for a peer that must have it and has not failed too often.
-        if not (
-            all(map(node.is_busy, ready)) if ready else any(must_have_body(holder, next_block) for holder in awaited)
-        ):
+        # The body is still unrequested, which needs a reason.
+        if ready := node.peers_to_ask(next_block):
+            may_wait = all(map(node.is_busy, ready))
+        else:
+            # Sync sits out the back-off only of a peer that must have the body, and is below sync's limit of failures.
+            awaited = [holder for holder in holders if sync._peers[holder].failures < 2 * limits.rounds_max]
+            may_wait = any(must_have_body(holder, next_block) for holder in awaited)
+        if not may_wait:
             yield f"the body of block {next_block.header.number} is neither requested nor given up"
     if wake_times and min(wake_times) <= node.now:
         yield "a peer claims more and may be followed, but no download runs"
-    elif wake_times and node.timers.get(RETRY, min(wake_times) + 1) > min(wake_times):  # RETRY is unset or too late
+    elif wake_times and (RETRY not in node.timers or node.timers[RETRY] > min(wake_times)):
         yield "no timer is set for the end of a back-off"
