@@ -1,13 +1,16 @@
 """Resets on the timeline of a run, in the steps of `raclette validators reset` (TERM-41).
 
-A *reset* is the operators' replacement of the validators without a vote, after a quorum was lost. It begins a new
-*term*, the period of one validator set. Its file holds a `Border`: the old term's last header, and the new term's
-`record`, with the *seats* (voting weights). The *plan* lists the terms that the simulation's config asks for, and a
-*place* is an index into it. TERM-n are rules of spec/terms.md.
+A chain that has lost its quorum cannot vote for new validators. Its operators then impose them by a *reset*: a file,
+given to every node, that begins a new *term* (the period of one validator set). The file holds a `Border`: the old
+term's last `header`, and the new term's `record`, with its number and *seats* (voting weights). See spec/terms.md.
+
+The *plan* lists term 0 and then one term for each change of validators in the run's config, whether by vote or by
+reset. A *place* is an index into the plan. It can exceed the term's number, since a reset skips incomplete changes: in
+the plan [genesis, vote, reset], the reset has place 2, but begins term 1 if the vote never completes.
 
 The simulated operators stop all nodes, make the reset on the one whose last final block is highest, and start the nodes
 with its file. They wait until a surviving node has every block that an honest node has adopted, since a reset at a
-lower block is unsafe.
+lower block is unsafe. A `Host` is the simulated machine of one node, and times are virtual nanoseconds.
 """
 
 from collections.abc import Iterator, Sequence
@@ -28,7 +31,8 @@ from raclette.sim.world import World
 
 # Interval at which operators look for a node on which a due reset can be made.
 RETRY_NS = 250 * MILLISECOND
-# Longest time that a reset with `at_block` waits for the next block.
+# A reset is due at its time `at`. With `at_block` it waits for the next block, at most this long, so that it happens
+# while some nodes still lack that block's proof of finality.
 BLOCK_WAIT_NS = SECOND
 
 
@@ -42,8 +46,8 @@ class MadeReset(NamedTuple):
 class Resets:
     """The resets of a run: those that are `made`, and each node's files.
 
-    `mistakes` has (node, description) for each honest node that has refused a valid reset, or accepted an invalid
-    reset or approval.
+    `mistakes` has (node's index, description) whenever an honest node forgets or refuses a valid reset, or accepts an
+    invalid one. `validator_changes.Operators` adds its own findings, and `checkers.terms` reports them all.
     """
 
     def __init__(self, plan: Sequence[PlannedTerm] = ()) -> None:
@@ -52,7 +56,7 @@ class Resets:
         self.mistakes: list[tuple[int, str]] = []
         # The indexes of the resets in `plan`.
         self._reset_places = [place for place, term in enumerate(plan) if term.change.reset]
-        # By node: how many of the resets it has as files.
+        # By node's index: how many of `made`, from the first on, it has as files. No real file is written.
         self._file_counts: dict[int, int] = {}
         self._top_height = 0  # of the highest block that an honest node has ever adopted
 
@@ -67,13 +71,14 @@ class Resets:
         if isinstance(notice, NewHead) and host.honest and notice.added and notice.added[-1].number > self._top_height:
             self._top_height = notice.added[-1].number
             if (change := self._next_reset()) and change.at_block and change.at <= world.kernel.now:
-                self._schedule_attempt(world, world.kernel.now + 1)
+                self._schedule_attempt(world, world.kernel.now + 1)  # in an event of its own, right after this one
 
     def place_of(self, number: int) -> int:
         """Return the place in the plan of term `number`. A reset skips the changes that were not complete."""
         for place, border in reversed(self.made):
             if border.record.number <= number:
-                return place + number - border.record.number
+                terms_since_reset = number - border.record.number
+                return place + terms_since_reset
         return number
 
     def has_ended(self, number: int) -> bool:
@@ -92,32 +97,37 @@ class Resets:
                 self.mistakes.append((index, f"a restart does not restore term {reset.record.number} of its reset"))
             if (refusal := _try_reset(node, reset)) and not node.config.byzantine:
                 self.mistakes.append((index, f"the reset to term {reset.record.number} is refused: {refusal}"))
-        for flaw, invalid in _invalid_resets(node) if files and not node.config.byzantine else ():
-            if not _try_reset(node, invalid):
+        if not files or node.config.byzantine:
+            return
+        for flaw, invalid in _invalid_resets(node):
+            refusal = _try_reset(node, invalid)
+            if not refusal:
                 self.mistakes.append((index, f"a reset {flaw} is accepted"))
-                return
+                return  # the remaining ones were made for the state before this reset
 
     def _next_reset(self) -> ValidatorChange | None:
-        """Return the first reset that is not made."""
-        return (
-            self.plan[self._reset_places[len(self.made)]].change if len(self.made) < len(self._reset_places) else None
-        )
+        """Return the first planned reset that is not made yet; None if all are."""
+        remaining_places = self._reset_places[len(self.made) :]
+        return self.plan[remaining_places[0]].change if remaining_places else None
 
     def _schedule_next(self, world: World, delay_ns: int = 1) -> None:
+        """Schedule an attempt for when the next reset is due, but at least `delay_ns` from now."""
         if change := self._next_reset():
             due = change.at + (BLOCK_WAIT_NS if change.at_block else 0)
             self._schedule_attempt(world, max(due, world.kernel.now + delay_ns))
 
     def _schedule_attempt(self, world: World, time: int) -> None:
-        """Schedule an attempt to make the next reset."""
+        """Schedule an attempt to make the next reset. Several may be pending; those after a success do nothing."""
+        # `world.plan`, unrelated to `self.plan`, schedules `action(argument)`. The kind and `node` only order the
+        # events of one instant, and `content` only enters the run's digest.
         world.plan(time, Kind.FAULT, node=0, content=0, action=self._make_reset, argument=(world, len(self.made)))
 
-    def _make_reset(self, world_and_number: tuple[World, int]) -> None:
-        """Make the run's reset with this number (from 0), unless it is made; retry later if no node is ready."""
-        world, number = world_and_number
-        if number < len(self.made):
+    def _make_reset(self, attempt: tuple[World, int]) -> None:
+        """Make the next reset, unless another attempt already has; retry later if no node is ready."""
+        world, made_when_scheduled = attempt
+        if made_when_scheduled < len(self.made):
             return
-        place = self._reset_places[number]
+        place = self._reset_places[made_when_scheduled]
         planned = self.plan[place]
         border = self._draft_border(world, planned, self.plan[place - 1].change.rules)
         if border is None:
@@ -129,23 +139,25 @@ class Resets:
         for node in planned.change.lost:  # these nodes stop for good
             world.crash(node, "clean")
         for node, delay in planned.change.late:
-            world.plan(world.kernel.now + delay, Kind.FAULT, node, 0, self._deliver_files, (world, node))
-        # All nodes restart now, but the `late` ones do so without the new file.
+            due = world.kernel.now + delay
+            world.plan(due, Kind.FAULT, node, content=0, action=self._deliver_files, argument=(world, node))
+        # All running nodes restart now, but the `late` ones do so without the new file.
         on_time = set(range(len(world.hosts))) - dict(planned.change.late).keys()
         self._file_counts.update(dict.fromkeys(on_time, len(self.made)))
         _restart(world, world.hosts)
         self._schedule_next(world)
 
     def _draft_border(self, world: World, planned: PlannedTerm, rules: int) -> Border | None:
-        """Return the reset; None unless a surviving node runs, has the highest block, and has followed all resets.
+        """Return the reset's file, made on the first honest node that is ready; None if none is.
 
-        `rules` is the version of the consensus rules that the previous change asked for, or 0. The node's term must
-        have reached that version.
+        A ready node runs, is not `lost` in this reset, has finalised the highest block, and has followed all earlier
+        resets. Its term also has at least version `rules` of the consensus rules, which the previous change asked for
+        (0 if it asked for none). That wait lets a plan halt the chain with an unknown version, and then reset it.
         """
         nodes = [(host, host.node) for host in world.hosts if host.honest and isinstance(host.node, Node)]
         highest = max(self._top_height, *(node.chain.head.number for _, node in nodes))
         for host, node in nodes:
-            terms, final = node.view.terms(), node.chain.finalized
+            terms, final = node.view.terms(), node.chain.finalized  # `terms` is None if the protocol has none
             survives = host.alive and host.index not in planned.change.lost
             if terms is None or terms.current.record.rules < rules:
                 continue

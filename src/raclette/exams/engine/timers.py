@@ -1,12 +1,16 @@
 """Engine exam: timers restart with progress, and one Byzantine replica can neither postpone nor lengthen them.
 
-This conformance test needs no knowledge of the timers' names. It reads a run with message loss, and attacks the timers
-on whose expiry an engine signed something new. Of these, *timeouts* cause a kind of message that the first block did
-not need, such as a view change.
+A BFT engine replaces a failed leader when a timer expires. If progress does not restart that timer, good leaders are
+replaced too; if the Byzantine replica (the *liar*) can restart it, a bad one stays for ever. This conformance test
+must suit any engine, so it learns what each timer does from a recorded run with message loss. A *timeout* is an expiry
+on which the engine signed a kind of message that the first block did not need, such as a view change.
 
-A *world* is a simulated network of engines. A replica's *history* lists its steps: an event with its effects, or the
-bytes of a submitted transaction. `signed_steps` yields the newly signed messages of each step, and `feed` replays a
-step on another engine. A *claim* is a signature with its author. The *liar* is the Byzantine replica.
+- The restart checks run new simulated networks (*worlds*): one under steady load, and one that loses all proposals.
+- The attacks replay a replica up to just before an expiry, flood it with messages, and see whether the timer moves.
+
+A replica's `history` lists its *steps*: (event, effects), where an event of type `bytes` is a submitted transaction.
+`signed_steps` yields, for each step, the messages with a signature that the replica had not sent before. `feed` gives
+an event to an engine and returns the effects. A message's `claims()` are its signatures. `fail` raises InvariantBroken.
 """
 
 import re
@@ -67,7 +71,8 @@ class Timers:
             return
         if isinstance(event, TimerFired):
             self.running.pop(event.name, None)
-        self.finals += any(isinstance(effect, Finalize) for effect in effects)
+        if any(isinstance(effect, Finalize) for effect in effects):
+            self.finals += 1
         for effect in effects:
             if isinstance(effect, SetTimer):
                 self.running[effect.name] = RunningTimer(effect.delay, event.now + effect.delay, self.finals)
@@ -76,16 +81,13 @@ class Timers:
 
 
 class Expiry(NamedTuple):
-    """The expiry of a timer at step `step` of a history, with the kind of the message that it caused.
+    """An expiry of the timer `name` that made a replica send a message."""
 
-    `finals` is the value of `Timers.finals` at the expiry.
-    """
-
-    step: int
+    step: int  # its index in the replica's history
     name: str
     timer: RunningTimer
-    finals: int
-    kind: str
+    finals: int  # `Timers.finals` at the expiry
+    kind: str  # of the first message that it caused
 
 
 def _expiries(replica: RecordedReplica, *, with_retransmissions: bool = False) -> Iterator[Expiry]:
@@ -94,9 +96,9 @@ def _expiries(replica: RecordedReplica, *, with_retransmissions: bool = False) -
     for number, ((event, effects), signed) in enumerate(zip(replica.history, signed_steps(replica), strict=True)):
         if isinstance(event, TimerFired) and event.name in timers.running:
             sent = [effect.message for effect in effects if isinstance(effect, Broadcast | Publish | Send)]
-            # The first message, if there is one, gives the expiry its kind.
-            for message in (signed or (sent if with_retransmissions else []))[:1]:
-                yield Expiry(number, event.name, timers.running[event.name], timers.finals, message.kind)
+            caused = sent if with_retransmissions and not signed else signed
+            if caused:
+                yield Expiry(number, event.name, timers.running[event.name], timers.finals, caused[0].kind)
         timers.add(event, effects)
 
 
@@ -161,8 +163,8 @@ def _check_second_timeout(world: ExamWorld, kinds: Collection[str]) -> None:
     world.drops = drops
     world.start_now()
     world.submit(b"never proposed")
-    has_begun = world.run_actions(STEADY_EVENTS // 4, until=partial(have_given_up, 1))
-    if has_begun and not world.run_actions(STEADY_EVENTS, until=partial(have_given_up, 2)):
+    gave_up_first = world.run_actions(STEADY_EVENTS // 4, until=partial(have_given_up, 1))
+    if gave_up_first and not world.run_actions(STEADY_EVENTS, until=partial(have_given_up, 2)):
         fail(
             f"the second leader has no timer: no {' or '.join(sorted(kinds))} follows its lost proposal; after a "
             "change of leader, replicas must start their timeout again, since the new leader may fail too"
@@ -175,8 +177,9 @@ def _check_views(replica: RecordedReplica) -> None:
     signing_timers = {item.name for item in _expiries(replica)}
     # The history has no views, so replay it on a new engine and read them from its status.
     engine, timers = replica.world.new_engine(replica.node_id, chain, records={}), Timers()
-    # `view_changes` counts from the moment at which the timer `last_timeout` was set.
-    view, last_timeout, view_changes = 0, "", 0
+    view = 0
+    last_timeout = ""  # the one of `timeout_names` that was set last; empty until one is
+    view_changes = 0  # since it was set
     for (event, effects), signed in zip(replica.history, signed_steps(replica), strict=True):
         feed(engine, chain, event)
         # The running timers that this step sets again, among those whose expiry makes the engine sign.
@@ -188,7 +191,8 @@ def _check_views(replica: RecordedReplica) -> None:
             continue
         status, previous_view = engine.status(), view
         view = status.get("view", status.get("round", 0))
-        view_changes += view > previous_view
+        if view > previous_view:
+            view_changes += 1
         if (
             restarted
             and isinstance(event, Received)
@@ -257,8 +261,8 @@ def _stale_deadlines(replica: RecordedReplica, names: Collection[str]) -> list[i
 def _check_attacks(replica: RecordedReplica, *, with_retransmissions: bool) -> None:
     """Choose expiries in different situations, replay the history up to each, and attack a copy of the engine there."""
     signed = list(signed_steps(replica))
-    # The first expiry by timer name, then by the kind of the last signed message. Names that differ only in digits
-    # count as one timer.
+    # Timer's name -> kind of the message signed last before the expiry ("" if none) -> the first such expiry.
+    # Digits are removed from names, so that "round-1" and "round-2" count as one timer.
     situations: dict[str, dict[str, Expiry]] = {}
     for candidate in _expiries(replica, with_retransmissions=with_retransmissions):
         last_kind = next((messages[-1].kind for messages in reversed(signed[: candidate.step]) if messages), "")
@@ -278,12 +282,16 @@ def _check_attacks(replica: RecordedReplica, *, with_retransmissions: bool) -> N
         for step in replica.history[replayed : expiry.step]:
             feed(engine, chain, step.event)
         replayed = expiry.step
-        attack = _Attack(replica, signed, expiry, *deepcopy((engine, chain)))
+        engine_copy, chain_copy = deepcopy((engine, chain))  # in one call, so that the new engine uses the new chain
+        attack = _Attack(replica, signed, expiry, engine_copy, chain_copy)
         attack.run(liar=others[number % len(others)], compared_timers=compared_timers)
 
 
 class _Attack:
-    """An attack on a copy of an engine just before one expiry: it gets old messages again, and new ones of the liar."""
+    """An attack on `engine` and `chain`, which are as `replica` had them just before `expiry`.
+
+    The first wave comes at the timer's deadline. Each repeats the peers' last messages, and adds the liar's forgeries.
+    """
 
     def __init__(
         self,
@@ -306,14 +314,16 @@ class _Attack:
     def run(self, liar: bytes, compared_timers: Collection[str]) -> None:
         """Send waves of messages until the timer expires or the engine moves on; then check `compared_timers`."""
         name, timer = self._expiry.name, self._expiry.timer
-        repeated, templates, postponing_kind = self._last_received(), self._templates(liar), ""
+        repeated, templates = self._last_received(), self._templates(liar)
+        postponing_kind = ""  # of the last message that changed the timer, for the report
         for wave in range(WAVES):
             now = timer.deadline + wave * timer.delay // 2
             for peer, message in (*repeated, *((liar, forgery) for forgery in self._forgeries(liar, templates, wave))):
                 before = self._timers.running.get(name)
                 if self._moves_on_after(Received(now, peer, message)):
-                    return
-                postponing_kind = message.kind if self._timers.running.get(name) != before else postponing_kind
+                    return  # progress may rightly restart the timer
+                if self._timers.running.get(name) != before:
+                    postponing_kind = message.kind
             running = self._timers.running.get(name)
             # The timer was cancelled, or expires by the next wave: the attack has not postponed it.
             if running is None or running.deadline <= now + timer.delay // 2:
@@ -354,7 +364,7 @@ class _Attack:
         return [(event.peer, event.message) for event in last.values()]
 
     def _templates(self, liar: bytes) -> list[Message]:
-        """Return a message of each kind that the liar can sign alone: its next one, or else its last."""
+        """Return, of each kind that the liar can sign alone, its first message after the expiry, or else its last."""
         step = self._expiry.step
         # The last entry of a kind wins below, so the future events come last, in reverse.
         events = [*self._received(slice(step)), *reversed(self._received(slice(step, None)))]
@@ -365,7 +375,8 @@ class _Attack:
     def _forgeries(self, liar: bytes, templates: Sequence[Message], wave: int) -> Iterator[Message]:
         """Yield the templates, validly signed, with one number higher than in the waves before."""
         for template in templates:
-            # `field.plus(n)` is the encoded message with n added to that field.
+            # A field is an integer in the encoding, such as a view; `field.plus(n)` is the encoding with n added to it.
+            # `signed_as` makes that a message of the liar, or returns None if it cannot.
             for field in islice(numbers_of(self._engine.encode(template)), NUMBERS_MAX):
                 for increment in range(wave * VALUES_PER_WAVE + 1, (wave + 1) * VALUES_PER_WAVE + 1):
                     forgery = signed_as(self._engine, self._replica.world.signatures, liar, field.plus(increment))
@@ -392,7 +403,8 @@ class _Attack:
             if isinstance(event, bytes):
                 self._chain.submit(event)
                 continue
-            if self._moves_on_after(event) != (bool(signed) or any(isinstance(effect, Adopt) for effect in effects)):
+            moved_on_in_record = bool(signed) or any(isinstance(effect, Adopt) for effect in effects)
+            if self._moves_on_after(event) != moved_on_in_record:
                 return  # the engine has left the recorded run
             for name, timer in self._timers.running.items():
                 if name in names and timer.delay > LONGER_MAX * max(longest[name], MILLISECOND):
@@ -404,5 +416,6 @@ class _Attack:
 
 
 def _longest_delays(steps: Sequence[Step]) -> dict[str, int]:
+    """Return the longest delay (ns) with which these steps set each timer, by name."""
     timers = [effect for step in steps for effect in step.effects if isinstance(effect, SetTimer)]
     return {timer.name: timer.delay for timer in sorted(timers, key=lambda timer: timer.delay)}

@@ -1,12 +1,16 @@
 """Driver of an exploration: deepens the search within its limits, replays findings, and saves them like the hunt.
 
-An *exploration* model-checks a protocol. Its *level* n tries all schedules with up to n *deviations* (delays, faults)
-from the fault-free one. A large level is split into *parts*, one for each *place* (replica's index) at which
-the last deviation happens. The *hunt* is Raclette's randomised fault testing, and a *mutant* is a known bug that is
-planted to test the search.
+An *exploration* model-checks a protocol on a small network. There are too many schedules to try all, so it begins
+with the fault-free one (*level* 0). Level n has those with n *deviations*: a delay counts as one, and a fault as two.
 
-A *finding* is a violation that the search reports. It counts only if it recurs when its schedule (`Plan`) is replayed
-by the hunt's runner for such plans, `TACTICS[TACTIC]`.
+1. `_deepen` lets a `Search` explore one level after another in this process.
+2. A large level goes to `_try_parts` first, which splits it into one *part* for each *place* (replica's index) at which
+   the last deviation happens. Parts run in parallel, but return only hashes of their states. So if a further level
+   is wanted, this process then explores the same level again, to get the states themselves.
+3. A violation that the search reports (`Finding`) counts only if it recurs when its schedule (`Plan`) is replayed. The
+   replay, through `TACTICS[TACTIC]`, and the saved files are those of the *hunt*, Raclette's randomised fault testing.
+
+A *mutant* is a known bug that is patched into the protocol (`planted`) to test whether the search catches it.
 """
 
 import time
@@ -42,7 +46,7 @@ NODES = 4
 # Share of the physical memory that an exploration may use.
 MEMORY_SHARE = 0.5
 DEVIATIONS_MAX = 20
-# If a level has this many states (`Search.width`), the next level is split into parts.
+# If a level has at least this many states (`Search.width`), the next level is split into parts.
 WIDE = 200
 
 
@@ -102,7 +106,8 @@ class ExploreReport:
     @property
     def inconclusive(self) -> str:
         """Why the lack of a finding is not a pass; empty if it is one, or if a violation was found."""
-        completed_level, target_level = len(self.states) - 1, self.config.deviations or 1
+        completed_level = len(self.states) - 1  # -1 if not even the fault-free run is complete
+        target_level = self.config.deviations or 1  # an exploration without a target must complete level 1
         if self.caught:
             return ""
         if self.unconfirmed:
@@ -139,10 +144,10 @@ class ExploreReport:
 
 
 class Limits:
-    """Time and memory limits. `ended` names the one that was reached: "time" or "memory"."""
+    """Time and memory limits. `ended` becomes `ExploreReport.ended`; `reached` and the driver both set it."""
 
     def __init__(self, seconds: float, jobs: int) -> None:
-        self.deadline = time.monotonic() + seconds if seconds else 0.0
+        self.deadline = time.monotonic() + seconds if seconds else 0.0  # 0.0 means none
         self.memory_bytes = int(MEMORY_SHARE * physical_memory() / jobs)  # bytes for each process
         self.ended = ""
 
@@ -150,12 +155,13 @@ class Limits:
         """Return limits with one part's share of the remaining time, when `jobs` parts run at once."""
         limits = copy(self)
         if self.deadline:
-            batches_left = -(-(NODES - place) // jobs)  # parts start in the order of places; rounded up
+            parts_left = NODES - place  # including this one, since parts start in the order of places
+            batches_left = (parts_left + jobs - 1) // jobs
             limits.deadline = time.monotonic() + max(0.0, self.deadline - time.monotonic()) / batches_left
         return limits
 
     def reached(self) -> bool:
-        """Return whether a limit is reached."""
+        """Record in `ended` a limit that is reached now; return whether there is any reason to stop."""
         if self.deadline and time.monotonic() >= self.deadline:
             self.ended = "time"
         elif peak_memory() >= self.memory_bytes:
@@ -167,12 +173,14 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
     """Run an exploration, calling `progress` periodically. Raises ConfigError."""
     config.validate()
     report = ExploreReport(config)
-    # `processes` falls back to one if workers could not run the same code as this process.
+    # `measured_code` identifies the protocol's code. `processes` returns the wanted number of processes, or 1 if
+    # workers could not run the same code as this process.
     jobs = measured_code([config.protocol]).processes(config.jobs or usable_cores())
     started = time.monotonic()
     limits = Limits(config.seconds, jobs)
 
     def should_stop() -> bool:
+        """Report progress and check the limits. `search`, which is created below, polls this."""
         if progress is not None:
             progress(search)
         return limits.reached()
@@ -185,7 +193,8 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
         except KeyboardInterrupt:
             limits.ended = "interrupted"
     report.ended = limits.ended
-    report.seen, report.seconds = max(report.seen, len(search.seen)), time.monotonic() - started
+    report.seen = max(report.seen, len(search.seen))  # `_try_parts` may have counted states that `search` lacks
+    report.seconds = time.monotonic() - started
     # The bug is no longer planted here. A schedule that still fails does not count as catching it.
     if (
         config.mutant
@@ -200,8 +209,9 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
 
 
 def _make_search(protocol: str, should_stop: Callable[[], bool]) -> Search:
-    # The host runs the engines, with the parameters that the protocol declares for explorations. `Machine` computes
-    # state transitions. The limit bounds the fault-free rounds until all is final; time `slots` may raise it.
+    """Return a search that has not begun, with the parameters that the protocol declares for explorations."""
+    # `ReplicaHost` runs single engines, and `Machine` joins them into a network. Liveness fails if finality takes more
+    # fault-free rounds than `calm_rounds_limit`, which may be higher for a protocol that runs in time slots.
     host = ReplicaHost(find_adapter(protocol), NODES, declaration_of(protocol).explore)
     return Search(Machine(host), should_stop, calm_rounds_limit(host.slots))
 
@@ -213,12 +223,11 @@ def _deepen(search: Search, report: ExploreReport, jobs: int, limits: Limits) ->
     while True:
         if _replay_until_decided(findings, report) or not search.is_level_complete:
             return
-        if len(report.states) == search.level:  # unless `_try_parts` has counted this level
+        if len(report.states) == search.level:  # the list lacks this level, unless `_try_parts` has counted it
             report.states.append(len(search.seen))
         if target_level and search.level == target_level:
             return
         next_is_last = search.level + 1 == target_level
-        # Parts discard their states. To go deeper still, this process must explore the same level again.
         if search.width >= WIDE:
             level_passed = _try_parts(search, report, jobs, limits)
             if not level_passed or next_is_last:
@@ -227,12 +236,12 @@ def _deepen(search: Search, report: ExploreReport, jobs: int, limits: Limits) ->
 
 
 def _try_parts(search: Search, report: ExploreReport, jobs: int, limits: Limits) -> bool:
-    """Explore the next level with one process per replica; return whether it completed without a violation."""
+    """Explore the next level in parts, and count its states; return whether it completed without a violation."""
     global _search
     _search = search
     task = Task(report.config.protocol, report.config.mutant, search.level, limits, jobs, report.config.without)
     seen, is_complete = set(search.seen), True
-    # `each` runs the parts in worker processes, and yields (input, result).
+    # `each` yields (input, result). It uses worker processes, or this process if there is only one job.
     with closing(each(try_part, [(task, place) for place in range(NODES)], min(jobs, NODES))) as parts:
         for parts_done, (_, part) in enumerate(parts, 1):
             if isinstance(part, Died):
@@ -241,13 +250,15 @@ def _try_parts(search: Search, report: ExploreReport, jobs: int, limits: Limits)
             if _replay_until_decided(part.found, report):
                 return False
             seen.update(part.states)
-            report.seen, is_complete = len(seen), is_complete and part.whole  # `whole`: the part ran to its end
+            report.seen = len(seen)
+            is_complete = is_complete and part.whole  # `whole`: the part ran to its end
             search.share = parts_done / NODES  # the fraction of the level that is done
-            search.should_stop()  # reports progress
+            search.should_stop()  # called to report progress; the parts check their own limits
     if is_complete:
         report.states.append(len(seen))
     elif not limits.reached():
-        limits.ended = "time" if limits.deadline else "memory"  # a worker reached its limit
+        # A part stopped early without saying why, so assume that it used up its share of the time, if that is limited.
+        limits.ended = "time" if limits.deadline else "memory"
     return is_complete
 
 
@@ -256,13 +267,14 @@ class Task(NamedTuple):
 
     protocol: str
     mutant: str
-    level: int
+    level: int  # the last one that the parent's search has completed
     limits: Limits
     jobs: int
     without: tuple[str, ...] = ()
 
 
-# This process's search; forked workers inherit it.
+# The search that parts start from. `_try_parts` sets it before workers start, so that forked ones inherit its states.
+# It is None in a worker that was not forked. A part leaves the search with the states that it had before.
 _search: Search | None = None
 
 
@@ -278,7 +290,8 @@ def try_part(item: tuple[Task, int]) -> Part:
         list(_search.begin())
         for _ in range(task.level):
             list(_search.deepen())
-        part, _search = _explore_part(_search, task, place), None
+        part = _explore_part(_search, task, place)
+        _search = None  # this worker's next part must come here again, to run with the mutant planted
     return part
 
 
@@ -289,7 +302,8 @@ def _explore_part(search: Search, task: Task, place: int) -> Part:
         _, outcome = _replay(found, task.protocol, task.without)
         return outcome.failed
 
-    original_should_stop, search.should_stop = search.should_stop, task.limits.for_part(place, task.jobs).reached
+    original_should_stop = search.should_stop
+    search.should_stop = task.limits.for_part(place, task.jobs).reached
     try:
         with omitting(task.without):
             return search.try_part(place, recurs)

@@ -1,11 +1,16 @@
 """Checker `accountability`: a fork convicts more than the tolerated voting weight f, and no honest node.
 
-A fork without culprits indicates a bug. Evidence is all that honest nodes received (see `forensics`), as if each kept a
-log; real nodes keep only what their protocol needs and do not exchange votes to look for equivocation.
+A BFT protocol can fork only if validators with more than f of the weight break its rules, and their signatures should
+prove that. A fork without such proof indicates a bug, and so does proof against an honest node, even without a fork.
 
-The protocol's *judge* logs those messages and names the nodes that they convict. An *attending* judge also inspects the
-honest engines. Each *term* (the period of one validator set, which ends with its *border* block) has its own judge. A
-*forgetful* node has lost its stored votes, and so may rightly be convicted. Other honest nodes are *blameless*.
+This checker only gathers the evidence: all that honest nodes receive, which is more than real nodes keep. The
+protocol's *judge* (`Forensics`) interprets it, and names the culprits when the run ends.
+
+- Each *term* (the period of one validator set, whose last block is its *border*) has its own judge.
+- An `Attending` judge also inspects honest engines, for committees and assumptions that no message shows. Only the
+  first term's judge is used in this way.
+- A *forgetful* node loses its stored votes in the run, so it may rightly be convicted of voting twice. All other honest
+  nodes are *blameless*.
 """
 
 from raclette.node.host import NewFinal, Notice, Parcel
@@ -24,27 +29,31 @@ from raclette.sim.world import World
 
 
 class Accountability(Base):
-    """Collector of the messages that honest nodes receive. `verdict` names a fork's culprits, or is empty."""
+    """Collector of evidence in the run that `subject` describes; `judge` is that of the first term.
+
+    The simulator calls `heard`, `observe` and `look` during the run, and `finish` at its end. A `Host` is one simulated
+    node. From `Base` come `view_of(host)`, which reads that node's chain, and `report`, which records a violation.
+    """
 
     name = "accountability"
 
     def __init__(self, subject: Subject, judge: Forensics) -> None:
         super().__init__(subject.view_of)
         self.judge = judge
-        self._judges = Judges(subject.genesis, judge)  # one for each term; `of(None)` is `judge`, that of the first
-        self.verdict = ""
+        self._judges = Judges(subject.genesis, judge)  # creates the judges of later terms on demand
+        self.verdict = ""  # after a fork, `finish` names the culprits here, for the run's report; this is no violation
         self._attending_judge = self.judge if isinstance(self.judge, Attending) else None
-        self._forgetful = subject.forgetful
+        self._forgetful = subject.forgetful  # nodes' indexes
         self._replayer = subject.replayer  # gives the registered validators at a past height
-        self._agreement = Agreement(subject.view_of)  # used only to detect forks
+        self._agreement = Agreement(subject.view_of)  # a private detector of forks; its violations are only counted
         # Heights of the final blocks whose announcement revealed a fork.
         self._fork_heights: set[int] = set()
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
         """Record a message that an honest node receives."""
         if host.honest:
-            self._show_engine(host)
-            content = parcel.content
+            self._show_engine(host)  # in its state before this message
+            content = parcel.content  # decoded, and with verified signatures
             # An envelope names the message's term. A message without one belongs to the first term.
             if isinstance(content, ConsensusMessage) and isinstance(message := content.message, Enveloped):
                 self._judges.of(message.term).hear(content._replace(message=message.inner))
@@ -76,9 +85,9 @@ class Accountability(Base):
         """At the end of the run, report each blameless node that is convicted, and judge the fork if there is one."""
         self.look(world)
         honest = [host for host in world.hosts if host.honest and host.alive]
-        for host in honest if self._fork_heights else ():
-            # Read all heights: one notice can finalise several blocks, so the fork may begin below the announced one.
-            self._read_certificates(host)
+        if self._fork_heights:
+            for host in honest:
+                self._submit_certificates(host)
         guilty = self._judges.culprits()  # the offence of each convicted node, by its id
         hosts = {host.node_id: host for host in world.hosts}
         for node_id, offence in guilty.items():
@@ -86,11 +95,13 @@ class Accountability(Base):
             if self._is_blameless(host):
                 self.report(world, host.index, f"an honest node is convicted: {offence}")
         if self._fork_heights:
-            self._judge_fork(world, honest, {f"n{hosts[node_id].index:02d}": guilty[node_id] for node_id in guilty})
+            offences_by_name = {f"n{hosts[node_id].index:02d}": offence for node_id, offence in guilty.items()}
+            self._judge_fork(world, honest, offences_by_name)
 
     def _judge_fork(self, world: World, honest: list[Host], guilty: dict[str, str]) -> None:
         """Set the verdict and report insufficient evidence; `guilty` maps node names to offences."""
-        fork = self._lowest_fork(honest, frozenset(host.node_id for host in world.hosts if self._is_blameless(host)))
+        blameless = frozenset(host.node_id for host in world.hosts if self._is_blameless(host))
+        fork = self._lowest_fork(honest, blameless)
         offences = ", ".join(f"{name} ({offence})" for name, offence in guilty.items()) or "no node"
         # A remark adds unproved findings, such as suspects or a failed assumption.
         remark = self._attending_judge.remark(fork) if self._attending_judge is not None else ""
@@ -98,9 +109,10 @@ class Accountability(Base):
         if remark:
             self.verdict += f"; {remark}"
         furthest_view = max((self.view_of(host) for host in honest), key=lambda view: view.finalized.number)
-        terms = furthest_view.terms()
-        # `lacking` describes the missing proof, and is empty if the convicted nodes have enough weight.
-        lacking = self._judges.of(terms.at(fork.height) if terms else None).lacking(fork)
+        terms = furthest_view.terms()  # None if the protocol cannot change validators
+        fork_judge = self._judges.of(terms.at(fork.height)) if terms else self.judge
+        # Empty if the convicted nodes have enough weight; otherwise the end of the message below, such as "against 2".
+        lacking = fork_judge.lacking(fork)
         if lacking:
             named = ", ".join(guilty) or "no node"
             # Node -1 stands for the whole network.
@@ -127,10 +139,10 @@ class Accountability(Base):
         return self._fork_at(min(self._fork_heights), views[0], blameless)
 
     def _fork_at(self, height: int, view: NodeView, blameless: frozenset[bytes]) -> Fork:
-        """Describe the fork for a judge. The validators before it are looked up only on demand."""
+        """Describe the fork for a judge. `view` is read only below the fork, where honest chains agree."""
         return Fork(height, lambda: self._replayer.members(view, height - 1), blameless)
 
-    def _read_certificates(self, host: Host) -> None:
+    def _submit_certificates(self, host: Host) -> None:
         """Pass the certificates of the node's final blocks to their terms' judges, in the protocol's own format."""
         view = self.view_of(host)
         terms = view.terms()
@@ -140,8 +152,11 @@ class Accountability(Base):
                 continue
             certificate = view.certificate(header.hash)
             if terms is not None and header.nonce == BORDER:
-                # A border's certificate wraps the protocol's own, which is for the border or for a block above it.
-                _, header, certificate = read_border(header, certificate)
-            self._judges.of(terms.at(number) if terms else None).certified(
-                header, unlabelled(certificate) if terms else certificate
-            )
+                # The nonce marks a border. Its certificate wraps the protocol's own, which may be for a block above
+                # it, so `header` becomes that of the block which the validators have signed.
+                _approvals, header, certificate = read_border(header, certificate)
+            if terms:
+                # `unlabelled` removes the prefix that names the certificate's term.
+                self._judges.of(terms.at(number)).certified(header, unlabelled(certificate))
+            else:
+                self.judge.certified(header, certificate)

@@ -1,13 +1,16 @@
 """Synthetic chain for simulating consensus engines without whole nodes: numbered *items* stand for transactions.
 
-Each item is pending at every node from a given time, and a block takes the next items of its branch, so no mempool is
-needed. A body is normally one encoded range of items; `Work.body_bytes` gives its size on the network.
+Each item is pending at every node from a given time, so no mempool is needed, and nothing is executed. An entry of
+`Block.transactions` encodes a whole *range* of items, (first, count). Protocols fill their blocks in one of two ways:
 
-Some protocols order transactions first, and then name them in their request to build a block (`Draft.transactions`).
-They take the items in *grains*: short ranges that stand for one account each. Their bodies have a range for each grain,
-in any order.
+- Most let the chain choose. A body is then empty, or one range that continues its branch: (0, 80), then (80, 80).
+- Some order transactions before they build a block. They get the pending items from `waiting`, cut into short fixed
+  ranges (*grains*), each of which acts as one transaction with its own sender. They name the ordered grains in their
+  request to `build` (`Draft.transactions`), so a body may be (30, 10), (0, 10). The grains stay pending until the
+  engine passes that block to `check`.
 
-All nodes share one `BlockRegistry`; each knows only the blocks that it built, checked or fetched.
+`Work` says when items arrive. The one `BlockRegistry` of a run validates and stores each block once, for all nodes.
+Each node's `WorkChain` shows only the blocks that this node has built or checked.
 """
 
 from collections.abc import Callable, Container, Iterator, Sequence
@@ -32,17 +35,14 @@ GRAINS_PER_BATCH = 8
 
 @dataclass(frozen=True, slots=True)
 class Work:
-    """Workload of `blocks` batches of `items` transactions of `item_bytes` each.
+    """The workload of a run: items that arrive in equal batches."""
 
-    A batch arrives every `pace` ns from `start` on (0: all at once). A block holds `block_items`, or else one batch.
-    """
-
-    blocks: int
-    items: int = 1
-    item_bytes: int = 250
-    pace: int = 0
-    start: int = 0
-    block_items: int = 0
+    blocks: int  # the number of batches; by default each fills one block
+    items: int = 1  # in each batch
+    item_bytes: int = 250  # an item's modelled size on the network
+    pace: int = 0  # ns between batches; with 0, all arrive at once
+    start: int = 0  # when the first batch arrives, in ns
+    block_items: int = 0  # a block's capacity; 0 means one batch, but no limit for a block of grains
 
     @property
     def block_capacity(self) -> int:
@@ -58,7 +58,10 @@ class Work:
         """Return the number of items that have arrived by virtual time `now`."""
         if now < self.start:
             return 0
-        return self.items * (min(self.blocks, (now - self.start) // self.pace + 1) if self.pace else self.blocks)
+        if not self.pace:
+            return self.total
+        batches_due = (now - self.start) // self.pace + 1
+        return self.items * min(self.blocks, batches_due)
 
     @property
     def items_per_grain(self) -> int:
@@ -67,7 +70,7 @@ class Work:
 
     @property
     def grains_per_block(self) -> int:
-        """The number of grains in a full block."""
+        """The number of grains that fit `block_items`; GRAINS_PER_BATCH if that is 0 or less than one grain."""
         return self.block_items // self.items_per_grain or GRAINS_PER_BATCH
 
     def body_bytes(self, block: Block) -> int:
@@ -102,15 +105,17 @@ class BlockRegistry:
         self.blocks: dict[bytes, Block] = {genesis.hash: Block(genesis)}
         self.items_included: dict[bytes, int] = {genesis.hash: 0}  # by block hash: the items in it and its ancestors
         self.created_at: dict[bytes, int] = {genesis.hash: 0}  # by block hash: when it was proposed or built
-        # When each proposal was sent, by its signed digest: a block derived from it has that digest as `mix_hash`.
+        # Filled by the simulator: when each proposal was sent, by its signed digest. A block that is built only after
+        # its proposal was ordered has that digest as `mix_hash`, and counts as created at that earlier time.
         self.proposed_at: dict[bytes, int] = {}
-        # The validator registry, which is the same at every block.
+        # Set by the simulator: the validators with their stakes, which are the same at every block.
         self.validators: tuple[Member, ...] = ()
-        # By encoded grain: the height of the block that has it. Chains of grains do not fork.
+        # By encoded grain: the height of its block, from `WorkChain.check`. One table serves all nodes, since blocks
+        # of grains are built from an agreed order, and so do not fork.
         self.grain_heights: dict[bytes, int] = {}
-        # Every grain that a draft has named; a block may take these out of order.
+        # Every grain that `build` has put into a body. Only this tells a body of one grain from an ordinary range.
         self.drafted: set[bytes] = set()
-        self._first_pending_item = 0  # all items below this one are in blocks
+        self._first_pending_item = 0  # where `waiting` starts to scan; all grains below are in blocks
 
     def add(self, block: Block) -> None:
         """Validate and add a block with a known parent, once.
@@ -147,12 +152,13 @@ class BlockRegistry:
                 or items_before + count > self.work.total
             ):
                 raise InvalidBlock("block-transaction", f"{count} items from {first} on, after {items_before}")
-        elif not self.are_new(block.transactions, block.number):
+        elif not self.are_new(block.transactions, block.number):  # an empty body passes
             raise InvalidBlock("block-transaction", "items that the chain has already")
         return sum(count for _, count in ranges)
 
     def are_new(self, item_ranges: Sequence[bytes], number: int) -> bool:
         """Return whether no block below `number` has any of these grains."""
+        # A grain at the height `number` itself is new, since each node builds that same block for itself.
         return all(self.grain_heights.get(item_range, number) >= number for item_range in item_ranges)
 
     def waiting(self) -> Iterator[bytes]:
@@ -181,7 +187,7 @@ class WorkChain(NoAccounts):
         self.finalized = registry.genesis
         self._headers: dict[bytes, Header] = {registry.genesis.hash: registry.genesis}
         self._canonical: list[Header] = [registry.genesis]  # the head's branch, by height
-        # The last block built from given grains.
+        # The result of the latest `build` if its draft named grains, else None. `check` recognises it by identity.
         self._assembled: Block | None = None
         self._certificates: dict[bytes, bytes] = {}
 
@@ -207,6 +213,7 @@ class WorkChain(NoAccounts):
 
     def waiting(self, without: Container[bytes], of: Callable[[bytes], bool]) -> tuple[bytes, ...]:
         """Return at most a block's worth of pending grains that `of` accepts and whose hashes are not in `without`."""
+        # `of` is the engine's filter on senders' addresses. A grain's encoding serves as its sender's address.
         chosen = (
             item_range
             for item_range in self.registry.waiting()
@@ -226,13 +233,15 @@ class WorkChain(NoAccounts):
             )
         first = registry.items_included[parent.hash]
         if draft.transactions is None:
-            body = body_of(first, min(registry.work.block_capacity, registry.work.arrived(registry.now) - first))
+            pending_items = registry.work.arrived(registry.now) - first
+            body = body_of(first, min(registry.work.block_capacity, pending_items))
         else:
             # Several proposers can name the same grain; a ledger would execute it once.
             named = dict.fromkeys(draft.transactions)
             new = (item_range for item_range in named if registry.are_new((item_range,), parent.number + 1))
             # Grains beyond the block's capacity stay pending, as when a block's gas is used up.
-            body = tuple(islice(new, registry.work.grains_per_block if registry.work.block_items else None))
+            grains_max = registry.work.grains_per_block if registry.work.block_items else None
+            body = tuple(islice(new, grains_max))
             registry.drafted.update(body)
         header = Header(
             parent_hash=parent.hash,
@@ -262,7 +271,7 @@ class WorkChain(NoAccounts):
         if header.parent_hash not in self._headers:
             raise UnknownParent("unknown-parent", header.parent_hash.hex())
         self.registry.add(block)
-        self._headers[header.hash] = self.registry.blocks[header.hash].header
+        self._headers[header.hash] = self.registry.blocks[header.hash].header  # equal to `header`, but shared by nodes
 
     # --- the host's side ------------------------------------------------------------------------------------------
 
@@ -294,7 +303,7 @@ class WorkChain(NoAccounts):
             self.finalized = header
 
     def keep_certificate(self, block_hash: bytes, certificate: bytes) -> None:
-        """Keep a proof with a known block."""
+        """Store a block's certificate without making the block final."""
         self._certificates[block_hash] = certificate
 
     def durable_copy(self) -> "WorkChain":

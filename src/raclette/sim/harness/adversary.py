@@ -1,14 +1,17 @@
 """Base classes and lookup of adversaries, which make the false messages of one Byzantine replica.
 
-An adversary works on messages only, so one class serves simulations of engines alone and of whole nodes. Random bytes
-fail at the *gate*, which decodes and verifies messages; bugs behind it need messages that are well-formed, validly
-signed and slightly wrong. An adversary signs only with its own key.
+Random bytes fail at a node's *gate*, which decodes and verifies messages. Bugs behind it need messages that are
+well-formed, validly signed and slightly wrong. So a Byzantine replica runs an unmodified engine, and its adversary
+derives false messages from the real ones, with only that replica's key. The caller decides when to send them, and to
+whom, so one class serves simulations of engines alone and of whole nodes.
 
-- A *lie* is a named way to replace a message that the replica's unmodified engine sends.
+- A *lie* replaces an outgoing message: `lies("both-blocks", vote)` returns the vote, and votes for competing blocks.
 - A *retort* is an extra message in answer to a received one; a *forgery* is an extra message made on request.
 - A *rival* is a valid block or message that conflicts with the replica's real one.
-- A *liar* is a named Byzantine behaviour of a whole node (`sim.liars`).
-- A *memory* is a bounded dictionary of what the adversary has seen.
+- A *memory* is a bounded dictionary of what the adversary has seen, such as the hashes of those competing blocks.
+
+Messages are the protocol's dataclasses. They are typed `Any` where this file assumes conventional fields: `header` and
+`block` (None without the body) in a proposal, and `height` and `block_hash` in a vote. Otherwise, override the method.
 
 A protocol exports its class as `ADVERSARY` in `lab.adversary`. Otherwise it gets `KitAdversary` if it is built on
 `protocols.kit`, or `Adversary` itself.
@@ -33,9 +36,9 @@ from raclette.sim.harness.mutation import mutate_field
 if TYPE_CHECKING:
     from raclette.sim.harness.replica import Replica
 
-# Entries (or heights, views...) in each memory: for a short run of engines, and for a whole node.
+# The capacity of each memory in a simulation of engines alone, and in one of whole nodes.
 REMEMBERED_MAX, NODE_REMEMBERED_MAX = 32, 64
-# A view, round or height beyond anything honest.
+# For subclasses' lies: a view, round or height that no honest replica reaches.
 FAR = 1 << 40
 
 C = TypeVar("C")
@@ -46,13 +49,13 @@ V = TypeVar("V")
 
 @dataclass
 class BareReplica:
-    """The attributes of a `Replica` that an adversary reads, for the engine of a whole node or an inner engine."""
+    """Stand-in for a `Replica`, for an engine that has none: one in a whole node, or nested in another engine."""
 
-    engine: Any
-    chain: Any
+    engine: Any  # the protocol's `Engine`
+    chain: Any  # that engine's `ChainView`
     node_id: bytes
     world: Any  # the simulated network, which has the signature scheme
-    number: int = 0  # the node's index; for an inner engine's number, see `CommitteeAdversary.me`
+    number: int = 0  # the node's index in the simulation, which may differ from its number in a committee
     clock: int = 0  # the replica's local time, in ns
 
 
@@ -67,12 +70,14 @@ class Position(NamedTuple):
 class Adversary(Generic[C]):
     """Adversary of a replica whose engine keeps its protocol state in a *core* of type `C`.
 
-    This base class only withholds messages, or *relabels* (mutates and re-signs) them. The randomised tests, the
-    conformance tests and the liar `adversary` call `lies` and `retorts`. Other liars call further methods, but only if
-    `ACCEPTED` is not empty: `mutate` calls `mutate`, `equivocate` calls `rival`, `forge` calls `forge` and
-    `with_other_proof`, and `spam` calls `junk`.
+    As it stands, it offers two lies that suit any protocol: "withhold", and "relabel", which changes a value in the
+    message and signs it again. `lies` and `false_header` implement more. To use those, a subclass lists them in `LIES`,
+    sets `PROPOSALS`, implements `signed`, and calls `note_block` from `overhear`.
 
-    A subclass implements `signed` first, since the methods that change a message use it.
+    Randomised and conformance tests call `lies` and `retorts`. On a whole node the caller is a *liar*, a named
+    Byzantine behaviour from `sim.liars`. The liar "adversary" calls the same two methods. The following use the
+    adversary only if `ACCEPTED` is not empty: "mutate" calls `mutate`, "equivocate" calls `rival`, "forge" calls
+    `forge` and `with_other_proof`, and "spam" calls `junk`.
     """
 
     # Names for `lies`, each with the kinds of messages that it replaces. An empty sequence stands for all kinds that
@@ -90,7 +95,7 @@ class Adversary(Generic[C]):
     GOSSIPED: ClassVar[tuple[type, ...]] = ()
     # Hash of the false vote where no second block is known.
     UNKNOWN_HASH: ClassVar[bytes] = ZERO_HASH
-    # Kinds of votes, in the order in which the protocol casts them.
+    # The next two are for `sim.liars.withhold_votes`. Kinds of votes, in the order in which the protocol casts them.
     votes: Sequence[str] = ()
     # Kinds of messages that carry mined blocks, beside the proposals.
     mined: Sequence[str] = ()
@@ -120,10 +125,10 @@ class Adversary(Generic[C]):
     # --- memory -------------------------------------------------------------------------------------------------------
 
     def overhear(self, message: Message) -> None:
-        """Record a received message for later lies. A proposal may lack its block."""
+        """Override this to record a received message for later lies. A proposal may lack its block."""
 
     def intercept(self, message: Message) -> bool:
-        """Record a message that a whole node is about to send, and return whether a liar may replace it."""
+        """Return whether a liar may replace this outgoing message of a whole node. An override may also record it."""
         return True
 
     def remember(self, memory: dict[K, V], key: K, value: V) -> None:
@@ -162,7 +167,7 @@ class Adversary(Generic[C]):
     # --- signing ------------------------------------------------------------------------------------------------------
 
     def signed(self, message: Message) -> Message:
-        """Return the message with this replica as its author and a new signature or seal; an unsigned one as it is."""
+        """Override this to sign or mine the message again as this replica; return an unsigned kind as it is."""
         return message
 
     def changed(self, message: Any, **fields: Any) -> Message:
@@ -185,12 +190,12 @@ class Adversary(Generic[C]):
         """Return the replacements for `message` under the lie `name`; the message itself if the lie does not apply."""
         replica, random = self.replica, self.random
         match name:
-            case "withhold" | "withheld":
+            case "withhold" | "withheld":  # protocols' `LIES` use both names
                 return []
             case "repeat":
                 return [message] * 3
             case "relabel":
-                # The first blocks' hashes serve as values that a mutant may exchange for each other.
+                # Where the message names one of the first three blocks, a variant may name another of them instead.
                 hashes = [header.hash for height in range(3) if (header := replica.chain.canonical(height)) is not None]
                 signatures = replica.world.signatures
                 variants = signed_mutants(replica.engine, signatures, replica.node_id, message, hashes, replica.chain)
@@ -226,7 +231,8 @@ class Adversary(Generic[C]):
             return None
         has_block = self.is_proposal(message) and message.block is not None
         # A proposal gets its header changed in two of three cases, or if none of its own fields can change.
-        if not (has_block and self.random.chance(2, 3)):
+        prefers_header = has_block and self.random.chance(2, 3)
+        if not prefers_header:
             mutant = mutate_field(message, self.steps(message), self.random)
             if mutant != message:
                 return self.signed(mutant)
@@ -235,19 +241,19 @@ class Adversary(Generic[C]):
         return None
 
     def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
-        """Return the fields that `mutate` may change, as `mutate_field` takes them; absent fields are ignored."""
-        # Each field maps to its alternative values. A number needs none: it moves by one.
+        """Return the fields that `mutate` may change, each with its alternative values; absent fields are ignored."""
+        # An integer field has `(distance,)` instead, by which it moves up or down; `()` means 1.
         return {"view": (), "round": (), "height": (), "block_hash": self.hashes()}
 
     def header_steps(self) -> Mapping[str, Sequence[Any]]:
-        """Return the fields of a proposed header that `mutate` may change."""
+        """Return the fields of a proposed header that `mutate` may change, in the format of `steps`."""
         hashes = self.hashes()
         return {"timestamp": (), "number": (), "gas_used": (), "parent_hash": hashes, "state_root": hashes}
 
     def rival(self, message: Any, rivals: dict[bytes, Any]) -> Message | None:
         """Return a valid message that conflicts with an own one, or None.
 
-        Accomplices share `rivals`, which maps a block's hash to its rival, so that they vote for the same blocks.
+        `rivals` maps a block's hash to its rival's header. Byzantine replicas share it, to vote for the same rivals.
         """
         if not self.is_own(message):
             return None
@@ -260,7 +266,7 @@ class Adversary(Generic[C]):
 
     def rival_block(self, header: Header, rivals: dict[bytes, Any]) -> Block | None:
         """Return the block of a second proposal, or None."""
-        return rival_block(self.replica.chain, header, rivals)
+        return rival_block(self.replica.chain, header, rivals)  # the module's function
 
     def hash_fields(self, message: Message) -> Sequence[str]:
         """Return the fields in which a vote names blocks."""
@@ -292,7 +298,11 @@ class Adversary(Generic[C]):
 
 
 class CommitteeAdversary(Adversary[N]):
-    """Adversary in a committee of numbered replicas. It remembers `capacity` heights of `capacity` hashes each."""
+    """Adversary whose `core.committee` numbers the voting replicas from 0.
+
+    Its memory of blocks replaces the base class's, and holds `capacity` heights of `capacity` hashes each. A subclass
+    that overrides `prepare` must call this one.
+    """
 
     def prepare(self) -> None:
         # Height -> the block hashes seen there, as an ordered set.
@@ -319,7 +329,7 @@ class CommitteeAdversary(Adversary[N]):
     def draw_other_member(self) -> int:
         """Draw the number of another replica."""
         size = self.core.committee.size
-        return (self.me + 1 + self.random.below(max(1, size - 1))) % size
+        return (self.me + 1 + self.random.below(max(1, size - 1))) % size  # itself in a committee of one
 
     def smallest_quorum(self) -> list[int]:
         """Return the numbers of the fewest replicas that are a quorum. `Committee.quorum` is a weight instead."""
@@ -327,7 +337,7 @@ class CommitteeAdversary(Adversary[N]):
         return committee.fewest(range(committee.size))
 
     def false_votes(self, name: str, signature: bytes) -> tuple[tuple[int, bytes], ...]:
-        """Return the votes of the forged certificate `name`, with this replica's `signature` for every signer.
+        """Return the (signer's number, signature) pairs of the forged certificate `name`; all have this `signature`.
 
         A repeated signer cannot be forged, since signers are a bit field on the wire.
         """
@@ -361,7 +371,8 @@ def keep(memory: dict[K, V], key: K, value: V, most: int = NODE_REMEMBERED_MAX) 
 def below(chain: ChainView, header: Header, steps: int) -> Header:
     """Return the ancestor `steps` blocks below, or the lowest known one."""
     for _ in range(steps):
-        header = (chain.header(header.parent_hash) if header.number else None) or header
+        parent = chain.header(header.parent_hash) if header.number else None
+        header = parent or header
     return header
 
 
@@ -370,13 +381,14 @@ def rival_block(
 ) -> Block | None:
     """Build a valid rival of `header` with another beneficiary, and store its header in `rivals`.
 
-    With `branch` it extends the parent's rival if there is one, so each half of the network gets its own chain. Returns
+    With `branch` it extends the parent's rival if there is one, so that successive rivals form a second chain. Returns
     None if no rival can be built, or if it has no transactions and `empty` is False.
     """
     rival = rivals.get(header.hash)
     if rival is not None:
         return chain.block(rival.hash)
-    parent = (rivals.get(header.parent_hash) if branch else None) or chain.header(header.parent_hash)
+    parents_rival = rivals.get(header.parent_hash) if branch else None
+    parent = parents_rival or chain.header(header.parent_hash)
     if parent is None or chain.header(parent.hash) is None:
         return None
     draft = Draft(

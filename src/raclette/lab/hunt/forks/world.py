@@ -3,10 +3,17 @@
 At the *decision*, one replica is the first to finalise a block. It is cut off, and messages that would lead the others
 to that block are dropped, so that a flawed protocol finalises another. At the end the network *heals*.
 
-- A *word* is a signed message, and its `claim` the signature. A *note* is unsigned; a `BlockWord` is a proposal.
-- The *liar* is the Byzantine replica. It *echoes* (copies and signs) honest words, and sends scheduled *lies*.
+- A *word* is a signed message, and its `claim` the signature. A `BlockWord` is a proposal. A *note* is unsigned.
+- The *liar* is the Byzantine replica. It runs no protocol. Instead it *echoes* each honest word except proposals: it
+  signs the same content with its own key, and so supports every side. Its other messages are scheduled *lies*.
 - A *place* is a replica's index, and a *phase* a kind of message. The *story* is a summary of the run for people.
-- The schedule counts rounds from 1; the protocol's rounds are `story.rounds_before` higher.
+- The schedule counts rounds from 1. A protocol may not, so engines' and words' rounds are `story.rounds_before` higher.
+
+Each *step* of the schedule is a fault that affects the replicas in its `places`, in its `round`:
+
+- `Delay` holds back one phase: until `ms` into the round `until`, the DECISION, a `timer`'s expiry, or for ever.
+- `Restart` restarts them once they have sent a phase, and `Silence` denies them the liar's echoes.
+- `Say` sends them one given lie, and `Propose` lies that are drawn from what the liar has heard by then.
 
 A message passes three hooks of `EngineWorld`: `say` when sent, `deliver` for each receiver, and `receive` on arrival.
 The liar's echoes and lies skip `say`. The inherited `at` runs a function after a delay (ns), `drops` tells whether the
@@ -46,12 +53,12 @@ from raclette.protocols.kit.words import carried_by, words_in
 from raclette.sim.harness.fallback_adapter import profile_of
 from raclette.sim.harness.world import EngineWorld, Replica
 
-# Delay of an echo to all but the word's author. A replica counts only one vote of the liar, and so gets the one that
-# matches its own first.
+# An echo goes to the word's author at once, and to the others this much later. A replica counts only the liar's first
+# vote in a phase, which should be the one that agrees with its own.
 _ECHO_NS = 20 * MILLISECOND
 # The time after which all connected replicas have entered a new round.
 _ROUND_ENTRY_NS = 30 * MILLISECOND
-# The reason to report for a step that never takes effect, by its class.
+# The reason to report for a step that never takes effect, by its class. An untriggered `Propose` is not reported.
 _UNPLAYED_REASONS = {
     Delay: "no such message was on its way",
     Restart: "the run did not get there",
@@ -62,18 +69,22 @@ _UNPLAYED_REASONS = {
 
 class _Decision(NamedTuple):
     header: Header
-    round: int
-    # The digest of the latest word in the block's proof of finality; empty if that has no words.
+    round: int  # as the schedule counts
+    # At most one digest: what the word of the highest round in the block's certificate signs. Messages with a signature
+    # on it are dropped, so that the others cannot assemble that certificate.
     proof: frozenset[bytes]
 
 
 class ForkWorld(EngineWorld):
-    """Engines under a `ForkSchedule`. `round` is the latest of any honest, connected replica."""
+    """Engines under a `ForkSchedule`. Call `begin`, then `poll_new_round` while the world runs, and `end` to heal it.
+
+    `round` is the highest that an honest, connected replica had reached at the last poll, as the schedule counts.
+    """
 
     def begin(self, schedule: ForkSchedule) -> None:
-        """Start the honest replicas."""
+        """Create this subclass's fields, and start the honest replicas."""
         self.schedule, self.round, self.is_healed = schedule, 0, False
-        self.last_finalising_round = 0
+        self.last_finalising_round = 0  # `round` when any replica last finalised a block
         self.decision: _Decision | None = None
         self.tally: Counter[str] = Counter()  # counts of events, for the run's outcome
         self._liar: Liar | None = None
@@ -82,17 +93,16 @@ class ForkWorld(EngineWorld):
         self._silences = [step for step in schedule.steps if isinstance(step, Silence)]
         # Delayed messages, as the arguments of `receive`.
         self._held: list[tuple[Replica, Replica, Message, bytes, int]] = []
-        # Keys of the messages sent in this round, and the signatures of all recorded words.
-        self._sent_this_round: set[Hashable] = set()
-        self._recorded: set[Hashable] = set()
+        self._sent_this_round: set[Hashable] = set()  # the keys by which `deliver` recognises retransmissions
+        self._recorded: set[Hashable] = set()  # the claims of the words that `_record` has seen
         # By place: the notes that the replica had stored at its last word.
         self._notes: dict[int, list[Note]] = {}
-        self._headers: dict[bytes, Header] = {}
+        self._headers: dict[bytes, Header] = {}  # of all proposals, by hash
         # `replicas` are the honest ones. The decision removes the replica that it cuts off from `_connected_honest`.
         self._connected_honest, self._round_start = self.replicas, self.now
         self.sent_lies: list[Say] = []
         self._tried: list[Step] = []  # steps that were triggered, including lies that could not be forged
-        # Steps that have had no effect so far, and why.
+        # (step, why it has had no effect). A step leaves when triggered; a lie that cannot be forged is then added.
         self._unplayed = [
             (step, _UNPLAYED_REASONS[type(step)]) for step in schedule.steps if type(step) in _UNPLAYED_REASONS
         ]
@@ -106,7 +116,8 @@ class ForkWorld(EngineWorld):
         }
         self.story = Story(self.ids)
         self._fault_free_phases = profile_of(find_protocol(schedule.protocol)).fault_free_phases
-        # `schedule.lies` has the liar's place, if there is one. Its engine is created, but not started here.
+        # Despite its name, `schedule.lies` holds the liar's place, if any, as the inherited `liars` does. `boot`
+        # creates the liar's engine without starting it.
         for place in schedule.lies:
             self[place].boot(self.new_chain(), {})
             self._liar = Liar(self[place])
@@ -134,8 +145,8 @@ class ForkWorld(EngineWorld):
     def end(self) -> None:
         """Stop the liar and all faults. Messages that are still held are lost."""
         self.is_healed = True
-        self.story.add_event(self.round, "the network heals" + ", and the liar stops" * bool(self.liars))
-        self.settle(absent=self.liars)
+        self.story.add_event(self.round, "the network heals" + (", and the liar stops" if self.liars else ""))
+        self.settle(absent=self.liars)  # restores all links, and submits all transactions again
 
     def poll_new_round(self) -> None:
         """If a new round has begun, submit a transaction and schedule that round's steps. The caller polls this."""
@@ -170,7 +181,7 @@ class ForkWorld(EngineWorld):
             return
         if self._liar is not None:
             if is_new:
-                self._liar.knowledge.learn(word, sender.engine.final.number + 1)
+                self._liar.knowledge.learn(word, sender.engine.final.number + 1)  # the height that the sender works on
             self._echo(self._liar, sender, word)
         for step in self._restarts:
             if is_new and sender.place in step.places and self._matches(step, word):
@@ -194,8 +205,8 @@ class ForkWorld(EngineWorld):
         if liar is None or self.is_healed:
             return
         self._mark_played(step)
-        # A `Say` step is one given lie. The lies of a `Propose` step are drawn only now.
-        for lie in draw_lies(liar, step, self._is_decided) if isinstance(step, Propose) else [step]:
+        lies = draw_lies(liar, step, self._is_decided) if isinstance(step, Propose) else [step]
+        for lie in lies:
             try:
                 message = liar.forge(lie)
             except CannotForge as why:
@@ -208,7 +219,9 @@ class ForkWorld(EngineWorld):
             else:
                 self.story.add_liar_note(self.round, liar.replica.place, message)
             for place in lie.places:
-                self.tell(liar.replica, self[place], message)  # send it to this replica
+                self.tell(
+                    liar.replica, self[place], message
+                )  # calls `deliver` if the encoding and signatures are valid
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
         """Let the liar serve its own blocks, whichever peer the request names."""
@@ -218,6 +231,7 @@ class ForkWorld(EngineWorld):
         super().fetch(replica, effect)
 
     def _record(self, sender: Replica, word: Word) -> None:
+        """Remember a word when it is first sent, with the header that it proposes, and add it to the story."""
         if word.claim in self._recorded:
             return
         self._recorded.add(word.claim)
@@ -249,14 +263,14 @@ class ForkWorld(EngineWorld):
 
     def timer(self, replica: Replica, name: str, delay: int) -> None:
         """Set a timer, and schedule the end of the delays that wait for it."""
-        # To save time, replicas retransmit less often the longer a round lasts.
+        # REPEAT is the retransmission timer. To save time, replicas retransmit less often the longer a round lasts.
         if name == REPEAT and not self.is_healed:
             delay = max(delay, (self.now - self._round_start) // 2)
         super().timer(replica, name, delay)
         round = replica.engine.round - self.story.rounds_before
         for step in self._delays:
             if (step.timer, step.round) == (name, round) and replica.place in step.places:
-                self.at(delay + 1, partial(self._end_delay, step))
+                self.at(delay + 1, partial(self._end_delay, step))  # just after the timer is due
 
     # Receiving
 
@@ -306,7 +320,7 @@ class ForkWorld(EngineWorld):
         self.story.add_event(self.round, "restart", replica.place)
         replica.crash(len(replica.disk.journal))  # the crash keeps all unsynced writes
         replica.start()
-        self.submit(*self.submitted, to=[replica.place])
+        self.submit(*self.submitted, to=[replica.place])  # the crash has lost its pending transactions
 
     # The decision
 
@@ -320,7 +334,8 @@ class ForkWorld(EngineWorld):
         if self.decision or self.is_healed or not is_first or not certificate or self.round < self.schedule.decides:
             return
         words = words_in(replica.engine.codec.finality.decode(block.header, certificate).proof)
-        proof = frozenset(word.claim.digest for word in sorted(words, key=lambda word: word.round)[-1:])
+        by_round = sorted(words, key=lambda word: word.round)
+        proof = frozenset(word.claim.digest for word in by_round[-1:])
         self.decision = _Decision(block.header, self.round, proof)
         self.tally["lone-decisions"] += 1
         self.story.add_event(self.round, f"{replica.name} is cut off before the others learn of that")
@@ -351,7 +366,7 @@ class ForkWorld(EngineWorld):
         """
         if self.decision is None:
             return False
-        if isinstance(message, Decided):
+        if isinstance(message, Decided):  # announces a final block
             return self._is_decided(message.header.hash)
         if any(claim.digest in self.decision.proof for claim in message.claims()):
             return True

@@ -1,9 +1,15 @@
 """Independent reference model of the election ledger `poll`, with a generator of random input for it.
 
-Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). `read` predicts decoding, `admit` the
-mempool's check and `perform` execution; each returns None for a refusal. `answers` predicts queries. The `draw_*`
-methods make the input: a *setting* (genesis) and *orders* (unencoded transactions). `near` draws one of its arguments,
-sometimes off by one, and `some` a subset. Test accounts are numbered; `address` and `text_of` give their addresses.
+An organiser opens an election and enrols voters. In a public election each voter votes once; in a secret one it
+commits to a hash of its choice, and reveals the choice after voting has closed. Transactions cost gas, but no money.
+
+Randomised tests give the ledger and this model the same *setting* (genesis) and *orders* (unencoded transactions).
+`read` predicts decoding, `admit` the mempool's check and `perform` execution; each returns None for a refusal. A `Sent`
+is an order that `read` has accepted. `answers` predicts queries.
+
+The `draw_*` methods make mostly valid input, and sometimes narrowly invalid input; their odds only tune that mix.
+`near` draws one of its arguments, sometimes off by one, and `some` a subset. Test accounts are numbered: `address` and
+`text_of` give their addresses as bytes and as text. An order's `signer` is such a number, and its `sender` the address.
 
 An order to the address ROLL changes the validator registry. One to POLL has an `action`, with bytes as 0x-hex text:
 
@@ -49,8 +55,8 @@ from raclette.primitives.randomness import Random
 POLL = bytes(16) + b"poll"
 GAS_ELECTION, GAS_VOTER, GAS_BALLOT = 60_000, 20_000, 5_000
 QUESTION_MAX, CHOICE_MAX, CHOICES_MAX, VOTERS_MAX = 256, 64, 32, 500
-NEVER = 2**63 - 1
-IDLE_MAX = 3_600  # the largest valid `idleSeconds`
+NEVER = 2**63 - 1  # as a deadline: the phase has no end
+IDLE_MAX = 3_600  # the largest valid `idleSeconds`, a genesis parameter that the model only validates and reports
 # The last second of the year 9999.
 TIME_MAX = 253_402_300_799
 OPEN, ENROL, VOTE, COMMIT, REVEAL, OPEN_TIMED = range(1, 7)
@@ -61,9 +67,9 @@ SALT = "0x" + "5a" * 32
 # Why an order fails: its sender lacks the right to such an order; the election is unknown or the sender is not enrolled
 # in it; or any other reason.
 _UNAUTHORISED, _NOT_A_VOTER, _OTHER_FAILURE = "unauthorised", "not a voter", "other"
-NAMES = ("a", "b", "c", "z" * 32)
-# Texts at the byte limits, with control characters, and with an invisible joiner.
-_JOINER = "\u200d"
+NAMES = ("a", "b", "c", "z" * 32)  # valid names of elections; there are few, so that draws collide
+_JOINER = "\u200d"  # the zero-width joiner
+# Questions at and above QUESTION_MAX bytes, empty, with control characters, and with a joiner.
 _TEXTS = ("é" * 128, "é" * 128 + "a", "", "a\nb", "\u202eb", f"a{_JOINER}b")
 # A recent character, which only some Python versions call printable.
 _RECENT_CHARACTER = "\U0001fae9"
@@ -84,7 +90,7 @@ class ElectionState:
     opens: int
     closes: int
     reveals: int
-    organiser: bytes
+    organiser: bytes  # who may enrol voters; empty for an election of genesis that names nobody
     is_timed: bool = False
     ballots: dict[bytes, tuple[str, Any]] = field(default_factory=dict)
 
@@ -124,6 +130,15 @@ def _is_line(text: str, bytes_max: int, every_script: bool) -> bool:
     return 1 <= len(text.encode()) <= bytes_max and not has_controls and (every_script or _JOINER not in text)
 
 
+def _action_gas(action: tuple[Any, ...]) -> int:
+    """Return the gas that an action costs on top of its transaction's intrinsic gas."""
+    kind = action[0]
+    if kind not in (*OPENINGS, ENROL):
+        return GAS_BALLOT
+    voters = action[-1]
+    return GAS_VOTER * len(voters) + (GAS_ELECTION if kind in OPENINGS else 0)
+
+
 def commitment_of(chain: int, name: str, voter: bytes, choice: int) -> str:
     """Return a voter's commitment, with the model's fixed salt."""
     preimage = b"raclette/poll" + chain.to_bytes(8) + keccak256(name.encode()) + voter + choice.to_bytes(4)
@@ -133,7 +148,9 @@ def commitment_of(chain: int, name: str, voter: bytes, choice: int) -> str:
 class PollModel(Accounts):
     """Reference model of `poll`.
 
-    It inherits `balances`, `nonces`, the current `block`, the validator `registers`, and the orders drawn (`sent`).
+    It inherits `balances` and `nonces` by address, the current `block`, the validator `registers`, and `self.sent`: the
+    orders drawn so far, kept for drawing repeats. For each block, a test calls `begin`, `take` (which checks the gas
+    and calls `perform`) for each order, and `finish`.
     """
 
     def __init__(self, setting: Setting) -> None:
@@ -141,7 +158,8 @@ class PollModel(Accounts):
         rules = setting.parameters
         self.keeps_failed = bool(rules.get("keepFailed"))  # blocks include failed actions, which use their nonces
         self.every_script = bool(rules.get("everyScript"))  # texts may have the joiners that some scripts need
-        self.has_times = rules.get("rules", 1) >= 3  # this version of the rules allows timed elections
+        # Version 3 of the rules allows timed elections. `draw_setting` never sets a version; a caller must add it.
+        self.has_times = rules.get("rules", 1) >= 3
         self.time = 0  # the chain's time: the greatest block timestamp so far
         funded = [address(index) for index in range(ACCOUNTS) if text_of(index) in setting.alloc]
         addresses = {text_of(index): address(index) for index in range(ACCOUNTS)}
@@ -171,9 +189,7 @@ class PollModel(Accounts):
                 return None
             gas += GAS_ENTRY
         elif to == POLL and self._is_action(order.action):
-            kind = order.action[0]
-            gas += GAS_ELECTION * (kind in OPENINGS)
-            gas += GAS_VOTER * len(order.action[-1]) if kind in (*OPENINGS, ENROL) else GAS_BALLOT  # [-1]: voters
+            gas += _action_gas(order.action)
         else:
             return None
         return Reading(order.sender, order.nonce, fee=0, gas=gas) if gas <= order.gas <= self.gas_limit else None
@@ -197,21 +213,24 @@ class PollModel(Accounts):
         if kind == COMMIT:
             (commitment,) = rest
             return len(commitment) == 66
-        # A vote has (choice), and a reveal (choice, salt).
-        return kind == ENROL or (rest[0] < 2**32 and (kind == VOTE or len(rest[1]) == 66))
+        if kind == REVEAL:
+            choice, salt = rest
+            return bool(choice < 2**32 and len(salt) == 66)
+        return kind == ENROL or rest[0] < 2**32  # a vote's choice, like a reveal's, must fit four bytes
 
     def _obstacle(self, order: Order) -> str | None:
         """Return why the order fails in the current block, or None."""
         sender, height = order.sender, self.block.number
         if bytes.fromhex(order.to) == ROLL:
-            return None if self.balances.get(sender) else _UNAUTHORISED
+            return None if self.balances.get(sender) else _UNAUTHORISED  # only an account with money may register
         kind, name, *rest = order.action
         election = self.elections.get(name)
         if kind in OPENINGS:
             if sender not in self.organisers:
                 return _UNAUTHORISED
             _question, _choices, _opens, closes, _reveals, _voters = rest
-            return _OTHER_FAILURE if election is not None or (kind == OPEN and closes <= height) else None
+            is_already_over = kind == OPEN and closes <= height  # a timed election's deadlines move instead
+            return _OTHER_FAILURE if election is not None or is_already_over else None
         if election is None:
             return _NOT_A_VOTER
         if kind == ENROL:
@@ -249,6 +268,7 @@ class PollModel(Accounts):
         )
 
     def admit(self, sent: Sent) -> Standing | None:
+        """Predict the mempool's check. A `Standing` admits the order; without fees, its `funds` and `cost` are 0."""
         order, next_nonce = sent.order, self.nonces[sent.order.sender]
         if order.nonce < next_nonce:
             return None
@@ -286,10 +306,10 @@ class PollModel(Accounts):
         if kind == OPEN_TIMED:
             question, choices, opens, closes, reveals, _ = rest
             # Voting begins at once. If the chain's time is already past `opens`, both deadlines move by that delay.
-            start = max(opens, self.time)
-            closes, reveals = (min(start + end - opens, NEVER) if end else 0 for end in (closes, reveals))
+            delay = max(0, self.time - opens)
+            closes, reveals = (min(end + delay, NEVER) if end else 0 for end in (closes, reveals))
             self.elections[name] = ElectionState(
-                name, question, choices, 0, closes, reveals, order.sender, is_timed=True
+                name, question, choices, opens=0, closes=closes, reveals=reveals, organiser=order.sender, is_timed=True
             )
         if kind in (*OPENINGS, ENROL):
             voters = {bytes.fromhex(voter[2:]): ("enrolled", None) for voter in rest[-1]}
@@ -322,7 +342,8 @@ class PollModel(Accounts):
             times |= {"time": self.time, "closes_at": times["closes"], "reveals_at": times["reveals"]}
             # For a timed election, these two keys hold heights that are estimated at one block per second.
             for key, end in (("closes", election.closes), ("reveals", election.reveals)):
-                times[key] = times[key] and (height + 1 + max(end, self.time) - self.time)  # None stays None
+                if times[key]:
+                    times[key] = height + 1 + max(0, end - self.time)
         yield Answer("election", (name,), common | times)
         counts, is_final = election.counts, common["phase"] == "closed"
         cast = sum(status != "enrolled" for status, _ in election.ballots.values())
@@ -362,8 +383,9 @@ class PollModel(Accounts):
             rules["idleSeconds"] = near(random, 1, 1, 1, IDLE_MAX)
         ballot_gas = TRANSFER + GAS_BALLOT + 80  # 80 for a few bytes of data
         gas_limit = near(random, ballot_gas, 2 * ballot_gas, 100_000) if random.chance(1, 3) else 30_000_000
-        # The first two fields are the chain id and the base fee, which is rarely 1 and thus invalid.
-        return Setting(random.choice((1, 2, 21057)), int(random.chance(1, 40)), gas_limit, rules, alloc)
+        chain_id = random.choice((1, 2, 21057))
+        base_fee = 1 if random.chance(1, 40) else 0  # any fee makes the genesis invalid
+        return Setting(chain_id, base_fee, gas_limit, rules, alloc)
 
     def draw_order(self, random: Random) -> Order:
         if self.sent and random.chance(1, 10):
@@ -376,12 +398,11 @@ class PollModel(Accounts):
             order = replace(order, to=ROLL.hex(), action=(), data=data.hex())
             gas = GAS_ENTRY
         else:
-            gas = GAS_ELECTION * (action[0] in OPENINGS)
-            gas += GAS_VOTER * len(action[-1]) if action[0] in (*OPENINGS, ENROL) else GAS_BALLOT
+            gas = _action_gas(action)
         order = replace(order, gas=intrinsic_gas_of(order) + gas)
         self.sent.append(order)
-        # `draw_edge_case` draws a value and often moves one field to a boundary. A value above 0 makes this order
-        # invalid, so it is usually removed again.
+        # `draw_edge_case` often moves one field to a boundary. It also draws a `value` (money to transfer), which this
+        # ledger refuses, so that is usually removed again.
         changed = draw_edge_case(random, order, self)
         return replace(changed, value=0) if random.chance(14, 15) else changed
 
@@ -404,12 +425,13 @@ class PollModel(Accounts):
         signer = _draw_signer(random, eligible)
         kind = random.choice((VOTE, COMMIT, REVEAL))
         if random.chance(9, 10):
-            kind = VOTE if not election.reveals else REVEAL if is_late else COMMIT
+            secret_kind = REVEAL if is_late else COMMIT
+            kind = secret_kind if election.reveals else VOTE
         return signer, self._draw_ballot(random, election, kind, signer)
 
     def _draw_ballot(self, random: Random, election: ElectionState, kind: int, signer: int) -> tuple[Any, ...]:
         # Sometimes the range includes the first invalid index.
-        choice = random.below(len(election.choices) + random.chance(1, 6))
+        choice = random.below(len(election.choices) + (1 if random.chance(1, 6) else 0))
         name = election.name if random.chance(15, 16) else random.choice(NAMES)
         if kind == VOTE:
             return VOTE, name, choice
@@ -444,7 +466,7 @@ class PollModel(Accounts):
                 )
             )
         if random.chance(1, 10):
-            name = random.choice(("", "-a", "A", "z" * 33))
+            name = random.choice(("", "-a", "A", "z" * 33))  # all invalid
         is_timed = self.has_times and random.chance(2, 3)
         opens = max(0, (self.time if is_timed else self.block.number) + random.choice((-1, 0, 0, 0, 1)))
         closes = opens + random.choice((0, 1, 1, 1, 2, 2, 3)) if random.chance(3, 4) else near(random, NEVER)

@@ -1,7 +1,8 @@
 """Invariants of simulated `hybrid` engines. Most apply only while the protocol's assumptions hold (`claim.holds`).
 
-Expectations come from the independent model in `reference`: `head_of` returns its `Branch` for a replica's snail chain.
-A replica's `place` is its index in the simulation. HYB-n are rules of spec/hybrid.md, whose terms are:
+`hybrid` has two chains: a mined one elects committees, and they order transactions in the other. A random run may
+break an assumption by chance, say by electing too many Byzantine members, and a fork is then no bug. `self.claim`, the
+run's `AssumptionMonitor`, detects that. (The type `Claim`, a signature, is unrelated.) From spec/hybrid.md (HYB-n):
 
 - The proof-of-work *snail chain* gives the *seats* (votes) of a committee to miners of blocks or of *fruits* (easier
   proofs of work). An *election* is the electing block's hash; it is *stable* when it is too deep to be replaced.
@@ -10,9 +11,16 @@ A replica's `place` is its index in the simulation. HYB-n are rules of spec/hybr
 - Members sign an *entry* for each log block. Signatures of a third of the seats (more than f) are its *proof*.
 - Snail blocks *record* proofs. A day whose end is not recorded in time is *cut*: its members must stop signing.
 
-A `Committee` is a day, elected by the snail block `snail_hash` at the height `elected`. A branch's `stable` is its
-newest stable ancestor, and its `end_of(day)` is None while that day is still *open*. The simulator calls a checker's
-`after` for each event, `said` for each message sent, and `finalized` for each final block.
+Expectations come from the independent model in `reference`:
+
+- A `Committee` is a day, elected by the snail block `snail_hash` at the height `elected`.
+- A `Branch` is a snail block with the state that follows from it; `head_of` returns that of a replica's snail head.
+  `stable` is its newest stable ancestor, `days` are all elected days, and `records` has each open day's highest
+  recorded entry. `end_of(day)` is the last log block of a *settled* day, and None while the day is *open*.
+
+The simulator calls a checker's `after` for each event, and `said` and `finalized` for each message and final block of
+an honest replica. `replica.chain` is the log. A replica's `place` is its index in the simulation, and its `number` that
+of its key. A block's or entry's `number` is a height. `Violation` takes (invariant's name, detail, replica's number).
 """
 
 from collections.abc import Sequence, Set
@@ -44,7 +52,8 @@ from raclette.sim.harness.world import Checker, Replica, Violation
 class _Claimed(Checker):
     """Mixin that checks a general invariant only while the assumptions hold.
 
-    The invariant also sees, without a certificate, each block that becomes final through the proof of a descendant.
+    List it before that invariant among the bases, so that `super()` reaches the invariant. One proof also finalises
+    the block's ancestors, so the mixin passes those on first, with an empty certificate.
     """
 
     def __init__(self, claim: AssumptionMonitor) -> None:
@@ -118,7 +127,8 @@ class Certificates(invariants.Certificates):
 
 def _require_seats(replica: Replica, what: str, day: Committee, signers: Set[bytes]) -> None:
     """Raise Violation unless the signers own more than f of the day's seats."""
-    require_weight(replica, what, day.seats_of(signers), len(day.seats), faults_of(len(day.seats)) + 1)
+    needed_seats = faults_of(len(day.seats)) + 1
+    require_weight(replica, what, day.seats_of(signers), len(day.seats), needed_seats)
 
 
 class Days(Checker):
@@ -131,7 +141,7 @@ class Days(Checker):
     def __init__(self, claim: AssumptionMonitor) -> None:
         self.claim = claim
         self._certificates = Certificates(claim.reference)
-        # place -> the election of the committee that was compared last.
+        # place -> the election that `_check_committee` saw last, so that it checks only when the committee changes.
         self._compared: dict[int, bytes] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
@@ -140,7 +150,7 @@ class Days(Checker):
             self._check_end(replica)
 
     def _check_end(self, replica: Replica) -> None:
-        """Check that no day ends below a final block, which would stop this node's log."""
+        """Check that the last final block is not above its day's stable end, which would stop this node's log."""
         head, final = self.claim.head_of(replica), replica.chain.finalized
         day = day_number(final)
         end = head.end_of(day)
@@ -166,7 +176,8 @@ class Days(Checker):
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         if not self.claim.holds:
             return
-        for ancestor in _new_ancestors(replica, block, self.claim.final_blocks):  # the blocks checked so far
+        # `final_blocks` has the hashes that this method has checked. The monitor holds it so that all nodes share it.
+        for ancestor in _new_ancestors(replica, block, self.claim.final_blocks):
             if day_number(ancestor.header) != day_number(block.header):
                 detail = f"{replica.name} takes block {ancestor.number} by the proof of another day"
                 raise Violation("days", detail, replica.number)
@@ -187,6 +198,7 @@ class Days(Checker):
         if in_charge != day:
             expected = f"day {in_charge.number}" if in_charge is not None else "no day"
             raise Violation("days", f"{what}, but {expected} is in charge after its parent", replica.number)
+        # A block `counts` up to its day's stable end or, if the day is cut, up to its highest stably recorded entry.
         if not head.counts(block.header):
             raise Violation("cut", f"{what}, which is cut, without a stable record", replica.number)
 
@@ -210,11 +222,12 @@ class Honesty(Checker):
             if self.claim.reference.elected_by(message.election) is None:
                 raise Violation("complaints", f"{replica.name} complains about an unknown election", replica.number)
             return
-        if not isinstance(message, Signed):
+        if not isinstance(message, Signed):  # a member's signature of an entry
             return
         entry, head = message.entry, self.claim.head_of(replica)
-        is_repeated = (entry.day, entry.number, replica.number) in self.entries
-        first = self.entries.setdefault((entry.day, entry.number, replica.number), entry)
+        position = entry.day, entry.number, replica.number
+        is_repeated = position in self.entries  # a retransmission is allowed even after the cut
+        first = self.entries.setdefault(position, entry)
         if first != entry:
             detail = f"{replica.name} signed two entries for block {entry.number} of day {entry.day}"
             raise Violation("equivocation", detail, replica.number)
@@ -248,18 +261,20 @@ class Signing(Checker):
 
     def __init__(self, claim: AssumptionMonitor) -> None:
         self.claim = claim
-        # place -> the `core` object of the engine that is obliged to sign. An engine is obliged from its first start. A
-        # restart creates a new `core`, so the stored one no longer matches until the exemption ends.
+        # place -> the engine's state object (`core`) when it last became obliged to sign; None if it never has. A
+        # replica is obliged while this is its current core. A restart makes a new core, and so begins the exemption.
         self._obliged_cores: dict[int, object] = {}
-        self._heads: dict[int, Branch] = {}
+        self._heads: dict[int, Branch] = {}  # place -> its snail head at the previous check
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not effects or not replica.honest or not self.claim.holds:
             return
         place, core = replica.place, replica.engine.core
-        if self._obliged_cores.setdefault(place, core if replica.boots == 1 else None) is core:
+        if place not in self._obliged_cores:
+            self._obliged_cores[place] = core if replica.boots == 1 else None  # `boots` counts its starts
+        if self._obliged_cores[place] is core:
             self._check(replica, effects)
-        # End the exemption if this event's snail block has become the head and is recent.
+        # End the exemption if this event's snail block has become the head and is at most `future_limit_s` old.
         previous_head, head = self._heads.get(place), self.claim.head_of(replica)
         self._heads[place] = head
         oldest_timestamp_s = event.now // SECOND - replica.world.parameters["future_limit_s"]
@@ -271,7 +286,7 @@ class Signing(Checker):
             self._obliged_cores[place] = core
 
     def _check(self, replica: Replica, effects: tuple[Effect, ...]) -> None:
-        """Require a broadcast signature for each ordered block, which shows as a write under the prefix `RECORD`."""
+        """Require a broadcast signature for each block just ordered, which shows as a disk write to `RECORD` + hash."""
         for effect in effects:
             if type(effect) is Persist and effect.value is not None and effect.key.startswith(RECORD):
                 sent = (other.message for other in effects if isinstance(other, Broadcast))
@@ -297,7 +312,9 @@ class Evidence(_Claimed, invariants.Evidence):
     def check(self, replica: Replica, effect: Accuse) -> None:
         if effect.reason in self.proven_reasons:
             super().check(replica, effect)
-        elif self.claim.reference.elected_by(decode_inner(effect.evidence)[0]) is None:
+            return
+        election = decode_inner(effect.evidence)[0]
+        if self.claim.reference.elected_by(election) is None:
             raise Violation("evidence", f"{effect.reason}: of no day", replica.number)
 
 
@@ -310,7 +327,7 @@ class Records(Checker):
 
     def __init__(self, claim: AssumptionMonitor) -> None:
         self.claim = claim
-        self._checked: set[bytes] = set()
+        self._checked: set[bytes] = set()  # hashes of snail blocks; each is checked once, even if an assumption fails
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest or not replica.up:
@@ -332,7 +349,8 @@ def _check_entry(replica: Replica, parent: Branch, proof: Proof) -> None:
     if day is None or day.snail_hash != entry.election:
         raise Violation("certificates", f"{what} is of a day that was never elected", replica.number)
     _require_seats(replica, what, day, set(proof.nodes))
-    if parent.end_of(day.number) is not None or (entry.ends and day == parent.days[-1]):
+    ends_without_successor = entry.ends and day == parent.days[-1]
+    if parent.end_of(day.number) is not None or ends_without_successor:
         raise Violation("almanac", f"{what} is of a settled day, or ends the newest", replica.number)
     if last_recorded is not None and entry.number <= last_recorded.number:
         raise Violation("almanac", f"{what} has number {entry.number} after {last_recorded.number}", replica.number)
@@ -340,7 +358,9 @@ def _check_entry(replica: Replica, parent: Branch, proof: Proof) -> None:
 
 def _check_fruits(replica: Replica, parent: Branch, fruits: Sequence[Fruit]) -> None:
     """Check that each fruit in the child of `parent` is new and points to a recent snail block (HYB-42)."""
-    window, height = list(islice(parent.downwards(), replica.world.parameters["freshness"])), parent.number + 1
+    # A fruit's `pointer` must be the hash of one of the last `freshness` snail blocks.
+    window = list(islice(parent.downwards(), replica.world.parameters["freshness"]))
+    height = parent.number + 1
     pointers = {branch.hash for branch in window}
     included = {fruit.hash for branch in window if branch.body is not None for fruit in branch.body.fruits}
     for fruit in fruits:
@@ -359,17 +379,16 @@ class Memory(Checker):
         if not replica.honest:
             return
         log, snail, nodes = replica.engine.log, replica.engine.snail, len(replica.world.ids)
-        # (size, limit) of: log blocks that cannot be validated yet; proofs that wait for a lower one; heights with
-        # signatures; signers at one height; complaints and fruits to record; own blocks being mined; sync requests.
+        # Name in the report -> (size, limit).
         bounds = {
-            "held": (len(log._held), HELD_MAX),
-            "ready": (len(log._queued_proofs), AHEAD_MAX),
-            "signed": (len(log._signed), AHEAD_MAX),
-            "signers": (max(map(len, log._signed.values()), default=0), nodes),
-            "complaints": (len(snail.complaints), nodes),
-            "fruits": (len(snail._fruits), WAITING_MAX),
-            "candidates": (len(snail._candidates), CANDIDATES_MAX),
-            "asked": (len(snail._questions), len(replica.world.instances)),
+            "held": (len(log._held), HELD_MAX),  # log blocks that cannot be validated yet
+            "ready": (len(log._queued_proofs), AHEAD_MAX),  # proofs that wait for a lower one
+            "signed": (len(log._signed), AHEAD_MAX),  # heights with signatures
+            "signers": (max(map(len, log._signed.values()), default=0), nodes),  # at any one height
+            "complaints": (len(snail.complaints), nodes),  # waiting to be recorded
+            "fruits": (len(snail._fruits), WAITING_MAX),  # waiting to be recorded
+            "candidates": (len(snail._candidates), CANDIDATES_MAX),  # own snail blocks being mined
+            "asked": (len(snail._questions), len(replica.world.instances)),  # sync requests
         }
         for name, (count, bound) in bounds.items():
             if count > bound:

@@ -1,8 +1,16 @@
 """Execution of a meeting: a stand-in for node and engine carries out the effects of a real `Sync`.
 
-A *meeting* tests the sync state machine against scripted peers; `schedule.py` defines its steps and kinds of blocks.
-The peer `p0` has the true chain. A *turn* is one call of sync, after which all checkers run. `Turn(...)` copies the
-state before the call, so it must be evaluated first in `_finish_turn(Turn(...), self._sync...)`.
+`Sync` is the state machine with which a node downloads missing blocks. It does no I/O: each call returns *effects*,
+such as requests (`Ask`), timers, and blocks to `Import`. A *meeting* tests it against scripted peers. Whatever the
+others do, the node must in the end catch up with the peer `p0`, which has the honest (*true*) chain.
+
+- A *step* is an action that the meeting prescribes, such as a peer's connecting (`schedule.py`).
+- An *event* is a queued consequence of an effect, such as an answer's arrival or a timer's expiry.
+- A *turn* is one call of sync, after which the checkers compare its private state before and after. `Turn(...)` copies
+  the former, so it must be evaluated first in `_finish_turn(Turn(...), self._sync...)`.
+
+Blocks are prepared: `blocks_of(Branch(5))` is the true chain from genesis to height 5, and `kind_of` tells true blocks
+from rival or defective ones. `Violation.report()` raises, unless the user has turned that checker off.
 
 The *gate* is the part of a real node that decodes and verifies frames. A *term* is the period of one validator set. It
 ends at a *border* block, or at a *reset* that the operator orders (spec/terms.md). Times are nanoseconds.
@@ -42,12 +50,13 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, MINUTE, SECOND
 from raclette.sim.harness.checker import Violation
 
+# The stateless checkers, by name. Each takes (node, turn) and yields descriptions of problems.
 CHECKS = {
     "sync-answers": check_answers,
     "sync-state": check_state,
     "sync-requests": check_requests,
 }
-_STREAM = 117
+_STREAM = 117  # selects the random stream that sync and the peers share
 LATE_NS = 6 * SECOND  # the delay of a late answer, which misses one deadline
 QUEUED_NS = 3 * SECOND  # how long the step QUEUE holds a peer's frames at the gate
 REFUSED_NS = 1_200 * MILLISECOND  # how long the step REFUSE makes the engine refuse blocks
@@ -59,33 +68,38 @@ EVENTS_MAX = 3_000
 
 
 class MeetingRun:
-    """One meeting in virtual time. `happened` counts its events, and the penalties by reason."""
+    """One meeting in virtual time. `happened` counts its events, and the penalties by reason.
+
+    `node` is what the checkers see: sync, the chain, the clock `now`, and the counts that this class keeps for them.
+    """
 
     def __init__(self, meeting: Meeting) -> None:
         self.happened: Counter[str] = Counter()
-        self._meeting, random = meeting, Random(len(meeting.steps), _STREAM)
+        self._meeting = meeting
+        random = Random(len(meeting.steps), _STREAM)  # a meeting has no seed of its own
         self._peers = {b"p%d" % index: ScriptedPeer(meeting, plan, random) for index, plan in enumerate(meeting.peers)}
         # `meeting.own` is the node's branch at the start, final up to the height `meeting.final`. `meeting.rule` is the
         # kind of consensus: proof of work (WORK), or certificates. With TERMS, the validators also change.
         own, is_mined = blocks_of(meeting.own), meeting.rule == WORK
-        self._chain = chain = StoredBlocks(own if is_mined else own[: meeting.final + 1], beside=own)
+        canonical = own if is_mined else own[: meeting.final + 1]
+        self._chain = chain = StoredBlocks(canonical, beside=own)  # the rest of `own` is stored, but not adopted
         chain.finalized = own[meeting.final].header
         validators = tuple(name for name, peer in self._peers.items() if peer.plan.is_validator)
         self._rules = rules = HeaderRules(meeting.rule, chain, validators)  # the engine, as sync sees it
         limits = SyncLimits(**meeting.limits)
         self._sync = Sync(cast(ChainView, chain), cast(Engine, rules), random, chain.weight, limits, root_of)
-        # With certificates, the node's blocks above its final one are `bare`: stored, but not yet certified.
+        # `bare` is the height up to which the node starts with blocks that may lack their certificates.
         self.node = SyncingNode(self._sync, chain, rules, bare=0 if is_mined else meeting.own.height)
         self._events: list[tuple[int, int, Callable[[], None]]] = []  # a heap of (time, sequence number, action)
         self._sequence_numbers = count()
         self._checks = {**CHECKS, "sync-back-off": BackOff().check}
-        self._imports: deque[Import] = deque()
+        self._imports: deque[Import] = deque()  # blocks that sync has offered, and the engine has yet to judge
         # The blocks that the engine has asked for; `_wanted` also has their ancestors.
         self._targets: set[bytes] = set()
         self._wanted: set[bytes] = set()
         self._queued_until: Counter[bytes] = Counter()  # by peer: until when its frames wait at the gate
-        self._refuses_until = 0
-        # How often each header, and each body, has come.
+        self._refuses_until = 0  # until this time the engine stores no imported block
+        # How often each header (by its hash) and each item of a `Bodies` answer has come, to detect needless downloads.
         self._received: Counter[object] = Counter()
 
     def run(self) -> None:
@@ -97,12 +111,12 @@ class MeetingRun:
                 pass
             self._play_step(step)
         self._link(b"p0")
-        end, repeat_at = node.now + CATCH_UP_TIMEOUT_NS, node.now + STATUS_INTERVAL_NS
+        end, next_status_at = node.now + CATCH_UP_TIMEOUT_NS, node.now + STATUS_INTERVAL_NS
         while not self._has_caught_up():
             if not self._run_next_event():
-                node.now = repeat_at
-            if node.now >= repeat_at:
-                repeat_at = node.now + STATUS_INTERVAL_NS
+                node.now = next_status_at  # nothing is pending, so skip the idle time
+            if node.now >= next_status_at:
+                next_status_at = node.now + STATUS_INTERVAL_NS
                 self._send_status(b"p0")
             if node.now > end:
                 heights = f"height {self._chain.head.number} of {self._peers[b'p0'].chain.head.number}"
@@ -135,16 +149,17 @@ class MeetingRun:
             return
         if self.node.bare > meeting.final:
             return  # sync repeats requests from the final block until the bare blocks are final
-        # If peers omit certificates, low values of these two limits rightly interrupt a download.
+        # If peers omit certificates, two limits may rightly interrupt a download when the meeting overrides them: those
+        # on answers in a row that prove no block, and on headers from one peer before another takes over.
         has_gaps = any(peer.every > 1 for peer in meeting.peers)
-        if has_gaps and not {"barren_max", "turn_headers"}.isdisjoint(meeting.limits):
+        if has_gaps and ("barren_max" in meeting.limits or "turn_headers" in meeting.limits):
             return
         # With such gaps a header may come three times: it is dropped once above a border that is not final, and a long
         # run without certificates is downloaded twice.
         copies_max = max(self._received.values(), default=0)
-        if self.node.now >= SECOND or copies_max > (3 if has_gaps else 1):
+        has_waited = self.node.now >= SECOND  # the clock starts at 0, and these peers answer in 1 ms
+        if has_waited or copies_max > (3 if has_gaps else 1):
             detail = f"takes {self.node.now // MILLISECOND} ms, and gets a header or body {copies_max} times"
-            # `report` raises the violation unless this hunt omits its checker.
             Violation("sync-requests", f"among quick and honest peers the node {detail}").report()
 
     def _schedule(self, delay: int, action: Callable[[], None]) -> None:
@@ -192,8 +207,8 @@ class MeetingRun:
                     self._finish_turn(Turn(node, "imported"), self._sync.imported(node.now, block.hash))
             # `BORDERS` has the heights of the border blocks.
             case schedule.RESET if self._meeting.rule == TERMS and step.branch.height not in BORDERS:
-                # The reset is at the true block of that height. `proven` is the height proven final since a reset.
-                self._rules.reset, node.proven = blocks_of(Branch(step.branch.height))[-1].hash, 0
+                self._rules.reset = blocks_of(Branch(step.branch.height))[-1].hash  # the term now ends with this block
+                node.proven = 0  # the checkers forget up to which height answers have proven finality
                 self._finish_turn(Turn(node, "reset"), self._sync.retry(node.now))
 
     def _link(self, name: bytes) -> None:
@@ -209,7 +224,8 @@ class MeetingRun:
     def _send_status(self, name: bytes) -> None:
         status = self._peers[name].status()
         self._finish_turn(Turn(self.node, "status", name), self._sync.status(self.node.now, name, *status))
-        # `last_claim` is the peer's last claim of its chain, and `first` its lowest unpruned height.
+        # Sync must store a linked peer's status: its last field, the lowest unpruned height, as `first`, and the
+        # fields before that as `last_claim`.
         if (known := self._sync._peers.get(name)) is not None and (*(known.last_claim or ()), known.first) != status:
             Violation("sync-state", f"the status of {name!r} is not recorded").report()
 
@@ -218,7 +234,7 @@ class MeetingRun:
     def _finish_turn(self, turn: Turn, effects: tuple[SyncEffect, ...]) -> None:
         """Check a turn of sync, carry out its effects, and let the engine judge the imported blocks."""
         self._check_and_apply(turn, effects)
-        while self._imports:
+        while self._imports:  # telling sync the results may make it offer further blocks
             node, imports = self.node, list(self._imports)
             self._imports.clear()
             for offer in imports:
@@ -227,7 +243,7 @@ class MeetingRun:
             if stored_hashes := [block_hash for block_hash in hashes if block_hash in self._chain.blocks]:
                 self._check_and_apply(Turn(node, "imported"), self._sync.imported(node.now, *stored_hashes))
             for block in (offer.block for offer in imports if offer.block.hash not in self._chain.blocks):
-                reason = "invalid-block" if kind_of(block.header) == INVALID else None
+                reason = "invalid-block" if kind_of(block.header) == INVALID else None  # None: merely declined
                 self._check_and_apply(
                     Turn(node, "failed", block_hash=block.hash), self._sync.failed(node.now, block.hash, reason)
                 )
@@ -239,7 +255,8 @@ class MeetingRun:
         node = self.node
         turn.record_effects(node, effects)
         # Keep count of the answers that each peer owes: one less for a requested answer, one more for each request.
-        node.owed[turn.peer] -= turn.answer is not None and not turn.is_unasked
+        is_owed_answer = turn.answer is not None and not turn.is_unasked
+        node.owed[turn.peer] -= 1 if is_owed_answer else 0
         node.owed.update(ask.peer for ask in turn.sent_requests)
         for timer in (effect for effect in effects if isinstance(effect, SetTimer)):
             node.timers[timer.name] = node.now + timer.delay
@@ -258,7 +275,8 @@ class MeetingRun:
         if node.timers.get(name) == node.now:
             del node.timers[name]
             # `imported` counts the work of the current batch of imports, and `IMPORT_TIMER` starts a new batch.
-            node.imported = 0 if name == IMPORT_TIMER else node.imported
+            if name == IMPORT_TIMER:
+                node.imported = 0
             backlogged_peers = [peer for peer, until in self._queued_until.items() if until > node.now]
             self._finish_turn(
                 Turn(node, name, backlogged_peers=backlogged_peers), self._sync.fired(node.now, name, backlogged_peers)
@@ -273,7 +291,8 @@ class MeetingRun:
         if fault == GONE:
             self._schedule(delay, partial(self._unlink, ask.peer))
             # The peer returns a second later, unless the node has caught up.
-            self._schedule(delay + SECOND * (not self._has_caught_up()), partial(self._relink, ask.peer))
+            absence = 0 if self._has_caught_up() else SECOND
+            self._schedule(delay + absence, partial(self._relink, ask.peer))
         copies = {SILENT: 0, GONE: 0, TWICE: 2}.get(fault, 1)
         for _ in range(copies):
             self._schedule(delay, partial(self._deliver, ask.peer, peer.session, answer))
@@ -296,7 +315,8 @@ class MeetingRun:
 
     def _passes_gate(self, item: tuple[Header, bytes]) -> bool:
         """Return False for a certificate above a border that is not final: its signers are unknown here (TERM-35)."""
-        final, (header, certificate) = self._chain.finalized.number, item
+        header, certificate = item
+        final = self._chain.finalized.number
         return not (certificate and self._meeting.rule == TERMS and any(final < at < header.number for at in BORDERS))
 
     # The engine
@@ -307,7 +327,8 @@ class MeetingRun:
         A true block that the engine has requested becomes final, as if the engine already had the votes for it.
         """
         block, rules = offer.block, self._rules
-        # A block that `is_proven` needs no certificate of its own, for example as an ancestor of a certified one.
+        # A *decided* block becomes final at once. One that `is_proven`, as an ancestor of a certified block is, is only
+        # stored, unless it is the block of a reset, which needs no certificate.
         is_decided = bool(offer.certificate) or (offer.is_proven and block.hash == rules.reset)
         is_acceptable = is_decided or offer.is_proven or not rules.needs_certificate or block.hash in self._wanted
         if is_acceptable and self.node.now >= self._refuses_until:

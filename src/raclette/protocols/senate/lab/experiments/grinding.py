@@ -1,17 +1,24 @@
 """Experiment: gain in seats and blocks from grinding the senate's lottery.
 
-The attacker splits its stake over several names, tries `tries` versions of each block, and looks one step ahead:
-- *contents*: it varies the block, on which neither seeds nor tickets depend;
-- *abstain*: it picks its name with the best seed, or stays silent (spec/senate.md, "Remaining influence on the seed");
-- *lead*: it also skips rounds while it owns the leading seats, then proposes the block with the best seed;
-- *block hash*: the seed is the last block's hash (the planted bug S3);
-- *parent ticket*: tickets come from the parent's hash, as in the lottery's original design.
-The random functions are ideal; all else is the protocol's code.
+`senate` is a proof-of-stake protocol. At each height a *seed* determines two draws, both weighted by stake:
 
-At each height a *seed* determines the voting *seats* and each holder's lottery *ticket*. The best ticket's holder, the
-*director*, writes the block and draws the next seed. A *lot* is a verifiable random output for an input `alpha`. A
-*name* is a node id. Each `Row` of the result compares a measured share with a prediction (`compare`) or a limit
-(`compare_to_bounds`).
+- The voting *seats*. The owner of seat r *leads* round r, in which it may propose one of the r + 1 best blocks.
+- Each holder's *ticket*, which ranks its block. The holder whose block is chosen is the *director*.
+
+Tickets and the next seed come from *lots*: outputs of a holder's verifiable random function (VRF) for an input `alpha`.
+The next seed is from the director's lot. To *grind* is to try several actions and keep the one with the best next draw.
+The attacker splits its stake over several node ids (`names`). Three strategies attack the real rules:
+
+- *contents*: it tries `tries` versions of its block. That should gain nothing, since no lot depends on the block.
+- *abstain*: it picks its winning ticket with the best next seed, or stays silent. The gain should be bounded.
+- *lead*: it also lets rounds pass while it leads, for more choice (spec/senate.md, "Remaining influence on the seed").
+
+Two more try versions of a block under rules that the protocol rejects, and should show a clear gain:
+
+- *block hash*: the seed comes from the last block's hash (the planted bug S3).
+- *parent ticket*: tickets come from the parent's hash, as in the lottery's original design.
+
+The VRF is simulated, and there is no network. Tickets, seats and the real rules' seeds come from the protocol's code.
 """
 
 from collections.abc import Callable
@@ -40,8 +47,8 @@ _REPORTS = 40  # progress reports for each way to grind
 class Race:
     """A chain under one grinding strategy. Each method in `STRATEGIES` returns whether the attacker built the block.
 
-    A node id repeats its member's index, and the attacker owns the first `attacker_nodes` members. So `node[0] <
-    self.attacker_nodes` tests whether a node is the attacker's.
+    These methods update `seed`, and `run` then increments `height`. The first `attacker_nodes` members are the
+    attacker's. `seats` is the senate's size, and `share` the attacker's fraction of the stake after rounding.
     """
 
     def __init__(self, settings: Settings, salt: bytes) -> None:
@@ -56,12 +63,15 @@ class Race:
         self.members = tuple(Member(bytes((i,)) * 32, bytes((i,)) * 20, stake) for i, stake in enumerate(stakes))
         self.share = attacker_stake * self.attacker_nodes / sum(stakes)
         self.seed = sha256(b"first seed" + salt)
-        self.parent = sha256(b"genesis" + salt)
+        self.parent = sha256(b"genesis" + salt)  # the last block's hash; updated only where the draws depend on it
         self.height = 1
+
+    def _is_attacker(self, node_id: bytes) -> bool:
+        return node_id[0] < self.attacker_nodes  # every byte of a node id is its member's index
 
     def attacker_seats(self, seed: bytes) -> int:
         """Return the attacker's seats under that seed."""
-        return sum(node[0] < self.attacker_nodes for node in Senate(self.members, seed, self.seats).seats)
+        return sum(self._is_attacker(node) for node in Senate(self.members, seed, self.seats).seats)
 
     def ranked_tickets(self, alpha: bytes, members: tuple[Member, ...]) -> list[Ticket]:
         """Return the members' tickets, best first."""
@@ -73,7 +83,7 @@ class Race:
         return ordered
 
     def next_seed(self, director: bytes, version: bytes | None = None) -> bytes:
-        """Return the protocol's next seed if `director` writes the block, with these contents."""
+        """Return the protocol's next seed if `director` writes the block; `version` stands for its transactions."""
         lot = self.keys.lot(director, self.statements.seed_alpha(self.height, self.seed))
         # The header only has to yield the next seed, so its ticket and senate root are placeholders.
         extra = Extra(director, self.seed, ticket=lot, next_lot=lot, senate_root=bytes(32)).encode()
@@ -84,27 +94,28 @@ class Race:
         return self.statements.seed_after(header)
 
     def block_versions(self) -> list[bytes]:
-        """Return the hashes of the blocks that a director may try."""
+        """Return `tries` hashes that stand for versions of the next block. An honest director makes no choice."""
         return [sha256(self.parent + number.to_bytes(4, "big")) for number in range(self.tries)]
 
     def contents(self) -> bool:
         """Advance one height, varying the block, and keeping the version whose seed gives most seats."""
         best = self.ranked_tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)[0]
-        attacker_wins = best.director[0] < self.attacker_nodes
+        attacker_wins = self._is_attacker(best.director)
         seeds = [
             self.next_seed(best.director, version) for version in (self.block_versions() if attacker_wins else [None])
         ]
-        self.seed = max(dict.fromkeys(seeds), key=self.attacker_seats)
+        distinct_seeds = dict.fromkeys(seeds)  # only one, unless the protocol wrongly lets contents affect the seed
+        self.seed = max(distinct_seeds, key=self.attacker_seats)
         return attacker_wins
 
     def abstain(self) -> bool:
         """Advance one height. The attacker uses the winning ticket that gives the best seed, or stays silent."""
         ranking = self.ranked_tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)
         first_honest = 0
-        while ranking[first_honest].director[0] < self.attacker_nodes:
+        while self._is_attacker(ranking[first_honest].director):
             first_honest += 1
         own_seeds = [self.next_seed(ticket.director) for ticket in ranking[:first_honest]]
-        chosen = max(own_seeds, key=self.attacker_seats, default=b"")
+        chosen = max(own_seeds, key=self.attacker_seats, default=b"")  # empty if the best ticket is honest
         # The honest director's seed is unknown to the attacker, so it keeps any own seed that is at least average.
         if chosen and self.attacker_seats(chosen) >= self.share * self.seats:
             self.seed = chosen
@@ -113,11 +124,11 @@ class Race:
         return False
 
     def lead(self) -> bool:
-        """Advance one height like `abstain`; the leader of rounds 0 to r chooses among the r + 1 best blocks."""
+        """Advance one height. If the attacker leads, it sees the best blocks' seeds and picks one; else `abstain`."""
         ranking = self.ranked_tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)
-        first_honest = next(index for index, ticket in enumerate(ranking) if ticket.director[0] >= self.attacker_nodes)
+        first_honest = next(index for index, ticket in enumerate(ranking) if not self._is_attacker(ticket.director))
         seats = Senate(self.members, self.seed, self.seats).seats  # seat r's owner leads round r
-        rounds_led = next((index for index, owner in enumerate(seats) if owner[0] >= self.attacker_nodes), len(seats))
+        rounds_led = next((index for index, owner in enumerate(seats) if not self._is_attacker(owner)), len(seats))
         if not rounds_led:
             return self.abstain()
         # By withholding its own tickets, the attacker can reach as many honest ones as it leads rounds.
@@ -125,12 +136,12 @@ class Race:
             (ticket.director, self.next_seed(ticket.director)) for ticket in ranking[: first_honest + rounds_led]
         ]
         director, self.seed = max(choices, key=lambda choice: self.attacker_seats(choice[1]))
-        return director[0] < self.attacker_nodes
+        return self._is_attacker(director)
 
     def block_hash(self) -> bool:
         """Advance one height with the block's hash as the seed."""
         best = self.ranked_tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)[0]
-        attacker_wins = best.director[0] < self.attacker_nodes
+        attacker_wins = self._is_attacker(best.director)
         hashes = self.block_versions() if attacker_wins else self.block_versions()[:1]
         self.parent = max(hashes, key=lambda version: self.attacker_seats(sha256(version)))
         self.seed = sha256(self.parent)
@@ -143,13 +154,14 @@ class Race:
             return digest_of("ticket by parent", height, parent)
 
         best = self.ranked_tickets(alpha(self.parent, self.height), self.members)[0]
-        attacker_wins = best.director[0] < self.attacker_nodes
-        chosen: tuple[Ticket, bytes] | None = None  # the best own next ticket, and the version that gives it
-        for version in self.block_versions() if attacker_wins else self.block_versions()[:1]:
+        attacker_wins = self._is_attacker(best.director)
+        versions = self.block_versions() if attacker_wins else self.block_versions()[:1]
+        best_next_ticket: Ticket | None = None  # the attacker's, over the versions tried so far
+        for version in versions:
             own = self.ranked_tickets(alpha(version, self.height + 1), self.members[: self.attacker_nodes])[0]
-            if chosen is None or own.beats(chosen[0]):
-                chosen = (own, version)
-        self.parent = chosen[1] if chosen is not None else self.parent
+            if best_next_ticket is None or own.beats(best_next_ticket):
+                best_next_ticket = own
+                self.parent = version
         self.seed = self.next_seed(best.director)
         return attacker_wins
 
@@ -181,21 +193,22 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _rows(settings: Settings, strategy: str, share: float, seats: list[float], blocks: list[float]) -> list[Row]:
-    """Judge the attacker's shares of seats and blocks, given by height: no gain, a bounded one, or a clear one."""
+    """Judge the attacker's mean shares. By height, `seats` has its fraction, and `blocks` 1.0 if it wrote the block."""
     heights, senate_size = len(seats), settings.whole("seats")
     rows = {}
     for quantity, values, draws_per_height in (("seats", seats, senate_size), ("blocks", blocks, 1)):
         # The choice of a seed at one height affects the next height, so the interval comes from batch means.
-        estimate = batched_share([[round(value * draws_per_height) for value in values]], draws_per_height)
+        wins_by_height = [round(value * draws_per_height) for value in values]
+        estimate = batched_share([wins_by_height], draws_per_height)
         mean, interval = estimate.value, interval_ends(estimate)
         sigma = sqrt(share * (1 - share) / (heights * draws_per_height))  # the standard error without grinding
-        name, point = f"share of {quantity}, {strategy}", {"share": share, "names": settings.whole("names")}
+        name, row_parameters = f"share of {quantity}, {strategy}", {"share": share, "names": settings.whole("names")}
         noise = SIGMAS * sigma
         if strategy == "contents" or (strategy, quantity) in (("block hash", "blocks"), ("parent ticket", "seats")):
             # The attacker's choice does not affect this quantity, so it must equal the share of the stake.
             rows[quantity] = compare(
                 name,
-                point,
+                row_parameters,
                 mean,
                 interval,
                 published=share,
@@ -211,7 +224,7 @@ def _rows(settings: Settings, strategy: str, share: float, seats: list[float], b
             gain, grounds = gain_bounds(share, senate_size)[quantity]
             rows[quantity] = compare_to_bounds(
                 name,
-                point,
+                row_parameters,
                 mean,
                 interval,
                 at_most=share + gain,
@@ -225,7 +238,7 @@ def _rows(settings: Settings, strategy: str, share: float, seats: list[float], b
             grounds = "what the rule is for: without it the gain is beyond 4 sigma"
             rows[quantity] = compare_to_bounds(
                 name,
-                point,
+                row_parameters,
                 mean,
                 interval,
                 at_least=share + noise,
@@ -241,8 +254,9 @@ def _rows(settings: Settings, strategy: str, share: float, seats: list[float], b
 def abstaining(share: float, seats: int) -> dict[str, tuple[float, str]]:
     """Return upper bounds on the gain from `abstain`, with their reasons.
 
-    The number g of own tickets that beat all honest ones is geometric. The attacker then has g + 1 seeds, and the best
-    is on average at most sqrt(2 ln(g + 1)) standard deviations above the mean.
+    Exactly g own tickets beat all honest ones with probability share^g (1 - share). The attacker then chooses among
+    their g seeds and the honest one. The best of c seeds gives on average at most sqrt(2 ln c) standard deviations more
+    than the mean share of seats. The sum over g stops where its terms are negligible.
     """
     deviation = sqrt(share * (1 - share) / seats)
     terms = (share**g * (1 - share) * sqrt(2 * log(g + 1)) for g in range(1, 200))
@@ -261,6 +275,7 @@ def leading(share: float, seats: int) -> dict[str, tuple[float, str]]:
     a block from an honest winner, the attacker must lead the first two rounds.
     """
     choices = 1 / (1 - share - share**2)
+    # `choices` is positive for shares below 0.618, which the parameter's maximum ensures.
     return {
         "seats": (sqrt(share * (1 - share) / seats * 2 * log(choices)), "the greatest of c draws, E c as proven"),
         "blocks": ((1 - share) * choices * share**2, "two own seats in front, an honest ticket"),
