@@ -4,9 +4,15 @@
 trace afterwards. Tracing schedules no event, and decodes *frames* (encoded messages) without the nodes' verification
 and caches, so the run and its digest stay the same.
 
-A *view* is one leader's period, and a *term* (in the protocol `hybrid`, a *day*) that of one validator set. *Liars* are
-Byzantine nodes. *Fidelity* names how much of a node is simulated. A *notice* is a node's report to its host, such as a
-new head. `node.view` is unrelated to leaders: it is the node's read-only interface.
+A trace is `first_line`, the events in order of time, and `last_line`. `Tracer` has five sources of events:
+- `observe`: a node's *notices*, such as a new head or final block.
+- `record`: the event log of the *world* (the simulated network), which includes received frames and mined blocks.
+- `_trace_sent`, `_trace_lost`: the network's hooks.
+- `_on_boot`: changes of *view* (one leader's period) or *term* (one validator set's; `hybrid` says *day*).
+- The configured faults. They have no hook, so `flush` writes those that are due before each other line.
+
+*Liars* are Byzantine nodes, and *fidelity* names how much of a node is simulated. `node.view` is unrelated to leaders:
+it is the node's read-only interface.
 """
 
 import json
@@ -53,11 +59,11 @@ class Line(NamedTuple):
     """One event. `time` is virtual, in ns; None stands for what does not apply."""
 
     time: int
-    node: int | None
-    kind: str
+    node: int | None  # the node's index, as are `peer` and `author`
+    kind: str  # the name of an event, such as "head" or "fault-start", or a message's kind
     view: int | None = None
     height: int | None = None
-    block: str | None = None
+    block: str | None = None  # the hash, in hex
     term: int | None = None
     # For messages: `direction` is "send", "receive" or "lost", `peer` the other end of the link, `role` "proposal" or
     # "vote", and `author` the node that created the message.
@@ -78,12 +84,13 @@ Write: TypeAlias = Callable[[Line], None]
 def first_line(protocol: str, nodes: int, seed: int, fidelity: str, liars: list[int], genesis: str) -> Line:
     """Return the line that names the format's version and the run."""
     run = {"protocol": protocol, "nodes": nodes, "seed": seed, "fidelity": fidelity, "liars": liars}
-    return Line(0, None, "trace", height=0, block=genesis, detail={"version": TRACE_VERSION, **run})
+    return Line(time=0, node=None, kind="trace", height=0, block=genesis, detail={"version": TRACE_VERSION, **run})
 
 
 def last_line(report: Mapping[str, Any]) -> Line:
-    """Return the line that completes the trace of the run with this report. Its time is rounded up to a ms."""
-    return Line((report["virtual_ms"] + 1) * 10**6, None, "end", detail={k: report[k] for k in ("agreed", "digest")})
+    """Return the line that completes the trace of the run with this report."""
+    end_ns = (report["virtual_ms"] + 1) * 10**6  # the report has whole ms; round up, so that no event is later
+    return Line(time=end_ns, node=None, kind="end", detail={key: report[key] for key in ("agreed", "digest")})
 
 
 class Tracer:
@@ -93,11 +100,12 @@ class Tracer:
         config, world = simulation.config, simulation.world
         self._world, self._write = world, write
         self._index_by_id = {host.node_id: host.index for host in world.hosts}
-        self._headers: OrderedDict[bytes, Header] = OrderedDict()
+        self._headers: OrderedDict[bytes, Header] = OrderedDict()  # by hash; includes proposals that no node stores
+        # Results of `_describe`, so that all copies of a message are decoded only once.
         self._fields_by_payload: OrderedDict[bytes, dict[str, Any]] = OrderedDict()
         # By node: the height up to which final blocks have been traced.
         self._final_heights = [0] * config.nodes
-        self._pending_views: list[Line] = []
+        self._pending_views: list[Line] = []  # changes of view that `flush` has yet to write
         fault_events = [(fault.at, "fault-start", fault) for fault in config.faults]
         fault_events += [(fault.at + fault.lasting, "fault-end", fault) for fault in config.faults if fault.lasting]
         fault_events.sort(key=lambda event: event[0])
@@ -138,8 +146,8 @@ class Tracer:
             def note_view_change(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
                 nonlocal last_view_and_term
                 status = bare.engine.status()
-                # `bare` holds the protocol's own engine of one term, and `number` is that term.
-                view, term = status.get("view", status.get("round")), status.get("day", bare.number)
+                view = status.get("view", status.get("round"))  # protocols use either name, or have no views
+                term = status.get("day", bare.number)  # `bare` holds the engine of the term `bare.number`
                 if isinstance(view, int) and (view, term) != last_view_and_term:
                     last_view_and_term = view, term
                     # `flush` writes it later: here the node would mistake a write error for a failure of its engine.
@@ -161,9 +169,10 @@ class Tracer:
             case NewFinal(header=header):
                 # Finality covers the ancestors too, so trace every block above the node's previous final height.
                 branch = [header]
-                while branch[-1].number > self._final_heights[host.index] + 1 and (
-                    parent := self._find_header(branch[-1].parent_hash)
-                ):
+                while branch[-1].number > self._final_heights[host.index] + 1:
+                    parent = self._find_header(branch[-1].parent_hash)
+                    if not parent:
+                        break
                     branch.append(parent)
                 self._final_heights[host.index] = header.number
                 for each in reversed(branch):
@@ -211,6 +220,7 @@ class Tracer:
         self._trace_message(frame, "lost", why=why)
 
     def _trace_message(self, frame: Frame, direction: str, **more: str) -> None:
+        """Trace a frame, with `more` as extra detail. One that `_decode` cannot read has no consensus fields."""
         fields = self._fields_by_payload.get(frame.payload)
         if fields is None:
             fields = {}
@@ -231,10 +241,10 @@ class Tracer:
         if name not in ("engine", "public_message"):  # the two Protobuf fields that carry consensus messages
             return None
         for host in (self._world.hosts[frame.sender], *self._world.hosts):  # only nodes of its term can decode it
+            if not isinstance(host.node, Node):
+                continue
             try:
-                message = (
-                    host.node.engine.decode(getattr(parsed, name).payload) if isinstance(host.node, Node) else None
-                )
+                message = host.node.engine.decode(getattr(parsed, name).payload)
             except PeerFault:
                 continue
             if message is not None and not is_closed(message):  # closed: the inner message was left undecoded
@@ -244,13 +254,17 @@ class Tracer:
     def _describe(self, message: Message) -> dict[str, Any]:
         """Return the fields of a `Line` that a consensus message determines."""
         inner, term = unwrapped(message)  # removes the envelope that names the term
-        view, height, block = place_of(inner)
-        role = "proposal" if proposes(inner) else "vote" if block and counts_as_vote(inner) else None
+        view, height, block = place_of(inner)  # `block` is a hash; each is None if the message does not name it
+        role: str | None = None
+        if proposes(inner):
+            role = "proposal"
+        elif block and counts_as_vote(inner):
+            role = "vote"
         if carries_block(inner):
             _cache_put(self._headers, inner.header.hash, inner.header)
         if block and height is None and (header := self._find_header(block)) is not None:
             height = header.number
-        author = self._index_by_id.get(author_of(inner) or _sole_signer(inner, role))
+        author = self._index_by_id.get(author_of(inner) or _vote_signer(inner, role))
         return {
             "view": view,
             "height": height,
@@ -262,14 +276,19 @@ class Tracer:
 
 
 def trace_record(record: RunRecord) -> Iterator[Line]:
-    """Yield the trace of miners without whole nodes, except its last line. `record.by_node` must be True."""
-    blocks = record.blocks
+    """Yield the trace of miners without whole nodes, except its last line.
+
+    A record with changes of head gives the lines "head" and "revert"; one without gives "arrived" instead.
+    `record.by_node` must be True: otherwise its arrival times identify no nodes.
+    """
+    blocks = record.blocks  # genesis first; each `index` and `parent` below is a position in this list
     liars = sorted(map(int, record.liars))
     yield first_line(record.protocol, record.nodes, record.seed, record.fidelity, liars, blocks[0].hash)
 
     def line(time: int, node: int, kind: str, index: int) -> Line:
         block = blocks[index]
-        return Line(time, node, kind, None, block.height, block.hash, detail={"parent": blocks[block.parent].hash})
+        detail = {"parent": blocks[block.parent].hash}
+        return Line(time, node, kind, height=block.height, block=block.hash, detail=detail)
 
     def heads() -> Iterator[Line]:
         # By node and height: the block of its current branch, as an index into `blocks`.
@@ -294,15 +313,15 @@ def trace_record(record: RunRecord) -> Iterator[Line]:
 
     indexes = range(1, len(blocks))
     mined = (line(blocks[index].born, blocks[index].miner, "found", index) for index in indexes)
-    others = [heads()] if record.heads else map(arrivals, indexes)
+    propagation = [heads()] if record.heads else map(arrivals, indexes)
     faults = [Line(start, None, "fault-start", detail={"kind": what}) for start, _, what, _ in record.faults]
     faults += [Line(end, None, "fault-end", detail={"kind": what}) for _, end, what, _ in record.faults if end != NEVER]
     due = sorted((fault for fault in faults if fault.time <= record.end), key=lambda each: each.time)
-    yield from merge(due, mined, *others, key=lambda each: each.time)
+    yield from merge(due, mined, *propagation, key=lambda each: each.time)
 
 
-def _sole_signer(message: Message, role: str | None) -> bytes:
-    """Return the signer of a vote that declares no `sender`; else empty."""
+def _vote_signer(message: Message, role: str | None) -> bytes:
+    """Return the author of a vote's first signature (*claim*); b"", which is no node's id, for other messages."""
     claims = message.claims() if role == "vote" else ()
     return claims[0].author if claims else b""
 

@@ -1,16 +1,21 @@
-"""The Markov decision process of a rule: all races up to a depth, as arrays.
+"""Selfish mining as a Markov decision process, in which `solver.py` finds the most profitable attack.
 
-A *state* is a position in which the attacker chooses a move. The move leads to a *stand* (a post-decision state), and
-the next mined block leads from there to another state. Positions with the same `Races.key` are one state. The arrays do
-not depend on the attacker's share of the hash power; `solver.py` applies it.
+The attacker mines a private branch (`ours`) in a *race* against the honest branch (`theirs`). `Races` knows what can
+happen in each `Position` of a race under one *rule*, a variant of Bitcoin's fork choice and rewards. `Enumeration`
+visits the reachable positions, merges those with equal `Races.key`, and writes them into the arrays of a `Process`.
 
-A *rule* is a variant of Bitcoin's fork choice and rewards. A *race* (`races.py`) is a fork between the attacker's
-branch, `ours`, and the honest one, `theirs`. A move publishes (*shows*) blocks or *adopts* the honest branch. At the
-depth limit a race is *cut off*: it must end.
+Choice and chance alternate:
+1. In a *state*, the attacker chooses a *move*: wait, publish (*show*) blocks, or give up its branch (*adopt*).
+2. The move leads to a *stand* (a post-decision state), in which all wait for the next block.
+3. That block leads to the next state. Its *outcome* is 0 if the attacker mines it, 1 if honest miners mine it on their
+   own branch, and 2 if they mine it on the attacker's published blocks. If hashes decide ties, an outcome splits by the
+   block's hash into up to `Races.draws_max` *draws*; otherwise there is only draw 0.
 
-The next block has three *outcomes*: the attacker's, honest on the honest branch, and honest on the attacker's. If
-hashes decide ties, each outcome splits into *draws*, which differ in the attacker's prospects in a tie (its *luck*).
-`Paid` is what a step adds to the settled chain: (attacker's rewards, all rewards, blocks, uncles).
+For example, in Bitcoin with branches of lengths (ours, theirs) = (2, 1), showing both blocks earns two rewards and
+leads to the stand (0, 0), and from there to the state (1, 0) or (0, 1).
+
+To keep the process finite, a state at the depth limit is *cut off*: it has only moves that end the race. `Paid` is what
+a step adds to the chain below the fork, in four columns: the attacker's rewards, all rewards, blocks, and uncles.
 """
 
 from collections.abc import Callable, Hashable, Iterable
@@ -32,6 +37,8 @@ Array: TypeAlias = npt.NDArray[Any]
 _STATES_PER_REPORT = 512
 # The outcomes of the next block, as listed in the module's docstring.
 _OUTCOMES = 3
+# A row of `Process.states`.
+_StateRow: TypeAlias = tuple[int, int, bool, bool, bool]
 
 
 class TooLarge(ConfigError):
@@ -40,18 +47,22 @@ class TooLarge(ConfigError):
 
 @dataclass(frozen=True)
 class Process:
-    """All races of up to `depth` blocks a branch, and perhaps some longer ones. State 0 follows an honest block.
+    """All races of up to `depth` blocks a branch, and the longer ones that `Enumeration.lengthen` has added.
+
+    State 0 is the start: one honest block against none of the attacker.
 
     Attributes:
         states: rows of (attacker's blocks, honest blocks, last block is honest, honest miners are split, is cut off).
         first_move: each state's first row in `moves`.
-        moves: rows of (state, blocks shown, adopt, stand).
+        moves: rows of (state, show, adopt, stand), sorted by state. `show` is the length of the attacker's published
+            prefix, or 0 if the move publishes nothing new.
         move_paid: the `Paid` of each move.
         following: the next state, indexed by [3 * draw + outcome, stand].
         weights: with the same indexes, the probability given that the outcome's side (the attacker or the honest
-            miners) finds the block; 0 for an impossible outcome.
-        stand_paid: the `Paid` of each stand's third outcome; the others pay nothing.
-        luck: the luck of each state; None unless the rule reads hashes.
+            miners) finds the block; the solver multiplies it by that side's hash power. An impossible outcome or
+            unused draw has weight 0, and the placeholder 0 in `following`.
+        stand_paid: the `Paid` of each stand's outcome 2; the others pay nothing.
+        luck: the attacker's prospects in a tie, by state; None unless the rule reads hashes.
     """
 
     depth: int
@@ -74,8 +85,9 @@ class Process:
 class Enumeration:
     """Breadth-first discovery of a rule's states, which starts in the constructor.
 
-    With a `strategy`, which must be stateless, each state has only that strategy's move instead of all moves. Raises
-    TooLarge, or NeedsDetail if the rule reads a property of blocks that `races` does not model yet.
+    With a `strategy`, which must be stateless, each state has only that strategy's move instead of all moves. `report`
+    is called periodically with the number of *expanded* states, those whose moves are known. Raises TooLarge beyond
+    `states_max` states, or NeedsDetail if the rule reads a property of blocks that `races` does not model yet.
     """
 
     def __init__(
@@ -86,11 +98,12 @@ class Enumeration:
         report: Callable[[int], None] = lambda states: None,
         strategy: Strategy | None = None,
     ) -> None:
-        self._races, self._depth, self._strategy, self._report_progress = races, depth, strategy, report
+        self._races, self._depth, self._strategy = races, depth, strategy
+        self._report_progress = report
         self._positions: list[Position] = []  # one for each state, in order of discovery
         self._state_indexes: dict[Hashable, int] = {}  # a state's index by its key
         self._stand_indexes: dict[Hashable, int] = {}  # a stand's index by its key
-        self._states: list[tuple[int, int, bool, bool, bool]] = []  # the rows of `Process.states`
+        self._states: list[_StateRow] = []  # of the expanded states; the remaining `_positions` are the queue
         self._moves: list[list[tuple[float, ...]]] = []  # by state: (state, shown, adopt, stand, *Paid)
         self._outcomes: list[tuple[float, ...]] = []  # by stand: (*next states, *weights, *Paid)
         self._state_index(races.start())  # registers state 0
@@ -131,17 +144,20 @@ class Enumeration:
             if index % _STATES_PER_REPORT == 0:
                 self._report_progress(index)
             position = self._positions[index]
-            state_row, moves = self._expand(index, is_cut=max(len(position.ours), len(position.theirs)) >= self._depth)
+            longest_branch = max(len(position.ours), len(position.theirs))
+            state_row, moves = self._expand(index, is_cut=longest_branch >= self._depth)
             self._states.append(state_row)
             self._moves.append(moves)
 
-    def _expand(self, index: int, *, is_cut: bool) -> tuple[tuple[int, int, bool, bool, bool], list[tuple[float, ...]]]:
-        """Return a state's entries of `_states` and `_moves`."""
+    def _expand(self, index: int, *, is_cut: bool) -> tuple[_StateRow, list[tuple[float, ...]]]:
+        """Return a state's entries of `_states` and `_moves`, and register the stands and states that follow it."""
         races, position, strategy = self._races, self._positions[index], self._strategy
         fork = Fork(len(position.ours), len(position.theirs), position.shown)
         if strategy is None or is_cut:
-            # At the depth limit, a strategy is given the first of the moves that end the race.
-            options = races.options(position, is_cut=is_cut)[: 1 if strategy else None]
+            options = races.options(position, is_cut=is_cut)
+            if strategy:
+                # The strategy's own move might not end the race, so take the first that does: a win if there is one.
+                options = options[:1]
         else:
             # A strategy reacts to an honest block (`is_fresh`) in `heard`, and to its own block in `found`.
             move = strategy.heard(fork) if position.is_fresh else strategy.found(fork)

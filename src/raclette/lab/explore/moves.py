@@ -1,17 +1,29 @@
-"""Deviations from the calm schedule that are possible in one round.
+"""The delays and faults with which the model checker branches off a fault-free run.
 
-The model checker delivers messages in *rounds*, and its *calm* schedule is the fault-free one. A *move* deviates from
-it. Towards the search's bound, a delay (late message, early timer) counts once, and a fault (loss, crash, isolation,
-forged message) twice. `plan.py` describes each kind of move.
+`Machine` runs replicas in rounds: each handles its inbox (a *step*), and what it sends arrives in the next round. A
+*move* edits the state before a round, at one *place* (a replica's index). There are three kinds of delays:
+- "late": a group of messages (see `_groups`) reaches the replica a round later.
+- "early": one of the replica's timers fires before it handles its inbox.
+- "slow": all messages are held back while the replicas time out.
 
-A *place* is a replica's index, a *liar* the one Byzantine replica, and a *lie* its forged message. `Broken` reports a
-*breach*, a violated invariant. `CLIENT` is the sender of inputs that come from no replica, such as `Wait` (advance the
-clock) and `Find` (mine a block now).
+The other kinds are faults, each of which uses twice as much of the search's budget of moves:
+- "lost": a group of messages never reaches the replica.
+- "alone": the inboxes of all other replicas are lost.
+- "crash": the replica crashes during its step, and restarts.
+- "lie": the replica receives a forged variant just before a real message. The sender becomes the *liar*, the run's one
+  Byzantine replica.
+- "false": the replica becomes the liar, and a forgery replaces its proposal in all inboxes.
 
-`Machine` interns all values, so these are indices into its tables: `local` (a replica's state), `inbox` (its incoming
-pairs of sender and message) and `output` (the messages that it sends). With n places, a state is (n locals, net, packed
-transaction count and liar), and `machine.nets[net]` is (n inboxes, delayed messages). Each delayed message is
-(receiver, inbox that holds only this message). `machine.items` is the table of messages, and `EMPTY` the empty inbox.
+`Machine` stores each value once (`intern_*`), and passes around its index in a table:
+- `local`: a replica's state, which `machine.replica` turns into an object.
+- `message_id`, in `items`: a message, or an input of the pseudo-sender `CLIENT`: `Wait` (time passes) or `Find` (mine).
+- `inbox` or `box`, in `inboxes`: an `Inbox`, which is a tuple of pairs (sender, message_id). `EMPTY` has no pairs.
+- `output`, in `outputs`: what a replica sends in one step.
+- A *net*, in `nets`: (each place's inbox..., late). `late` has the delayed messages. It indexes `inboxes` too, but its
+  pairs are (receiver, inbox that holds only the delayed message).
+
+A `State` is (each place's local..., net, `pack`(transactions sent, liar)), so `state[places]` is its net. A *breach* is
+a violated invariant, which the exception `Broken` carries.
 """
 
 from collections.abc import Hashable, Iterator, Sequence
@@ -27,14 +39,17 @@ from raclette.sim.harness.checker import is_omitted
 
 # Most forgeries tried per message.
 LIES_MAX = 8
-# Special values of a place.
-NO_LIAR = ALL_PLACES = -1
-# Kinds of moves that count twice.
+NO_LIAR = -1  # as the liar's place: no replica has forged a message
+ALL_PLACES = -1  # as `only_place`: no restriction
+# The kinds of moves that are not delays.
 FAULTS = ("lost", "lie", "false", "alone", "crash")
 
 
 class Move(NamedTuple):
-    """A deviation at `place`; `what` is a timer's name, or the number of a message, forgery or crash point."""
+    """A delay or fault at `place`. `what` tells apart the moves of one kind there; "alone" and "slow" leave it "0".
+
+    It is a timer's name, the number of a group, forgery or crash point, or for "lie" "<group>.<forgery>".
+    """
 
     kind: str
     place: int
@@ -56,7 +71,7 @@ class MoveResult(NamedTuple):
 
 
 class Moves:
-    """Generator of a machine's deviations."""
+    """The moves of a machine: `after` lists those of a state for the search, and `make` replays a given one."""
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
@@ -66,7 +81,7 @@ class Moves:
         self._may_lie = machine.host.adapter.liars_max(machine.places) > 0
 
     def tables(self) -> list[Any]:
-        """Return the append-only caches, like `Machine.tables`."""
+        """Return the append-only caches, which the search truncates along with `Machine.tables` to roll back."""
         return [self._results, self._early_timer_results, self._nets]
 
     def after(self, state: State, only_place: int = ALL_PLACES, *, faults: bool) -> Iterator[tuple[Move, State]]:
@@ -128,7 +143,7 @@ class Moves:
         """Yield network-wide moves: delivery to one replica only, a false proposal, or a delay past all timeouts."""
         places, net = self.machine.places, self.machine.nets[state[self.machine.places]]
         receivers = [place for place in range(places) if self._has_signed_message(net[place])]
-        if len(receivers) < 2:
+        if len(receivers) < 2:  # the moves at one place already cover a single receiver
             return
         if not faults:
             yield from self._delay_past_timeouts(state, only_place)
@@ -138,7 +153,9 @@ class Moves:
                 alone = [box if receiver == place else EMPTY for receiver, box in enumerate(net[:places])]
                 yield Move("alone", place), self._with_net(state, (*alone, net[places]))
         _, liar = unpack(state[places + 1])
-        for place in range(places) if self._may_lie and liar == NO_LIAR else ():
+        if not self._may_lie or liar != NO_LIAR:
+            return
+        for place in range(places):
             if only_place in (ALL_PLACES, place):
                 yield from self._false_proposals(state, place)
 
@@ -154,11 +171,9 @@ class Moves:
         """
         machine, places = self.machine, self.machine.places
         net = machine.nets[state[places]]
-        waits = (
-            [min(timeouts) for place in range(places) if (timeouts := self._timeouts_left_ns(state, place))]
-            if only_place in (ALL_PLACES, 0)
-            else []
-        )
+        if only_place not in (ALL_PLACES, 0):
+            return
+        waits = [min(timeouts) for place in range(places) if (timeouts := self._timeouts_left_ns(state, place))]
         if waits:
             late = [
                 (place, machine.intern_inbox((pair,)))
@@ -198,9 +213,9 @@ class Moves:
         )
 
     def _forgeries_of(self, author: int, local: int, original: Message) -> list[Message]:
-        """Return forgeries of `original` by `author`, made for a receiver in state `local`."""
+        """Return altered copies of `original` that `author` signs, using the engine and blocks of the state `local`."""
         replica, host = self.machine.replica(local), self.machine.host
-        hashes = sorted(replica.chain._blocks)  # of the blocks that the receiver knows
+        hashes = sorted(replica.chain._blocks)  # the block hashes that a forgery may name
         node_id = host.instances[author].node_id
         return signed_mutants(replica.engine, host.signatures, node_id, original, hashes, replica.chain)[:LIES_MAX]
 
@@ -302,7 +317,7 @@ class Moves:
         return any(self.machine.items[message_id].claims() for sender, message_id in group if sender != CLIENT)
 
     def _signs_or_sends_block(self, replica: ExploredReplica, output: int) -> bool:
-        """Return whether the replica signed a message or sent a block."""
+        """Return whether the output has a block, or a signature (*claim*) of this replica."""
         signers = (claim.author for sent in self.machine.outputs[output] for claim in sent.message.claims())
         return replica.node_id in signers or any(carries_block(sent.message) for sent in self.machine.outputs[output])
 
@@ -314,7 +329,10 @@ class Moves:
         )
 
     def _groups(self, local: int, inbox: int) -> list[tuple[int, Inbox]]:
-        """Return the numbered groups of signed messages; votes that count only together form one group."""
+        """Split the inbox into the units that are lost or delayed together; return the signed ones with their numbers.
+
+        Votes for the same value form one group, since they count only together. Any other message is a group of one.
+        """
         replica = self.machine.replica(local)
         groups: dict[Hashable, list[tuple[int, int]]] = {}
         for pair in self.machine.inboxes[inbox]:

@@ -1,16 +1,17 @@
-"""Checkers that place a protocol's invariants around the engine of each honest node.
+"""Reuse of a protocol's invariants, which are written for engines alone (`sim.harness`), on whole simulated nodes.
 
-`Invariant` runs one of those that the protocol declares in `ON_NODES`, in every run. `EngineInvariants` runs all, but
-only where a run names the checker `invariants`, because they inspect every event of every engine.
+Two interfaces with similar names meet here:
+- A *checker* (subclass of `Base`) watches a simulation, the `World`, in which each node runs on a `Host`. The simulator
+  calls `booted` when a node starts, `look` periodically, and `finish` at the end. `Subject` describes the run.
+- An *invariant* (subclass of the harness's `Checker`) watches engines. Its *hooks* raise `Violation`: `after` for each
+  event, `said` for each sent message, `finalized` for each final block, and `sample` once a virtual second.
 
-Invariants are written for `sim.harness`, which runs engines without nodes, so `_Replica` and `_World` present a node in
-that form; a replica's `place` is the node's index. A node runs one *bare* engine, the protocol's own, for each *term*
-(period of one validator set), and each term is a `_World` of its own. *Records* are what an engine persists.
+This module's checkers intercept each honest engine's events, call the hooks, and pass violations to `Base.report`.
+`Invariant` is the checker for one entry of the protocol's table `ON_NODES`, and is part of every run.
+`EngineInvariants` runs all invariants, which is slow, so a run must ask for it by the name `invariants`.
 
-The simulator calls a *checker*: `booted` when a node starts, `look` periodically, and `finish` at the end. `Subject`
-describes the run, `World` is the whole simulation, and a `Host` is a node's machine. The checker in turn calls the
-*hooks* of its *invariants* (of the class `Checker`): `after` for each event, `said` for each sent message, `finalized`
-for each final block, and `sample` once a virtual second.
+Invariants expect fixed validators. A node starts a new *bare* engine (the protocol's own) for each *term* (period of
+one validator set), so each term is presented as a `_World` of its own, and each start of an engine as a `_Replica`.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -40,17 +41,22 @@ _CHECKED_ON_NODES = (Agreement, FinalityKept, Validity, Lemmas)
 
 @dataclass
 class _Disk(Disk):
-    """Copy of an engine's records, which also shows whether a message still waits for them to be synced."""
+    """Copy of the key-value `records` that an engine persists, which also tells whether a message waits for them.
 
-    # The host's count of disk syncs at the engine's last write.
-    written_at: int = -1
-    # The value of `written_at` at the last send. A node holds a message back until earlier writes are synced, so while
-    # the host's count equals this value, that message has not left the node.
-    held_at: int = -1
+    A node holds a message back until earlier writes are synced. If the engine writes and then sends while `host.syncs`
+    is 7, both fields become 7, and the message cannot leave before the count is 8.
+    """
+
+    written_at: int = -1  # `host.syncs` at the engine's last write; -1 before the first
+    held_at: int = -1  # the value of `written_at` at the engine's last send
 
 
 class _Replica(NodeReplica):
-    """An honest node. `disk` and `height` follow the effects only under `EngineInvariants`."""
+    """An honest node as invariants see it.
+
+    The base class sets `world`, `bare`, `chain` and `place` (the node's index), and enters the replica in
+    `world.running`. Only `EngineInvariants` updates `disk` and `height`, the last final height.
+    """
 
     def __init__(self, world: NodeWorld, host: Host, bare: BareEngine) -> None:
         super().__init__(world, host.index, host.node_id, bare)
@@ -71,6 +77,7 @@ class _World(NodeWorld):
     """A term as invariants see it: `replicas` are the watched nodes, `instances` the hosts of all nodes."""
 
     def __init__(self, subject: Subject, world: World, excused: Iterable[int], term: Term | None) -> None:
+        """Present the `excused` node indexes as Byzantine. `term` is None if the protocol has no terms."""
         super().__init__(
             genesis_of(subject.genesis, term), [host.node_id for host in world.hosts], excused, world.verifier
         )
@@ -90,12 +97,12 @@ class OnReplicas(Base):
     """Base class of checkers that run invariants. `replicas` holds each watched node's latest `_Replica`, by index."""
 
     def __init__(self, subject: Subject, excused: Iterable[int] = ()) -> None:
-        """Watch all nodes except the Byzantine ones and the `excused` ones."""
+        """Watch all nodes except the Byzantine ones and those with the indexes `excused`."""
         super().__init__(subject.view_of)
         self.replicas: dict[int, Any] = {}
         self._subject = subject
         self._excused = {*excused, *subject.config.liars}
-        self._worlds: dict[bytes, _World] = {}  # by the term's label
+        self._worlds: dict[bytes, _World] = {}  # by the label that identifies the term; b"" without terms
 
     def booted(self, world: World, host: Host) -> None:
         """Begin to watch a node that is about to start."""
@@ -115,7 +122,7 @@ class OnReplicas(Base):
         return self._worlds[label]
 
     def _watch(self, world: World, replica: _Replica, node: Node) -> None:
-        """Wrap the node's engine, if the checker needs its events."""
+        """Prepare for a new engine, before its first event. Subclasses that need its events wrap it here."""
 
 
 class _AroundEngines(OnReplicas):
@@ -123,9 +130,9 @@ class _AroundEngines(OnReplicas):
 
     def __init__(self, subject: Subject, excused: Iterable[int] = ()) -> None:
         super().__init__(subject, excused)
-        self._invariants: dict[int, Sequence[Checker]] = {}  # by node index
+        self._invariants: dict[int, Sequence[Checker]] = {}  # by node index; a subclass's `_watch` fills it
         self._reported: set[tuple[int, str]] = set()  # (node index, invariant's name)
-        self._sampled_at = 0
+        self._sampled_at = 0  # virtual time, in ns
 
     def look(self, world: World) -> None:
         if world.kernel.now >= self._sampled_at + SECOND:
@@ -170,15 +177,16 @@ class Invariant(_AroundEngines):
         self.name = name
         self.invariant = invariant
         invariant.sampled = True  # tells the invariant that its hook `sample` will be called
-        self._initial = deepcopy(invariant)
+        self._initial = deepcopy(invariant)  # never run, so that later terms start without this one's state
         self._invariant_by_term: dict[NodeWorld, Checker] = {}
 
     def _watch(self, world: World, replica: Any, node: Node) -> None:
         if replica.world not in self._invariant_by_term:
             # `bare.number` is the term's number, so term 0 uses the original instance.
             self._invariant_by_term[replica.world] = deepcopy(self._initial) if replica.bare.number else self.invariant
-        self._invariants[replica.place] = (self._invariant_by_term[replica.world],)
-        after = self._invariant_by_term[replica.world].after
+        invariant = self._invariant_by_term[replica.world]
+        self._invariants[replica.place] = (invariant,)
+        after = invariant.after
 
         def check_effects(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
             try:
@@ -216,6 +224,7 @@ class EngineInvariants(_AroundEngines):
 
         declared = find_adapter(self._subject.config.protocol).checkers()
         created = [invariant for invariant in declared if not isinstance(invariant, _CHECKED_ON_NODES)]
+        # `checkers()` makes new instances in the same order each time, so the two lists match by position.
         firsts = self._first_invariants.setdefault(term, created)
         # Map each new instance of a shared invariant to the instance that replaces it.
         shared = {id(new): first for new, first in zip(created, firsts, strict=True) if first.shared}
@@ -226,12 +235,14 @@ class EngineInvariants(_AroundEngines):
         return [shared.get(id(invariant), invariant) for invariant in created]
 
     def _watch(self, world: World, replica: _Replica, node: Node) -> None:
-        host, disk, key = replica.host, replica.disk, (replica.world, replica.place)
+        host, disk = replica.host, replica.disk
+        key = replica.world, replica.place
         previous_disk, invariants = self._latest_start.get(key, (None, []))
-        # Start with new invariants if the node crashed while a message still waited for a disk sync.
+        # Make new invariants at the node's first start in this term, or if the old ones saw a message that never left.
         if previous_disk is None or previous_disk.held_at == host.syncs:
             invariants = self._make_invariants(replica.world)
-        self._invariants[host.index], self._latest_start[key] = invariants, (disk, invariants)
+        self._invariants[host.index] = invariants
+        self._latest_start[key] = disk, invariants
         after, on_sent, on_final = (_hooks(invariants, name) for name in ("after", "said", "finalized"))
         disk.records.update(records_of(node))
 

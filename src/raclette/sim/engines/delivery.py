@@ -1,13 +1,19 @@
 """Message delivery between simulated consensus engines: the base class, and its implementation in plain Python.
 
-Policy EVERY delivers each copy; FIRST only the first with the same content, which is also gossiped; QUORUM holds votes
-back until a threshold (see `tally`). Without a full mesh, neighbours relay validators' messages (`VoteForwarding`);
-only block requests and their answers go directly to any node.
+This simulation runs engines without real nodes, so `Delivery` stands in for their networking. The *world* (the event
+loop) calls `broadcast`, `publish` or `send`, which wrap a message in one `Envelope` for all receivers. `_transmit` asks
+the link model for each copy's *fate*, its arrival time or loss. `_arrive` applies the policy of the message's kind:
+- EVERY: the engine receives each copy.
+- FIRST: it receives only the first copy with that `content` (the message's hash). This is the default for gossip.
+- QUORUM: to save events, the receiver's `Tally` holds votes back, and releases them together at a threshold. An
+  envelope's `ballot` says what such a vote is for; it is None for all other messages.
 
-The *world* is the event loop. The link model computes each copy's *fate*, its arrival time or loss, when it is sent.
-An *envelope* wraps a message; its *content* is a hash, and its *ballot* describes a counted vote. A *word* is a message
-that neighbours relay for its author. Nodes are named by index; `neighbours` lists each one's links, or is None for a
-full mesh. `world.now` counts ns from the run's start, and engines see it with `EPOCH` added.
+Nodes are named by index. `neighbours` lists each one's links, or is None for a full mesh. Without a full mesh, gossip
+is flooded, and a *word* (any other message that its own author sends) is relayed by `VoteForwarding`. Only block
+requests and responses need no link. `envelope.sender` is always the first sender; a parameter `sender` is the last hop.
+
+`world.now` counts ns from the run's start, and engines see it with `EPOCH` added. `world.trace` is a rolling hash of
+the run. A *kernel* is an implementation of `Delivery`: the reference here, or the compiled one in `fast_delivery`.
 """
 
 from abc import ABC, abstractmethod
@@ -54,8 +60,8 @@ class VoteForwarding:
     def __init__(self, ids: Sequence[bytes], graph: Sequence[Sequence[int]]) -> None:
         self._ids = ids
         self._numbers = {node_id: number for number, node_id in enumerate(ids)}
-        self._relayed = [RelayedHashes() for _ in ids]
-        self._neighbourhoods: list[Neighbourhood] = []
+        self._relayed = [RelayedHashes() for _ in ids]  # by node: the messages that it has recently seen
+        self._neighbourhoods: list[Neighbourhood] = []  # by node: its links and those of its neighbours
         announced = [Neighbours(frozenset(ids[peer] for peer in adjacent)) for adjacent in graph]
         for node_id, adjacent in zip(ids, graph, strict=True):
             links = Links(node_id)
@@ -89,7 +95,7 @@ class Uplinks(Protocol):
 class Delivery(ABC):
     """Routing of the engines' messages. `sent`, `bytes` and `arriving` (not lost) count by kind, `lost` by reason."""
 
-    kernel = ""  # the name of the implementation; a compiled, fast one exists besides the reference below
+    kernel = ""  # the implementation's name, set by each subclass
 
     def __init__(
         self,
@@ -103,7 +109,8 @@ class Delivery(ABC):
         self.bytes = defaultdict[str, int](int)
         self.arriving = defaultdict[str, int](int)
         self.lost: Counter[str] = Counter()
-        # The last arrival (ns) of the copies sent before all nodes were done. A complete run ends no earlier.
+        # The last arrival (ns) of the copies sent while some node had not yet reached the run's goal
+        # (`world.unfinished_nodes`). A complete run ends no earlier.
         self.last_arrival = 0
         # (arrival, kind) of the copies sent after that, which may arrive after the run's end.
         self._late_arrivals: list[tuple[int, str]] = []
@@ -117,7 +124,7 @@ class Delivery(ABC):
         self._forwarding = (
             VoteForwarding([node.node_id for node in world.nodes], neighbours) if neighbours is not None else None
         )
-        # By sender: (validators, receivers) of its last broadcast.
+        # By sender: (validators, receivers) of its last broadcast; valid while the engine returns that same tuple.
         self._receivers: dict[int, tuple[tuple[bytes, ...], tuple[int, ...]]] = {}
         self._seen: dict[int, bytearray] = {}  # by content: a flag for each node that has it
         self._tallies = [Tally() for _ in world.nodes]
@@ -150,20 +157,22 @@ class Delivery(ABC):
             self._send_own(envelope, node, (receiver,))
         elif not envelope.is_word:  # neighbours would not relay it
             self.lost["unlinked"] += 1
-        elif (
-            # Flood the message only if the node has not done so recently. It is its own last hop and the author.
-            self._forwarding.record_receipt(self._world.now, node.index, node.index, node.index, envelope.content)
-            is RelayStatus.NEWS
-        ):
-            self._send_own(envelope, node, self._neighbours[node.index])
+        else:
+            # Treat the message as received from the node itself, so that a recent repeat is not flooded again.
+            status = self._forwarding.record_receipt(
+                self._world.now, node.index, last_hop=node.index, author=node.index, message_hash=envelope.content
+            )
+            if status is RelayStatus.NEWS:
+                self._send_own(envelope, node, self._neighbours[node.index])
 
     def _make_envelope(self, node: Node, message: Message, *, gossip: bool = False, to_all: bool = True) -> Envelope:
+        """Wrap a message. For a proposal that goes `to_all`, also note the time in the world's registry of blocks."""
         payload = node.engine.encode(message)
         size = len(payload) + FRAME_OVERHEAD_BYTES
         if carries_block(message):
             registry = self._world.registry
-            # Record when the proposal was first sent: the latency of a block derived from it counts from then.
-            # A claim is a signature with its author and the signed digest.
+            # A block's latency counts from when its proposal was first sent. The digest under the proposal's first
+            # signature (*claim*), if it has one, identifies it.
             for claim in message.claims()[:1] if to_all else ():
                 registry.proposed_at.setdefault(claim.digest, self._world.now)
             if message.block is not None:
@@ -218,7 +227,7 @@ class Delivery(ABC):
             and self._forwarding is not None
             and not self._relay(self._forwarding, envelope, sender, receiver)
         ):
-            return  # a duplicate; any other word goes on to the branches below
+            return  # a duplicate. For any other word, `_relay` has done the forwarding, and a branch below delivers it
         elif envelope.ballot is not None:
             final_height = world.nodes[receiver].chain.finalized.number
             verdict = self._tallies[receiver].arrive(world.now, number, envelope, envelope.ballot, final_height)
@@ -267,7 +276,7 @@ class Delivery(ABC):
         return event, sum(entry.envelope.content for entry in waiting)
 
     def flush(self, node: int) -> VoteBatch | None:
-        """Return the held votes, which the engine must receive before a timer fires."""
+        """Release the node's held votes, which its engine must receive before a timer fires; None if it has none."""
         waiting = self._tallies[node].flush(self._world.nodes[node].chain.finalized.number)
         return self._make_batch(waiting) if waiting else None
 
@@ -321,7 +330,8 @@ class Delivery(ABC):
             next_node = (sender + 1) % len(world.nodes)
             if next_node == node.index:
                 next_node = (next_node + 1) % len(world.nodes)
-            if failures + 1 < len(world.nodes) - 1:
+            other_node_count = len(world.nodes) - 1
+            if failures + 1 < other_node_count:
                 self._send_block_request(node, next_node, answer.block_hash)
             return
         del node.asked[answer.block_hash]
@@ -333,7 +343,7 @@ class Delivery(ABC):
     def _send_fetch_message(
         self, node: Node, receiver: int, message: BlockRequest | BlockResponse, kind: str, size: int
     ) -> None:
-        short_hash = int.from_bytes(message.block_hash[:8], "big") >> 1
+        short_hash = int.from_bytes(message.block_hash[:8], "big") >> 1  # 63 bits, as the envelope's `content`
         id_and_message = (node.node_id, message)
         envelope = Envelope(node.index, message, kind, size + FRAME_OVERHEAD_BYTES, short_hash, id_and_message)
         self._transmit(envelope, node.index, (receiver,))
@@ -357,6 +367,7 @@ class ReferenceDelivery(Delivery):
 
     def _transmit(self, envelope: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
         world = self._world
+        # By receiver: (arrival time, arrival time of a duplicate that the link makes or 0, frame number on the link).
         fates = self.links.launch(world.now, sender, receivers, envelope.size)
         world.trace.update(trace.encode_event(world.now, sender, envelope.size, envelope.content))
         world.trace.update(trace.encode_integers([arrival for arrival, _, _ in fates]))
@@ -375,7 +386,8 @@ class ReferenceDelivery(Delivery):
         self._count_traffic(envelope, len(receivers), arriving)
 
     def _queue(self, envelope: Envelope, sender: int, receiver: int, fate: Fate) -> None:
-        arrival, _, number = fate  # the middle value is a duplicate's arrival time, or 0
+        """Schedule the arrival of one copy. A duplicate needs a call of its own."""
+        arrival, _, number = fate
         self._note_arrival(arrival, envelope.kind)
         sort_key = place(Kind.ARRIVAL, receiver, sender)  # orders the events of one instant
         self._world.schedule(

@@ -1,10 +1,14 @@
 """Reference implementation of quorums, leader rotation and timeouts, against which invariants check an engine.
 
-A *seat* is a unit of voting weight. A replica may own several, and all rules count seats. A *turn* is one leader's view
-or round. A *claim* is a signature with its author and the signed digest. The argument `lies` is True for a protocol
-that tolerates Byzantine replicas, and False for one that tolerates only crashes.
+The rules are computed here from the simulation's (the *world's*) parameters, so that a faulty engine cannot confirm
+itself. In the `require_*` functions, `replica` is the one under test, which a `Violation` blames, and `what` names the
+checked certificate in its message.
 
-A replica's *number* is its index in the committee. `what` names the checked certificate in a violation's message.
+- A *seat* is a unit of voting weight. A replica may own several, and all rules count seats.
+- With `lies`, the protocol tolerates f = (n - 1) // 3 Byzantine seats of n, and any two quorums share f + 1. Without,
+  it tolerates only crashes, and a quorum is a majority.
+- A *turn* is one leader's view or round. A *claim* is a signature with its author and the signed digest.
+- A replica's `number` is the index of its key in the committee `world.ids`. Its `place` is its index in the simulation.
 """
 
 from abc import ABC, abstractmethod
@@ -33,7 +37,7 @@ def committee_parameters(drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict
 
 
 def weights_of(world: "EngineWorld") -> Sequence[int]:
-    """Return each replica's seats, for a committee in genesis."""
+    """Return the seats by replica number, one each by default. Not for protocols that elect their committees."""
     return world.parameters.get("weights") or [1] * len(world.ids)
 
 
@@ -59,13 +63,14 @@ def require_signers(
 ) -> None:
     """Raise Violation unless these node ids all belong to the genesis committee and own a quorum of its seats.
 
-    `quorum` replaces the usual size.
+    `quorum` is the number of seats needed, for a certificate with a threshold of its own.
     """
     seats = dict(zip(replica.world.ids, weights_of(replica.world), strict=False))
     if not signers <= seats.keys():
         raise Violation("certificates", f"{what} has a signer that is not a validator", replica.number)
     total = sum(seats.values())
-    held, unit = sum(seats[signer] for signer in signers), "validators" if total == len(seats) else "seats"
+    held = sum(seats[signer] for signer in signers)
+    unit = "validators" if total == len(seats) else "seats"
     require_weight(replica, what, held, total, quorum or quorum_of(total, lies=lies), unit)
 
 
@@ -84,7 +89,8 @@ def require_quorum(replica: "Replica", claims: Sequence[Claim], what: str, *, li
 def turns_of(weights: Sequence[int], *, alternate: bool) -> list[int]:
     """Return the leader of each turn of a rotation, which has one turn for each seat.
 
-    A replica's turns are consecutive, or with `alternate` spread out by smooth weighted round-robin.
+    A replica's turns are consecutive, or with `alternate` spread out by smooth weighted round-robin. The weights (2, 1)
+    give [0, 0, 1], or with `alternate` [0, 1, 0].
     """
     if not alternate:
         return [number for number, seats in enumerate(weights) for _ in range(seats)]
@@ -93,7 +99,7 @@ def turns_of(weights: Sequence[int], *, alternate: bool) -> list[int]:
     while len(turns) < sum(weights):
         for number, seats in enumerate(weights):
             points[number] += seats
-        leader = max(range(len(weights)), key=lambda number: (points[number], -number))
+        leader = max(range(len(weights)), key=lambda number: (points[number], -number))  # lowest number in a tie
         points[leader] -= sum(weights)
         turns.append(leader)
     return turns
@@ -111,9 +117,14 @@ def require_turn(replica: "Replica", leader: int, turn: int) -> None:
 class Patience(Checker, ABC):
     """Invariant: a replica waits for a leader exactly as long as exponential back-off prescribes.
 
-    The timeout is the base, doubled for each failed leader, up to the cap; each finalisation may undo one doubling. The
-    cap itself doubles at most once per f+1 turns that time out. The checker cannot tell whether an engine has undone a
-    doubling, so it tracks the range of possible numbers of doublings, and narrows it whenever the timer is set.
+    The timeout is min(base * 2**doublings, cap). Each failed leader adds a doubling, unless the cap is reached. Engines
+    have two freedoms: a finalisation may undo one doubling, and the cap may double once per f+1 turns that time out.
+
+    The checker sees only effects, so it tracks the range of possible doublings, and narrows it when the timer is set.
+    With a base of 100 ms and a high cap, two failed leaders and a finalisation leave 1 to 2 doublings. A timer of
+    200 ms then narrows that to 1, while one of 100 ms is a violation.
+
+    A protocol's subclass sets `timer` and `unit`, and implements `gives_up`.
     """
 
     # Name of the engine's timer that waits for a leader.
@@ -124,7 +135,8 @@ class Patience(Checker, ABC):
     spans: ClassVar[Sequence[int]] = (1,)
 
     def __init__(self) -> None:
-        # Replica's index -> (boot count, fewest and most doublings, turns lost since the timeout was below the cap).
+        # By place: (the replica's starts so far, fewest possible doublings, most possible doublings, lost turns).
+        # *Lost turns* counts the events in which it gave up, and bounds how far its cap may have grown.
         self._known: dict[int, tuple[int, int, int, int]] = {}
 
     @abstractmethod
@@ -132,12 +144,14 @@ class Patience(Checker, ABC):
         """Return whether the replica timed out on one more leader in this event."""
 
     def after(self, replica: "Replica", event: Event, effects: tuple[Effect, ...]) -> None:
+        """Check the effects of one event; the harness calls this after each. The timer's last setting counts."""
         if not replica.honest:
             return
         finalizes, delay = False, None
         for effect in effects:
             if isinstance(effect, SetTimer):
-                delay = effect.delay if effect.name == self.timer else delay
+                if effect.name == self.timer:
+                    delay = effect.delay
             elif isinstance(effect, Finalize):
                 finalizes = True
         gave_up = self.gives_up(replica, event, effects)
@@ -156,37 +170,37 @@ class Patience(Checker, ABC):
         if boots != replica.boots:
             min_doublings = max_doublings = lost_turns = 0
         if finalizes:
-            # One doubling may be undone. The count of lost turns restarts only if the timeout cannot be above the first
-            # cap.
-            min_doublings = max(0, min_doublings - 1)
-            lost_turns = 0 if base_ms << max_doublings <= cap_ms else lost_turns
-        lost_turns += gave_up
-        # The values that the cap may have by now. A failed leader counts as one turn for each of its seats.
-        possible_caps = [
-            cap_ms << cap_doublings
-            for cap_doublings in range(lost_turns * max(weights) // (faults_of(sum(weights)) + 1) + 1)
-        ]
+            min_doublings = max(0, min_doublings - 1)  # undoing is optional, so the maximum stays
+            if base_ms << max_doublings <= cap_ms:  # the timeout is certainly within the configured cap again
+                lost_turns = 0
+        if gave_up:
+            lost_turns += 1
+        # A failed leader counts as one turn for each of its seats. For an upper bound, assume the heaviest leader.
+        max_cap_doublings = lost_turns * max(weights) // (faults_of(sum(weights)) + 1)
+        possible_caps = [cap_ms << cap_doublings for cap_doublings in range(max_cap_doublings + 1)]
+        highest_cap = possible_caps[-1]
         if gave_up:
             # The timeout must double if it is below the lowest possible cap, and may if it is below the highest.
             if base_ms << min_doublings < cap_ms:
                 min_doublings += 1
-            if base_ms << max_doublings < possible_caps[-1]:
+            if base_ms << max_doublings < highest_cap:
                 max_doublings += 1
         if delay is not None:
-            # The timeouts that can give this delay. One fits if it is the doubled base, or a cap below that.
+            # The timeouts, in whole ms, of which the delay is an allowed multiple.
             timeouts_ms = [
                 delay // (multiple * MILLISECOND) for multiple in self.spans if not delay % (multiple * MILLISECOND)
             ]
+            # Keep the doublings for which one of them equals min(doubled base, cap) with some possible cap.
             possible_doublings = [
                 doublings
                 for doublings in range(min_doublings, max_doublings + 1)
                 for timeout in timeouts_ms
-                if (timeout == base_ms << doublings and timeout <= possible_caps[-1])
+                if (timeout == base_ms << doublings and timeout <= highest_cap)
                 or (timeout < base_ms << doublings and timeout in possible_caps)
             ]
             if not possible_doublings:
                 delay_ms = delay // MILLISECOND
-                expected = f"{min_doublings} to {max_doublings} doublings of {base_ms} ms, at most {possible_caps[-1]}"
+                expected = f"{min_doublings} to {max_doublings} doublings of {base_ms} ms, at most {highest_cap}"
                 raise Violation(
                     "patience", f"{replica.name} waits {delay_ms} ms for a leader: {expected}", replica.number
                 )

@@ -1,12 +1,17 @@
-"""The trial `election`: a random secret election on a ledger alone, whose blocks no mempool has filtered.
+"""A randomised test of secret elections, which tries forbidden actions at each stage of a valid election.
 
-`trials.py` calls `step`, and `require(condition, checker name, failure message)` asserts for two checkers:
-- `secret-election`: the decrypted count is the sum of each voter's last choices times that voter's weight.
-- `permissions`: no block executes an action whose sender lacks the permission or role for it.
+Transactions go straight into blocks, as a Byzantine proposer could put them, so the ledger must refuse them without a
+mempool's help. `trials.py` calls `step`. `require(condition, checker name, failure message)` asserts two properties:
+- `secret-election`: valid actions succeed, and the count sums each voter's last choices times that voter's weight.
+- `permissions`: each forbidden action fails, whether its sender, its timing or its content is wrong.
 
-The scheme is Belenios (spec/belenios.md). An *organiser* announces the election and invites voters, each with a *link*,
-which here is the voter's key. *Trustees* make a shared key in a *ceremony*, and a threshold of them decrypt the sum of
-the ballots.
+The scheme is Belenios (spec/belenios.md). Its stages are methods of `_Election`:
+1. `announce`: the *organiser* names the questions and the *trustees*.
+2. `make_key`: the trustees generate the encryption key together, in a *ceremony* of one or more rounds.
+3. `vote`: the organiser invites voters, who cast encrypted ballots. An invitation *link* is here just an account's key.
+4. `count`, unless the organiser cancels: a threshold of trustees decrypt the homomorphic sum of the ballots.
+
+A *permission* (ADMIN, ORGANISE, SEND) holds for the whole chain; a *role* (organiser, trustee, voter) for one election.
 """
 
 from collections.abc import Iterator
@@ -36,12 +41,12 @@ from raclette.sim.usage.accounts import member_key
 from raclette.sim.usage.plan import Usage
 
 _LEDGERS = tuple(name for name in BUILT_IN if ELECTIONS in traits_of(name).capabilities)
-# The election's name, and a closing time (Unix seconds) that no block of the trial reaches.
-_NAME, _NEVER = b"board", 2_000_000_000
+_NAME = b"board"  # identifies the election in actions and queries
+_NEVER = 2_000_000_000  # a closing time (Unix seconds) that no block of the trial reaches
 _CHECKER = "secret-election"
-# Weights of one, two and three bytes.
+# Voters' weights, whose encodings take one, two and three bytes.
 _WEIGHTS = (1, 2, 3, 7, 300, 70_000)
-# (threshold, trustees)
+# (trustees needed to decrypt, all trustees). The repeated entry is drawn twice as often.
 _COMMITTEES = ((1, 1), (1, 1), (2, 2), (2, 3))
 _Action = actions.SecretAction | Open | Change
 
@@ -50,15 +55,18 @@ class _Chain:
     """A ledger that validates blocks of one transaction each. `holders` lists who has each permission at genesis."""
 
     def __init__(self, random: Random, require: Require, holders: dict[str, list[AccountKey]]) -> None:
+        # No simulation runs: the configuration and the dummy validator serve only to make a genesis.
         config = SimConfig(ledger=random.choice(_LEDGERS), nodes=1, accounts=2, usage=Usage(election=1))
         genesis = make_genesis(config, [bytes(NODE_ID_BYTES)])
         lists = {name: ["0x" + key.address.hex() for key in keys] for name, keys in holders.items()}
         self._genesis = replace(genesis, ledger_parameters={**genesis.ledger_parameters, PERMISSIONS: lists})
-        self._ledger, self._require, self._height = ledger_of(self._genesis), require, 0
+        self._ledger = ledger_of(self._genesis)
+        self._require = require
+        self._height = 0  # of the last valid block
         self._state = DictState(self._ledger.genesis(genesis.alloc))
 
     def query(self, path: str, argument: bytes = _NAME) -> Any:
-        """Ask the ledger about an election or an account."""
+        """Return an address's "nonce", or as a dict an election's status ("secret_election") or "secret_tally"."""
         return self._ledger.query(path, [argument], self._state)
 
     def expect_success(self, key: AccountKey, action: _Action) -> None:
@@ -74,17 +82,18 @@ class _Chain:
         self._require(bool(self._execute(key, action)), PERMISSIONS, message)
 
     def _execute(self, key: AccountKey, action: _Action) -> str:
-        """Return why the action fails in the next block; empty if it succeeds."""
-        genesis, nonce, checkpoint = self._genesis, self.query("nonce", key.address), self._state.checkpoint()
-        if isinstance(action, Change):
+        """Execute the action in a new block, which is undone if invalid. Return why it fails, or "" if it succeeds."""
+        genesis = self._genesis
+        nonce = self.query("nonce", key.address)
+        checkpoint = self._state.checkpoint()
+        if isinstance(action, Change):  # grants or revokes permissions
             raw = sign_transaction(
                 key, chain_id=genesis.chain_id, nonce=nonce, to=PERMISSIONS_ADDRESS, data=action.encode(), gas=100_000
             )
         else:
             raw = sign_action(key, chain_id=genesis.chain_id, nonce=nonce, action=action)
-        context = BlockContext(
-            self._height + 1, genesis.timestamp + self._height, bytes(20), base_fee=0, gas_limit=genesis.gas_limit
-        )
+        height, timestamp = self._height + 1, genesis.timestamp + self._height
+        context = BlockContext(height, timestamp, beneficiary=bytes(20), base_fee=0, gas_limit=genesis.gas_limit)
         try:
             execution = self._ledger.execute(context, [self._ledger.decode(raw)], self._state, strict=True)
         except InvalidBlock as invalid:
@@ -117,13 +126,14 @@ class _Election:
 
     def __init__(self, random: Random, require: Require) -> None:
         self._random, self._require = random, require
-        self._keys: Iterator[AccountKey] = map(member_key, count())
+        self._keys: Iterator[AccountKey] = map(member_key, count())  # an endless supply of unused accounts
         self._admin, self._organiser, self._outsider = (next(self._keys) for _ in range(3))
         # In half of the elections, sending transactions needs a permission too.
         senders = {SEND: [self._organiser, self._outsider]} if random.chance(1, 2) else {}
         self._chain = _Chain(random, require, {ADMIN: [self._admin], ORGANISE: [self._outsider], **senders})
         self._threshold, size = random.choice(_COMMITTEES)
         self._trustees = {number: next(self._keys) for number in range(1, size + 1)}
+        # One or two questions. A voter selects `least` to `most` of the two answers, or none if `blank` allows it.
         self._questions = tuple(
             ballots.Question(text, ("Ann", "Bo"), least=1, most=random.between(1, 2), blank=random.chance(1, 3))
             for text in ("Chair?", "Board?")[: random.choice((1, 1, 2))]
@@ -144,16 +154,17 @@ class _Election:
         chain, organiser = self._chain, self._organiser
         trustees = tuple((f"Trustee {number}", key.address) for number, key in self._trustees.items())
         announce = actions.Announce(
-            _NAME,
-            ballots.VERSION,
-            "Board",
-            "",
-            self._questions,
-            _NEVER,
-            minimum=1,
+            name=_NAME,
+            version=ballots.VERSION,
+            title="Board",
+            description="",
+            questions=self._questions,
+            closes=_NEVER,
+            minimum=1,  # the turnout needed for a count
             threshold=self._threshold,
             trustees=trustees,
         )
+        # An election with unencrypted votes. It only tests that `Open` needs the same permission as `Announce`.
         public = Election(
             b"public", b"Chair?", (b"Ann", b"Bo"), opens=0, closes=_NEVER, reveals=0, organiser=organiser.address
         )
@@ -200,6 +211,7 @@ class _Election:
         weights[renewed.address] = weights[lost.address]
 
         def cast(key: AccountKey) -> None:
+            """Cast a random ballot, which supersedes the voter's earlier one."""
             choices = self._draw_choices()
             chain.expect_success(key, self._ballot(key, choices))
             self._votes[key.address] = weights[key.address], choices
@@ -211,6 +223,7 @@ class _Election:
         self._expect_only_from(self._organiser, actions.Replace(_NAME, ((lost.address, renewed.address),)))
         for key in random.sample([repeating, repeating, renewed, late], 4):
             cast(key)
+        # A replaced or removed link cannot vote, and one that has voted can be neither replaced nor removed.
         chain.expect_failure(lost, self._ballot(lost, self._draw_choices()), "a replaced link")
         replacement = actions.Replace(_NAME, ((late.address, self._outsider.address),))
         chain.expect_failure(self._organiser, replacement, "a link that has voted")
@@ -220,7 +233,8 @@ class _Election:
         if random.chance(1, 2):
             self._expect_only_from(self._organiser, actions.Remove(_NAME, (absent.address,)))
             chain.expect_failure(absent, self._ballot(absent, self._draw_choices()), "a removed link")
-            cast(late)
+            cast(late)  # the remaining voters can still vote
+        # The closing time can only move later, and only while the election is open.
         chain.expect_failure(
             self._organiser, actions.Extend(_NAME, _NEVER - random.below(2)), "an end that is not later"
         )
@@ -238,9 +252,11 @@ class _Election:
         return ballots.parameters_of(self._chain.query("secret_election")["election"])
 
     def _ballot(self, key: AccountKey, choices: list[list[int]]) -> actions.Cast:
-        """Encrypt a vote, and bind it to the voter's account and nonce. The address serves as the secret credential."""
-        election, nonce, entropy = self._parameters(), self._chain.query("nonce", key.address), self._random.bytes
-        secret = int.from_bytes(key.address)
+        """Encrypt a vote, and bind it to the voter's account and nonce, so that it cannot be copied or replayed."""
+        election = self._parameters()
+        nonce = self._chain.query("nonce", key.address)
+        entropy = self._random.bytes
+        secret = int.from_bytes(key.address)  # the key that signs the ballot; the test needs no real secrecy
         ballot = ballots.make_ballot(election, secret, choices, entropy)
         binding = sign_message(binding_text(election, ballot, key.address, nonce), secret, entropy)
         return actions.Cast(_NAME, nonce, ballot, binding)
@@ -274,6 +290,7 @@ class _Election:
         total_weight = sum(weight for weight, _ in self._votes.values())
         try:
             # Decryption gives the curve point count * G, from which a search recovers the count.
+            # `is_shared` means that fewer than all trustees suffice.
             points = tally.plain_points(encrypted_sum, factors, is_shared=transcript.is_shared)
             decrypted = tally.find_counts(points, total_weight)
         except Refused:
@@ -281,6 +298,7 @@ class _Election:
         self._require(
             decrypted == counts, _CHECKER, f"the trustees decrypt {decrypted or 'no count'}; the voters chose {counts}"
         )
+        # Make one count wrong by one; 0 becomes 1.
         index = random.below(len(counts))
         false_counts = (*counts[:index], abs(counts[index] - 1), *counts[index + 1 :])
         chain.expect_failure(self._organiser, actions.Publish(_NAME, false_counts), "a false count")

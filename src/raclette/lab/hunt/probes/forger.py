@@ -1,16 +1,21 @@
 """Forgery of plausible consensus messages for any protocol on `protocols.kit`, from their declared field types.
 
-`prober` sends them to a copy of an honest replica, the *victim*. They use only the keys of the *liars* (Byzantine
-replicas) and signatures that were already sent (`Knowledge`). `ODDS` has the probabilities.
+Purely random messages rarely pass a replica's first checks. So the forger first draws a message's evidence, and then
+fills in the other fields to match: for a proposal, say, a quorum for block B, and then a new child of B. `prober` sends
+the result to a copy of an honest replica, the *victim*. Forgeries use only the keys of the *liars* (Byzantine replicas)
+and signatures that were already sent.
 
-- A *word* is a signed message, a *note* an unsigned one, and a *kind* a message class. A `BlockWord` proposes a block.
-- A `Claim` is (author, digest, signature). A *draft* is a message whose signatures are still to be made.
-- A `Shape` is a field's type. *Scalars* are numbers, hashes and headers. All other fields count as *proofs*, and are
-  drawn first; each scalar is then *fitted* to them from an *origin*, such as "the round of the enclosed quorum".
-- A `Quorum` is one word with many signatures; a *certificate* here is a list of words. *Seats* are voting weight.
+A *kind* is a message class: a `Word` is signed and has a round, a `BlockWord` is a word that proposes a block, and a
+`Note` is unsigned. `Fields` maps a message's field names to values. A message is made in four steps:
+1. `draw_proofs` draws the *proofs*: quorums, nested messages, and whatever else is no scalar, even a flag.
+2. `fit_scalars` adds the *scalars* (numbers, hashes, headers). Each comes from an *origin*, a guess at how honest
+   replicas derive it, such as "the round of the enclosed quorum, plus one".
+3. `draft` builds the message. In a *draft*, the `Claim` (author, digest, signature) has only its author.
+4. `sign_drafts` signs it, once the caller has made its own changes.
 
-A shape's `base` is its class, `item` the type inside a tuple or quorum, and `size` its length or limit (0: none).
-`random.recent` mostly draws one of the last items of a list, and `random.pick` draws a key of a table of weights.
+A `Quorum` is one word with many signatures; a *certificate* is a list of words that may differ, as in a view change.
+*Seats* are voting weight. A `Shape` is a field's type: `base` is its class, `item` the type inside a tuple or quorum,
+and `size` its length or limit (0: none). `ODDS` has the probabilities, which only tune the search.
 """
 
 from collections.abc import Hashable, Sequence
@@ -49,7 +54,10 @@ class CannotForge(Exception):
 class Forger:
     """Forger for one state of a network and one victim.
 
-    Draws favour the block with the hash `subject`, if the caller sets it.
+    - `victim`: the engine of the replica with that index. Its `final` is the header of its last final block.
+    - `knowledge`: what was sent so far: `words[kind][round]`, `notes[kind]`, and the `proposed` blocks.
+    - `random`: its `recent` mostly draws one of a list's last items, and `pick` a key of a table of weights.
+    - `subject`: the hash of a block that draws favour, which the caller may set; b"" for none.
     """
 
     def __init__(self, network: Network, victim: int, knowledge: Knowledge, random: Sampler) -> None:
@@ -66,7 +74,7 @@ class Forger:
     # Messages
 
     def draw_message(self, kind: Kind, round: int, author: bytes = b"") -> Any:
-        """Return a new word or note whose fields fit together. Raises CannotForge."""
+        """Return a draft of the class `kind` whose fields fit together (steps 1 to 3). Raises CannotForge."""
         return self.draft(kind, self.fit_scalars(kind, self.draw_proofs(kind, round)), author)
 
     def draw_proofs(self, kind: Kind, round: int) -> Fields:
@@ -79,11 +87,15 @@ class Forger:
         """Add the missing scalar fields as an honest replica might; with `likeliest`, from the best origin only."""
         fields = dict(given)
         for name in (name for name in scalar_names(kind) if name not in given):
-            choices, weights = self._candidates_for(kind, name, fields)
-            values = choices[weights.index(max(weights))] if likeliest else self.random.weighted(choices, weights)
+            values_by_origin, weights = self._candidates_for(kind, name, fields)
+            if likeliest:
+                values = values_by_origin[weights.index(max(weights))]
+            else:
+                values = self.random.weighted(values_by_origin, weights)
             value = self.random.choice(values)
             if value is not None and shapes_of(kind)[name].base is Header:
-                # For a header, the drawn value is the parent's hash.
+                # For a header, origins offer the parent's hash. A proposal builds a child of that parent; other kinds
+                # name a child that was already proposed, if there is one.
                 children = [block for block in self.knowledge.proposed if block.parent_hash == value]
                 if issubclass(kind, BlockWord) or not children:
                     value = self.block(fields.get("round", self.victim.round), value).header
@@ -106,14 +118,16 @@ class Forger:
         """Make a draft. Its author is `author` if that is a liar, else the round's leader if it is, else any liar."""
         if not issubclass(kind, Word):
             return kind(**fields)
-        authors = (author, self.network.ids[self.victim.leader(fields["round"])], self.random.choice(self.liar_ids))
-        claim = Claim(next(node_id for node_id in authors if node_id in self.liar_ids), digest=b"", signature=b"")
+        leader = self.network.ids[self.victim.leader(fields["round"])]
+        any_liar = self.random.choice(self.liar_ids)
+        signer = next(node_id for node_id in (author, leader, any_liar) if node_id in self.liar_ids)
+        claim = Claim(signer, digest=b"", signature=b"")
         if issubclass(kind, BlockWord):
             return kind(**fields, claim=claim, block=self.network.blocks.block(fields["header"].hash))
         return kind(**fields, claim=claim)
 
     def sign_drafts(self, value: Any) -> Any:
-        """Sign the drafts in a value. That is slow, so it comes after all changes."""
+        """Return a message or field with its drafts signed, innermost first. That is slow, so do it last."""
         if isinstance(value, tuple):
             return tuple(map(self.sign_drafts, value))
         if isinstance(value, Note) or (isinstance(value, Word) and not value.claim.signature):
@@ -139,7 +153,8 @@ class Forger:
         if key not in self._built_blocks:
             blocks = network.blocks
             parent = blocks.header(parent_hash) or blocks.header(self.victim.final.hash) or blocks.genesis
-            extra, body = extra_data(network.ids[self.victim.leader(round)], round), tuple(network.submitted)
+            extra = extra_data(network.ids[self.victim.leader(round)], round)  # names the proposer and the round
+            body = tuple(network.submitted)  # all client transactions so far
             # This `Draft` holds a new block's header fields, and is no draft of a message.
             draft = Draft(parent.timestamp, variant.to_bytes(ADDRESS_BYTES), extra_data=extra, transactions=body)
             self._built_blocks[key] = blocks.build(parent, draft)
@@ -154,14 +169,17 @@ class Forger:
         try:
             return self._draw_scalar(shape, round) if shape.is_scalar else self._draw_proof(shape, round)
         except CannotForge:
-            if shape.is_optional or shape.base is tuple:
-                return None if shape.is_optional else ()
+            if shape.is_optional:
+                return None
+            if shape.base is tuple:
+                return ()
             raise
 
     def _draw_scalar(self, shape: Shape, round: int) -> int | bytes | Header:
         """Draw a number, or the header or hash of a known or new block."""
         random, proposed = self.random, self.knowledge.proposed
         if shape.base is int:
+            # The type does not tell whether the field is a round or a height, so try values of both sorts.
             numbers = {
                 "near": round + random.choice(ODDS.near_offsets),
                 "previous": round - 1,
@@ -176,9 +194,11 @@ class Forger:
             return self.subject
         if random.percent(ODDS.known_hash_percent):
             return block.hash
+        # The hash of a forged block of this round or the one before.
         return self.block(max(1, round - random.below(2)), block.hash).hash
 
     def _draw_proof(self, shape: Shape, round: int) -> object:
+        """Draw a quorum, tuple, nested message, enum member or flag; other fields get zero bytes."""
         random, base = self.random, shape.base
         if base is Quorum:
             quorums = self.quorums(shape.item)
@@ -245,11 +265,11 @@ class Forger:
         if not committee.equal and random.percent(ODDS.fewest_seats_percent):  # unequal weights
             honest.sort(key=lambda word: self.victim.seats_of([word]))
         if random.percent(ODDS.lowest_words_with_subject_percent if self.subject else ODDS.lowest_words_percent):
-            honest.sort(key=sum_of_numbers)  # a low sum mostly means an old lock or none
+            honest.sort(key=sum_of_numbers)  # low numeric fields mostly report an old locked block, or none
         elif honest and random.percent(ODDS.equal_words_percent):
             digest = honest[0].claim.digest
             honest.sort(key=lambda word: word.claim.digest != digest)  # words equal to the first come first
-        if honest and random.percent(ODDS.echo_percent):  # the liars copy an honest word
+        if honest and random.percent(ODDS.echo_percent):  # each liar repeats an honest word in its own name
             words = [self.with_author(honest[0], honest[0].sender, liar) for liar in self.liar_ids]
         else:
             words = [self.draw_message(kind, round, liar) for liar in self.liar_ids]
@@ -276,7 +296,7 @@ class Forger:
             items = [self.draw_value(shape, round) for _ in range(random.choice(ODDS.tuple_lengths))]
         if random.percent(ODDS.shuffled_tuple_percent):
             items = random.shuffled(items)
-        return tuple(items)[: self.network.committee.size]
+        return tuple(items)[: self.network.committee.size]  # no more items than validators
 
     def _note_holding(self, word: Word, kind: Kind, name: str) -> object:
         """Return a note that holds this word in the field `name`: one that was sent, or else a new one."""

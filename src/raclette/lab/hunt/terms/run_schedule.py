@@ -1,8 +1,19 @@
 """Execution of a schedule with validator changes: inject faults, heal the network, then require one more change.
 
-This runs the hunt's tactic `terms`, on consensus engines in a simulated network (the *world*). A *term* is the period
-of one validator set, and its last block is the *border*. A *record* describes the next set; validators sign *approvals*
-of it. A *place* is the index of a replica. `schedule.py` defines the steps, and spec/terms.md the rules TERM-n.
+`play_terms` runs one randomly drawn test plan (`schedule.py`) on consensus engines in a simulated network, the *world*.
+
+A *term* is the period of one validator set. To end it, the validators' operators sign *approvals* of a *record*, which
+describes the next set. Once there are enough, a block is marked as the *border*, the term's last. When that is final,
+it becomes the `base` of the next term. spec/terms.md has the rules TERM-n.
+
+`StepRunner` executes the ordinary faults in `schedule.steps`. This module adds the steps in `schedule.changes`:
+- `Change`: at a given time, operators approve a record (`_propose`).
+- `BorderLoss`, `Marking`: for a period, messages about borders are lost (`_drops`) or blocks mismarked (`_corrupt`).
+- `BorderFault`, `Forgery`: a crash, partition or forged input, triggered by a border's progress (`_on_moment`).
+
+`world.instances` are all replicas, `world.replicas` the honest ones, and `world.alive` the honest ones that are up. A
+replica's `place` is its index in `instances`, and its `number` that of its key, which Byzantine *twins* share. Steps
+give times in ms; `world.at` takes a delay from now in ns.
 """
 
 from collections.abc import Callable, Mapping
@@ -58,10 +69,16 @@ from raclette.sim.harness.world import NON_VALIDATOR, EngineWorld, Replica, Viol
 _STREAM = 191  # selects this module's random sequence of a seed
 # TERM-20: a node whose border has failed does not propose the same record for this long.
 _BACK_OFF_MS = 60_000
+# The moment at which a replica finalises a border. It follows APPROVED and ENDS, and triggers only forgeries.
+_FINALISED = ""
 
 
 class TermRunner(StepRunner):
-    """Executor of a schedule's steps and changes, and the operator of all its nodes."""
+    """Executor of a schedule's steps and changes, and the operator of all its nodes.
+
+    It inherits `adapter` (the protocol's test support), `tally` (counts for the report), `_begin` (starts an ordinary
+    fault now), and `heal`, which ends the faults and sets `healed`.
+    """
 
     world: TermWorld
 
@@ -84,19 +101,22 @@ class TermRunner(StepRunner):
         term_adapter.trickster = partial(TermAdversary, adapter.make_adversary)
         super().__init__(world, term_adapter, schedule.steps)
         world.protocol = find_protocol(schedule.protocol)
-        first = self._scope_of(world.genesis, parameters)
-        # The checker of the changes. Its `terms` lists the terms that have begun so far.
-        self.changes = Changes(first, self._scope_of, model=world.protocol.parameters)
+        first_term = self._scope_of(world.genesis, parameters)
+        # A checker, unlike `schedule.changes`. Its `terms` has a `TermScope` for each term that has begun, and we tell
+        # it in `proposed` which records the operators have proposed.
+        self.changes = Changes(first_term, self._scope_of, model=world.protocol.parameters)
         self._approval_checker = ApprovalRules(self.changes.terms, self.changes.suffice)
         world.checkers += self.changes, self._approval_checker, BorderMessages(self.changes)
-        world.before_event, world.on_verified = self._before_event, self.changes.verified
-        world.after_effect, world.corrupt = self._after_effect, self._corrupt
+        world.before_event = self._before_event
+        world.on_verified = self.changes.verified
+        world.after_effect = self._after_effect
+        world.corrupt = self._corrupt
         # Steps that a border triggers, and that have not started yet.
         self._untriggered_steps = [step for step in schedule.changes if isinstance(step, BorderFault | Forgery)]
         self._markings = [step for step in schedule.changes if isinstance(step, Marking)]
         self._border_losses = [step for step in schedule.changes if isinstance(step, BorderLoss)]
         world.drops = self._drops
-        # The date of each node's last approval, in seconds.
+        # By replica number: the timestamp of its last approval or withdrawal, in seconds.
         self._last_approval_s: dict[int, int] = {}
         # The operators' approvals of each record, by signer.
         self._approvals_by_record: dict[TermRecord, dict[bytes, Approval]] = {}
@@ -135,9 +155,10 @@ class TermRunner(StepRunner):
             self.changes.proposed[record.hash] = record, self.changes.terms[-1].base
         self.tally["proposals"] += 1
         for turn, place in enumerate(step.approvers):
-            # Newcomers approve by themselves, but not for another chain.
+            # A joining validator's engine approves without its operator, unless the record is for another chain.
             if world[place].node_id in term.record.validators or step.foreign:
                 action = partial(self._approve, world[place], record, step)
+                # Healing cancels pending approvals, but not those of the last change, which `finish` proposes after it.
                 world.at(turn * step.gap * MILLISECOND, action if self.healed else partial(self._unless_healed, action))
 
     def _approve(self, replica: Replica, record: TermRecord, step: Change) -> None:
@@ -146,7 +167,7 @@ class TermRunner(StepRunner):
         if not replica.up:
             self._later(POLL_MS, partial(self._approve, replica, record, step))
             return
-        # A Byzantine validator signs several records with one date; an honest operator's later approval counts.
+        # A signer's latest approval counts, so honest timestamps strictly increase. A Byzantine signer may reuse one.
         issued = max(now, self._last_approval_s.get(replica.number, 0) + 1) if replica.honest else now
         self._last_approval_s[replica.number] = issued
         lifetime_s = now + step.lifetime_s - issued  # a later date does not postpone the expiry
@@ -206,20 +227,20 @@ class TermRunner(StepRunner):
         return super()._drops(sender, receiver, message)
 
     def _after_effect(self, replica: TermReplica, effect: Effect) -> None:
-        """Detect the *moments* at which a replica sends complete approvals, or adopts or finalises a border."""
+        """Detect *moments*: a replica sends complete approvals (APPROVED), adopts a border (ENDS), or finalises it."""
         if isinstance(effect, Broadcast) and isinstance(effect.message, Approvals):
             self._on_moment(replica, APPROVED, effect.message.record.number - 1)
         elif isinstance(effect, Adopt | Finalize) and replica.chain.head.nonce == BORDER:
             term = replica.engine.terms.current
             if term.base.hash == effect.block_hash:  # the engine is already in the term above this block
-                self._on_moment(replica, ENDS if isinstance(effect, Adopt) else "", term.number - 1)
+                self._on_moment(replica, ENDS if isinstance(effect, Adopt) else _FINALISED, term.number - 1)
 
     def _on_moment(self, replica: Replica, moment: str, term: int) -> None:
-        """Start the steps that wait for this moment of the border that ends `term`. "" means that it became final."""
+        """Start the steps that wait for this moment of the border that ends `term`. Each starts only once."""
         for step in [step for step in self._untriggered_steps if step.term == term and not self.healed]:
             if isinstance(step, Forgery):
                 # A forgery waits until an honest replica has finalised the border.
-                if moment or not replica.honest:
+                if moment != _FINALISED or not replica.honest:
                     continue
                 self.world.at(step.after * MILLISECOND, partial(self._forge, Forger(replica, self._random), step))
             # A fault at the place FIRST strikes the first honest replica that gets here.
@@ -232,13 +253,8 @@ class TermRunner(StepRunner):
                     Crash(at=0, lasting=step.lasting, place=replica.place, within=max(1, step.within), kept=step.kept)
                 )
             else:  # partition the replica from all others
-                self._begin(
-                    Cut(
-                        at=0,
-                        lasting=step.lasting,
-                        groups=tuple(int(other is replica) for other in self.world.instances),
-                    )
-                )
+                group_by_place = tuple(int(other is replica) for other in self.world.instances)
+                self._begin(Cut(at=0, lasting=step.lasting, groups=group_by_place))
             self._untriggered_steps.remove(step)
 
     def _forge(self, forger: Forger, step: Forgery) -> None:
@@ -256,6 +272,7 @@ class TermRunner(StepRunner):
         """Return the setup of a Byzantine engine, which falsely marks its blocks while a `Marking` step is in force."""
 
         def marking() -> str:
+            """Return the name of the false marking in force, or "". The tally notes only that it was used."""
             for step in self._markings:
                 if step.place == replica.place and self._is_in_force(step):
                     self.tally[f"marking:{step.marking}"] = 1
@@ -268,14 +285,14 @@ class TermRunner(StepRunner):
 
     def finish(self) -> None:
         """Check liveness: all honest nodes catch up, a change completes on the idle chain, and the chain goes on."""
-        terms = self.changes.terms
+        terms = self.changes.terms  # grows as the world runs
         self._await_progress("after everything healed", len(terms))
         terms_expected, proposals_before = len(terms) + 1, len(self.changes.proposed)
         # `schedule.last` has the seats of this last change.
         self._propose(
             Change(at=0, seats=self._schedule.last, approvers=tuple(replica.place for replica in self.world.replicas))
         )
-        is_repeated = len(self.changes.proposed) == proposals_before  # the same record was proposed before
+        is_repeated = len(self.changes.proposed) == proposals_before  # a known record, so nodes may be backing off
         self._await_progress(
             "after all honest validators approved a change", terms_expected, _BACK_OFF_MS if is_repeated else 0
         )
@@ -328,7 +345,7 @@ def play_terms(schedule: TermSchedule, tactic: str, sink: Sink | None = None) ->
         tally["sleepers"] = sum(
             replica.height < scope.base.number for replica in world.replicas for scope in changes.terms[-2:-1]
         )
-        # Record for the report under which relaxed conditions liveness is checked.
+        # *Excuses* tell the report how the liveness check was eased: faults ended, and perhaps the liars fell silent.
         world.excuses |= {HEALED, SILENCED} if schedule.silent_end and schedule.liars else {HEALED}
         runner.heal(silence_liars=schedule.silent_end)
         runner.finish()

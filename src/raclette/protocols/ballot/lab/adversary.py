@@ -1,15 +1,15 @@
 """Byzantine behaviours of a `ballot` voter or miner in simulations. It signs with its own key only.
 
-In `ballot`, miners propose *candidate* blocks and stakeholders elect one. `Ballots` retransmits votes, and `Elected`
-announces a block's certificate. The base class documents the hooks, which make four kinds of false messages:
+In `ballot`, miners propose blocks (`Candidate`), and stakeholders elect one for each height by weighted `Vote`s.
+`Ballots` retransmits a batch of votes, and `Elected` announces the winner with its *certificate*: the votes for it and
+the weight that they claim. Honest nodes refuse the adversary's votes unless it is a registered voter.
 
-- A *lie* replaces a message that the replica's unmodified engine sends.
-- A *retort* is an extra message in answer to a received one, and a *forgery* is one made on the simulator's request.
-- A *rival* conflicts with the replica's real message. Only votes have rivals, since mining two candidates is legal.
-
-Honest nodes refuse the adversary's votes unless it is a registered voter. `core` is the state of the replica's engine,
-and `core.own_vote(height, round, hash)` only signs a vote. `changed` replaces fields of a message and signs it again.
-`other_hashes` returns the other candidates that were seen at a message's height.
+The Byzantine replica runs an unmodified engine. The simulator chooses a misbehaviour, and gets its messages from:
+- `lies`: what to send in place of an outgoing message. [] withholds it, and [message] leaves it unchanged.
+- `retorts`: extra messages in answer to a received one.
+- `forge`, `junk`: an extra message that needs no occasion.
+- `rival`, `mutate`, `with_other_proof`: a variant of an outgoing vote, or None. Candidates have no rivals, since mining
+  two is legal.
 """
 
 from collections.abc import Mapping, Sequence
@@ -26,20 +26,20 @@ from raclette.protocols.ballot.messages import Ballots, Candidate, Elected, Vote
 from raclette.protocols.ballot.rules import claimed_ms, extra_data
 from raclette.sim.harness.adversary import FAR, Adversary, Position, rival_hash
 
-# Each lie's name, with the kinds of messages that it can replace. The base class implements those not handled below.
+# Each lie's name, with the kinds of messages that it can replace. `lies` relies on getting only these pairs.
 LIES: Mapping[str, Sequence[str]] = {
-    "other-candidate": ("vote",),
-    "both-candidates": ("vote",),
-    "no-candidate": ("vote",),
+    "other-candidate": ("vote",),  # vote for a competing block instead
+    "both-candidates": ("vote",),  # vote for all competing blocks too
+    "no-candidate": ("vote",),  # vote for a random hash
     "other-round": ("vote",),
-    "other-height": ("vote",),
-    "repeat": ("vote", "ballots"),
-    "own-votes": ("ballots",),
-    "false-claim": ("candidate",),
-    "false-root": ("candidate",),
+    "other-height": ("vote",),  # one higher or lower (base class)
+    "repeat": ("vote", "ballots"),  # send a vote three times (base class), a batch twice
+    "own-votes": ("ballots",),  # leave out the votes of others
+    "false-claim": ("candidate",),  # misstate the time of mining (base class, through `false_header`)
+    "false-root": ("candidate",),  # zero the state root (likewise)
     "withheld": ("candidate", "vote", "elected"),
-    "heavy-certificate": ("elected", "candidate"),
-    "thin-certificate": ("elected",),
+    "heavy-certificate": ("elected", "candidate"),  # a single vote that claims `INFLATED_WEIGHT`
+    "thin-certificate": ("elected",),  # a single vote that claims `ORDINARY_WEIGHT`
 }
 # Weights that a false certificate claims for one vote. With `voting_version` 1, which gives each voter one of three
 # fixed weights, the first exceeds the total weight, and the second is that of an ordinary voter.
@@ -47,11 +47,16 @@ INFLATED_WEIGHT, ORDINARY_WEIGHT = 1_000_000, 10
 
 
 class BallotAdversary(Adversary[Core]):
-    """Adversary of a voter and miner."""
+    """Adversary of a voter and miner. Besides `replica` and `random`, it uses these members of its base class.
+
+    - `core`: the state of the replica's engine. `core.own_vote(height, round, hash)` only signs a vote.
+    - `changed(message, **fields)`: a copy with other fields, passed through `signed`.
+    - `hashes()`: the candidates that `overhear` has noted. `other_hashes(vote)`: those that compete with the vote's.
+    """
 
     LIES = LIES
     RETORTS = ("echo-vote", "counter-vote", "crown")
-    # Lies that need a new proof of work (a *seal*).
+    # Lies that need a new proof of work (a *seal*), and so work only in simulations of engines without nodes.
     SEALING = ("false-claim", "false-root")
     # Forgeries that a node's checks of format and signatures refuse, and those that pass them and reach the engine.
     REFUSED = ("vote-in-anothers-name", "certificate-in-others-names", "repeated-signer")
@@ -61,7 +66,7 @@ class BallotAdversary(Adversary[Core]):
         "vote-before-its-time",
         "vote-for-a-past-height",
     )
-    # For the base class: the messages that propose a block, the gossiped ones that may be altered, and the votes.
+    # The classes that propose a block, the gossiped classes that may be altered, and the `kind` strings of votes.
     PROPOSALS = (Candidate,)
     GOSSIPED = (Vote, Elected)
     votes = ("vote", "ballots")
@@ -75,10 +80,11 @@ class BallotAdversary(Adversary[Core]):
         return isinstance(message, Ballots) or self.is_own(message)
 
     def position_of(self, message: Any) -> Position:
-        """Return where the message belongs in the protocol. Retransmitted votes take the first vote's position."""
+        """Return the message's (kind, round, height); for a batch, those of its first vote."""
         return super().position_of(message.votes[0] if isinstance(message, Ballots) else message)
 
     def is_own(self, message: Message) -> bool:
+        """Return whether this is a vote of this replica. Its candidates do not count."""
         return isinstance(message, Vote) and message.voter == self.replica.node_id
 
     def signed(self, message: Message) -> Message:
@@ -88,7 +94,7 @@ class BallotAdversary(Adversary[Core]):
         return message
 
     def with_block(self, proposal: Any, block: Block) -> Message:
-        """Return the candidate with another block, sealed at no cost."""
+        """Return the candidate with another block, whose proof of work the simulator grants without mining."""
         header = self.replica.world.seal.seal(block.header)
         return self.core.codec.make_candidate(header, proposal.certificate).with_block(
             Block(header, block.transactions)
@@ -98,7 +104,7 @@ class BallotAdversary(Adversary[Core]):
         """Forge a certificate that claims `weight` but holds only this node's vote, of round 0."""
         return encode_certificate(make_certificate(weight, 0, [self.core.own_vote(height, 0, block_hash)]))
 
-    def _false_result(self, weight: int, height: int, block_hash: bytes) -> Message:
+    def _false_elected(self, weight: int, height: int, block_hash: bytes) -> Message:
         return self.core.codec.make_elected(
             height, block_hash, self._single_vote_certificate(weight, height, block_hash)
         )
@@ -119,7 +125,7 @@ class BallotAdversary(Adversary[Core]):
                 return [self.core.codec.make_candidate(header, forged).with_block(block)]
             case _, Elected():
                 weight = ORDINARY_WEIGHT if name == "thin-certificate" else INFLATED_WEIGHT
-                return [self._false_result(weight, message.number, message.block_hash)]
+                return [self._false_elected(weight, message.number, message.block_hash)]
             case _, Ballots():
                 own = tuple(filter(self.is_own, message.votes))
                 if name == "repeat":
@@ -156,8 +162,8 @@ class BallotAdversary(Adversary[Core]):
         `rivals` maps the hash in a real vote to its replacement. Byzantine replicas share it, so that they vote alike.
         """
         if isinstance(message, Ballots):
-            own = tuple(lie for vote in message.votes if isinstance(lie := self.rival(vote, rivals), Vote))
-            return Ballots(own) if own else None
+            rival_votes = tuple(lie for vote in message.votes if isinstance(lie := self.rival(vote, rivals), Vote))
+            return Ballots(rival_votes) if rival_votes else None
         if not self.is_own(message):
             return None
         real_hash = message.block_hash
@@ -170,7 +176,8 @@ class BallotAdversary(Adversary[Core]):
     def with_other_proof(self, message: Message) -> Message | None:
         """Vote for the other candidate that was seen last.
 
-        This hook asks for a valid variant of a message. A single vote for a wrong candidate leaves no evidence.
+        The hook asks for a valid variant of a message, in other protocols one with other certificates. A vote has none,
+        but stays valid with another candidate: a single such vote is no evidence of misbehaviour.
         """
         others = self.other_hashes(message) if self.is_own(message) else []
         return self.changed(message, block_hash=others[-1]) if others else None
@@ -178,9 +185,12 @@ class BallotAdversary(Adversary[Core]):
     # --- additional messages ------------------------------------------------------------------------------------------
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
-        """Answer a candidate by declaring it elected ("crown"), and a vote by the same or a different vote."""
+        """Answer another node's vote with the same vote ("echo-vote"), or else with one for a competing block.
+
+        "crown" treats votes like "counter-vote", and also declares each received candidate elected.
+        """
         if name == "crown" and isinstance(message, Candidate):
-            return [self._false_result(INFLATED_WEIGHT, message.header.number, message.header.hash)]
+            return [self._false_elected(INFLATED_WEIGHT, message.header.number, message.header.hash)]
         if not isinstance(message, Vote) or self.is_own(message):
             return []
         if name == "echo-vote":
@@ -193,10 +203,10 @@ class BallotAdversary(Adversary[Core]):
         core, random, head = self.core, self.random, self.core.chain.head
         if name in ("certificate-in-others-names", "repeated-signer"):
             own, validators = core.node_id, self.replica.engine.validators()
-            signers = (own, own) if name == "repeated-signer" else validators or (own, sha256(own))
+            signers = (own, own) if name == "repeated-signer" else (validators or (own, sha256(own)))
             votes = [_with_voter(core.own_vote(head.number, 0, head.hash), signer) for signer in signers]
             certificate = encode_certificate(make_certificate(ORDINARY_WEIGHT * len(votes), 0, votes))
-            # Receivers decode the signatures from the certificate.
+            # `proof`, the decoded signatures, may stay empty: receivers decode them from the certificate.
             return Elected(head.number, head.hash, certificate, proof=())
         # A vote in round 0 of the next height. Unchanged, it is the forgery "vote-before-its-time".
         vote = core.own_vote(head.number + 1, 0, random.choice((*self.hashes(), random.bytes(32))))
@@ -213,8 +223,8 @@ class BallotAdversary(Adversary[Core]):
 
     def junk(self) -> Message:
         """Return a validly signed vote for an invented block. `FAR` exceeds every honest height and round."""
-        random, head = self.random, self.core.chain.head.number
-        height = random.choice((head + 1, head + 2, random.below(FAR)))
+        random, head_height = self.random, self.core.chain.head.number
+        height = random.choice((head_height + 1, head_height + 2, random.below(FAR)))
         return self.core.own_vote(height, random.choice((0, 1, random.below(FAR))), random.bytes(32))
 
 

@@ -1,14 +1,21 @@
 """Reference model of `hybrid`: days, seats, records, cuts and closings, computed as spec/hybrid.md states them.
 
 The checkers take their expectations from here. Of a node the model reads only which snail block is its head, and the
-blocks below it; it shares only the encoding of records with the engine. A `number` of a block is its height.
+blocks below it; it shares only the encoding of records with the engine. `Reference` makes a `Branch` for each snail
+block, derived from its parent's. `number` is a block's height, except in `Committee`, where it counts days.
+
+The protocol has two chains: a slow, mined one elects the committees that run BFT consensus on a fast one.
 
 - The *snail chain* is a proof-of-work chain. Its recent miners, or finders of *fruits* (easier proofs of work), get the
   *seats* (votes) of a committee. That committee orders the *log* of transactions for one *day*, its term.
 - An *entry* names a log block, and is *proved* by the signatures of a third of the seats. Snail blocks *record* proved
   entries, and members' *complaints* that their committee has stalled.
-- A day is *settled* when its last entry is recorded. If that is late, the day is *cut* (its members stop signing), and
-  `patience` snail blocks later it is *closed by force* at its highest recorded entry. That settles it too.
+- A snail block is *stable* once it has `stable_depth` confirmations, itself included.
+
+If snail block e elects the next day, the old day is *settled* (its last log block is fixed) as soon as a snail block
+records the entry that ends it. A stalled committee must not prevent that, so there are two deadlines:
+- At e + `stable_depth` + `patience`, the day is *cut*: its members stop signing, but entries can still be recorded.
+- `patience` blocks later, it is *closed by force*: settled at its highest recorded entry.
 """
 
 from collections import Counter
@@ -67,9 +74,13 @@ def day_number(header: Header) -> int:
 class Branch:
     """A snail block, and the days that follow from it and its ancestors.
 
-    `body` has the block's decoded content, None for genesis. `days` and `ends` begin with day 1. `records` has the
-    highest recorded entry of each day that is not settled, and `complaints` the members that have complained about the
-    newest day.
+    A branch does not change after construction, and shares unchanged containers with its parent.
+
+    - `body`: the block's decoded content. Like `parent`, it is None only for genesis.
+    - `days`: the committees elected so far; day d has the index d - 1.
+    - `ends`: the ends of the settled days, indexed alike. Only the newest day, and perhaps the one before, lack one.
+    - `records`: by number of an unsettled day, its highest recorded entry.
+    - `complaints`: the node ids of the members that have complained about the newest day.
     """
 
     def __init__(
@@ -83,7 +94,7 @@ class Branch:
         self.ends: tuple[End, ...] = ()
         self.records: dict[int, Entry] = {}
         self.complaints: Set[bytes] = frozenset()
-        # The height from which the newest day's length counts (HYB-16).
+        # The height from which the newest day's length counts (HYB-16). After a closing by force it lies ahead.
         self._since = 0
         if parent is None or body is None:
             validators = tuple(bytes.fromhex(text[2:]) for text in parameters["validators"])
@@ -93,7 +104,7 @@ class Branch:
         self.days, self.ends, self.records = parent.days, parent.ends, parent.records
         self._since, self._log_genesis = parent._since, parent._log_genesis
         self.complaints = parent.complaints | {complaint.author for complaint in body.complaints}
-        if body.proof is not None:  # the block records a proved entry
+        if body.proof is not None:  # a proved entry, which is higher than those before it (HYB-13)
             self.records = {**self.records, body.proof.entry.day: body.proof.entry}
         self._settle()
         self._elect()
@@ -106,13 +117,13 @@ class Branch:
         if len(self.ends) == day:  # the day is already settled, or there is none
             return
         recorded = self.records.get(day)
-        forced = recorded is None or not recorded.ends  # `ends` marks the entry of a day's last block
+        forced = recorded is None or not recorded.ends  # `Entry.ends` is a flag: this is the day's last block
         if forced:
             if self.number < self.cut_height(day) + self._parameters["patience"]:
                 return
             # The newest day's length counts from when this closing is stable.
             self._since = self.number + self._parameters["stable_depth"]
-        # A day without a recorded entry ends where the day before it ended.
+        # A day without a recorded entry ends where the day before it ended, and day 1 at the log's genesis.
         last = recorded or (self.ends[-1] if self.ends else End(0, self._log_genesis, forced=True))
         self.ends = (*self.ends, End(last.number, last.block_hash, forced))
         self.records = {number: entry for number, entry in self.records.items() if number > day}
@@ -129,29 +140,34 @@ class Branch:
         else:
             is_due = self.number >= self._since + size or newest.has_third(self.complaints)
             seats_min = min(size, len(newest.seats))
-        # All days before the newest must be settled, and a young chain may not have enough miners yet.
-        if is_due and len(self.ends) == newest.number - 1 and len(seats := self._seats(size)) >= seats_min:
+        are_older_days_settled = len(self.ends) == newest.number - 1
+        if not (is_due and are_older_days_settled):
+            return
+        seats = self._seats(size)
+        if len(seats) >= seats_min:  # a young chain may have too few blocks or fruits
             self.days = (*self.days, Committee(newest.number + 1, self.number, self.hash, seats))
             self.complaints, self._since = frozenset(), self.number
 
     def _seats(self, size: int) -> tuple[bytes, ...]:
-        """Return the miners of the last blocks, or the finders of the fruits with the lowest lots (HYB-10, HYB-44)."""
+        """Return the owners of up to `size` seats: the last miners, or the winners among fruits (HYB-10, HYB-44)."""
         parameters = self._parameters
         window_blocks = WINDOWS * parameters["freshness"] if parameters["fruits"] else size
         recent = [
             (branch, branch.body) for branch in islice(self.downwards(), window_blocks) if branch.body is not None
         ]
         if not parameters["fruits"]:
-            # `claim` is the record that names the miner.
+            # A block's or fruit's `claim` names the node that mined it.
             return tuple(body.claim.node_id for _, body in reversed(recent))
         seed = b"raclette/fruit/seat" + self.number.to_bytes(8, "big")
         lots: list[tuple[Fraction, bytes]] = []
         for branch, body in recent:
             for fruit in body.fruits:
-                # A lot is a hash. With "work" it is divided by the difficulty of the block that the fruit points to.
+                # Each fruit draws a hash as its *lot*, and the lowest win. The setting "work" favours harder fruits:
+                # it divides the lot by the difficulty of the snail block that the fruit names as its `pointer`.
                 pointer = branch.find(fruit.pointer) if parameters["fruit_lots"] == "work" else None
                 work = pointer.header.difficulty if pointer is not None else 1
-                lots.append((Fraction(int.from_bytes(sha256(seed + fruit.hash), "big"), work), fruit.claim.node_id))
+                lot = Fraction(int.from_bytes(sha256(seed + fruit.hash), "big"), work)
+                lots.append((lot, fruit.claim.node_id))
         return tuple(finder for _, finder in sorted(lots)[:size])
 
     # --- queries ------------------------------------------------------------------------------------------------------
@@ -176,7 +192,7 @@ class Branch:
 
     @property
     def stable(self) -> "Branch":
-        """The ancestor that is `stable_depth` - 1 deep, on which all honest nodes are assumed to agree."""
+        """The newest stable block of this branch, on which all honest nodes are assumed to agree."""
         return self.at(self.number - self._parameters["stable_depth"] + 1)
 
     def day(self, number: int) -> Committee | None:
@@ -215,7 +231,7 @@ class Branch:
         return not self.is_cut(day) or (recorded is not None and recorded.number >= header.number)
 
     def in_charge(self, last: Header) -> Committee | None:
-        """Return the day that orders the log block after `last` (HYB-17), however deep its election is.
+        """Return the day that orders the log block after `last` (HYB-17), even if its election is not stable yet.
 
         None if `last` names no election of this branch, or if its day ended below it or with another block.
         """
@@ -232,7 +248,7 @@ class Reference:
     """The model of one run; it evaluates each snail block once, for all nodes."""
 
     def __init__(self) -> None:
-        self._branches: dict[bytes, Branch] = {}
+        self._branches: dict[bytes, Branch] = {}  # by the snail block's hash
 
     def head_of(self, engine: Any, parameters: Mapping[str, Any]) -> Branch:
         """Return the branch that ends with the head of this engine's snail chain."""

@@ -1,15 +1,16 @@
-"""Byzantine behaviour around borders, for any protocol.
+"""Simulated attacks on a change of validators, for any protocol. Honest nodes must withstand them all.
 
-A validator lies with the protocol's own adversary inside each term (`TermAdversary`), and marks its blocks falsely
-(`FalseMarks`). Any peer can forge and replay what a final border has made public (`FORGERIES`).
+How a change works (spec/terms.md):
+- A *term* is the period of one validator set. For each, a replica starts a new *instance* of the protocol's engine.
+- Validators sign *approvals* of a *record* of the next set. The term's last block, the *border*, names it.
+- A protocol may need further blocks to finalise the border. These *fillers* must be empty, and never become final.
+- A header's *mark* is its `nonce` (BORDER, FILLER or zero) and its `mix_hash`, which names a record or a border.
+- A *handover* message announces a final border. Its *proof* has the approvals and the protocol's own certificate.
+- After term 0, certificates begin with the term's *label*, and messages travel in an *envelope* with that label.
 
-A *term* is the period of one validator set, run by one *instance* of the protocol. Its last block, the *border*, names
-the next set's *record*, which validators sign in *approvals*. Only empty *fillers* may follow it in that term, and they
-never become final. A *mark* (`mix_hash` and `nonce`) identifies both kinds of block. After term 0, certificates carry
-the term's *label*, and messages an *envelope* with that label. See spec/terms.md.
-
-A border's *proof* is its decoded certificate: the approvals, and the protocol's own certificate. A *handover* is the
-message that announces a final border. `APPROVALS`, `ENVELOPE` and `HANDOVER` are the type bytes of encoded messages.
+The three attackers are independent. `TermAdversary` applies the protocol's own attacks inside each term.
+`with_false_marks` makes a validator propose wrongly marked blocks. `Forger` forges and replays what a final border has
+made public. `APPROVALS`, `ENVELOPE` and `HANDOVER` are the type bytes of encoded messages.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -35,14 +36,17 @@ from raclette.sim.harness.world import EngineWorld, Replica
 
 # False marks: a border without approvals, transactions above a border, and a filler that names the wrong block.
 UNAPPROVED, ABOVE_BORDER, FALSE_FILLER = MARKINGS = ("unapproved-border", "above-border", "false-filler")
-# Replayed messages per replica, and the virtual time that retired validators have to certify a block.
-REPLAYS_PER_REPLICA, RETIRED_TIMEOUT_MS = 4, 10_000
+# How many of each replica's sent messages `Forger.replay` draws.
+REPLAYS_PER_REPLICA = 4
+# The virtual time for which `Forger.retired_keys` waits for the old validators to certify a block.
+RETIRED_TIMEOUT_MS = 10_000
 
 
 class TermAdversary(Adversary[None]):
     """Adversary that gives each of its replica's instances a new adversary of the protocol, made by `make`.
 
-    `overhear` records a received message, `lies` replaces an outgoing one, and `retorts` answers a received one.
+    `overhear` records a received message, `lies` replaces an outgoing one, and `retorts` answers a received one. The
+    base class stores `replica` and `random`. Its type argument, that of an engine's state, is unused.
     """
 
     def __init__(self, make: Callable[[BareReplica, Random], Adversary[Any]], replica: Replica, random: Random) -> None:
@@ -54,10 +58,12 @@ class TermAdversary(Adversary[None]):
     def _delegate(self, message: Message, call: Callable[[Adversary[Any], Message], Sequence[Message] | None]) -> Any:
         """Unwrap the message, pass it to the protocol's adversary with `call`, and wrap the resulting messages.
 
-        Returns None if the message is not for the running instance, or if the replica has no vote in this term.
+        Returns a list of messages, where [] means "send nothing". Returns None, without calling, if the message is not
+        for the running instance or the replica has no vote in this term.
         """
         replica = cast(TermReplica, self.replica)
-        running, term = replica.running, replica.engine.instance.term
+        running = replica.running  # the harness's wrapper of the current instance
+        term = replica.engine.instance.term
         if self._inner is None or self._inner[0] is not running:
             bare = BareReplica(running.engine, running.setup.chain, replica.node_id, replica.world)
             self._inner = running, self._make_adversary(bare, self.random)
@@ -66,7 +72,9 @@ class TermAdversary(Adversary[None]):
         if term_number != term.number or is_closed(inner) or isinstance(inner, Approvals | Handover):
             return None
         _, adversary = self._inner
-        return [envelop(term, lie) for lie in call(adversary, inner) or ()] if adversary.has_vote else None
+        if not adversary.has_vote:
+            return None
+        return [envelop(term, lie) for lie in call(adversary, inner) or ()]
 
     def overhear(self, message: Message) -> None:
         self._delegate(message, lambda adversary, inner: adversary.overhear(inner))
@@ -82,7 +90,8 @@ class TermAdversary(Adversary[None]):
 class FalseMarks:
     """Byzantine version of a `Frame`, through which an instance marks and validates blocks.
 
-    While `marking()` returns one of `MARKINGS`, it marks new blocks in that false way and accepts every block.
+    While `marking()` returns one of `MARKINGS`, it marks new blocks in that false way and accepts every block, so
+    that the instance does not refuse its own. While it returns "", the honest `frame` decides.
     """
 
     def __init__(self, frame: Frame, marking: Callable[[], str]) -> None:
@@ -91,7 +100,7 @@ class FalseMarks:
     def mark(self, parent: Header, now: int) -> Mark:
         honest_mark, marking = self._frame.mark(parent, now), self._marking()
         if marking == ABOVE_BORDER and honest_mark.nonce == FILLER:
-            # The parity of the clock decides whether the block with transactions poses as a filler.
+            # `_ChainIgnoringBorder` adds transactions. The clock's parity is a coin toss: pose as a filler, or not.
             return honest_mark if now % 2 else UNMARKED
         if marking == UNAPPROVED:
             return Mark(sha256(b"unapproved"), BORDER)
@@ -102,7 +111,7 @@ class FalseMarks:
             self._frame.check(header, parent, now)
 
     def worth(self, block: Block) -> bool:
-        """Return whether the block is allowed, even if it is empty."""
+        """Return whether the block's content, or its lack of any, is allowed."""
         return bool(self._marking()) or self._frame.worth(block)
 
     def wanted(self, parent: Header) -> bool:
@@ -132,22 +141,23 @@ def with_false_marks(setup: EngineSetup, chain: LightChain, marking: Callable[[]
 
 
 class Forged(NamedTuple):
-    """A forgery: an encoded message (`payload`) with its `block`, or a block and `certificate` as sync delivers."""
+    """An encoded message (`payload`) with any `block` that it proposes; without a payload, a block as if from sync."""
 
     payload: bytes = b""
     block: Block | None = None
-    certificate: bytes = b""
+    certificate: bytes = b""  # only for a block from sync, which may also lack one
 
 
 class Forger:
     """A Byzantine peer that knows the border which `holder` has last finalised, and all messages so far.
 
-    Each public method yields one kind of forgery, which the caller delivers to `victim`.
+    Create it in the event in which `holder` finalises the border, since it reads that event's effects. Each public
+    method yields one kind of forgery for the caller to deliver. All take the `victim`, to fit the table `FORGERIES`.
     """
 
     def __init__(self, holder: Replica, random: Random) -> None:
         self._holder, self._world, self._random = holder, holder.world, random
-        self._old_term: Term = holder.engine.terms.all[-2]
+        self._old_term: Term = holder.engine.terms.all[-2]  # the term that the border has ended
         self._new_term: Term = holder.engine.terms.current
         self._border = cast(Border, self._new_term.border)
         self._block = cast(Block, holder.chain.block(self._border.header.hash))
@@ -179,7 +189,8 @@ class Forger:
 
     def free_keys(self, victim: Replica) -> Iterator[Forged]:
         """Yield approvals by keys of non-validators: two that an invented record names, then one that it does not."""
-        term, keys = victim.engine.terms.current, tuple(sha256(b"free %d" % number) for number in range(3))
+        term = victim.engine.terms.current
+        keys = tuple(sha256(b"free %d" % number) for number in range(3))  # the simulator can sign for any node id
         record = TermRecord(term.number + 1, term.id, keys[:2], (1, 1), term.record.settings)  # one seat each
         signed = [approve(record, self._world.signatures.signer(key), victim.clock // SECOND).signed[0] for key in keys]
         for subset in (signed[:2], signed[2:]):
@@ -201,7 +212,7 @@ class Forger:
         return self._border_with(self._proof, replace(header, timestamp=header.timestamp + 1))
 
     def final_filler(self, victim: Replica) -> Iterator[Forged]:
-        """Yield the border, and each filler with the certificate that it really has."""
+        """Try to make each filler final by its genuine certificate. The border goes first, as its ancestor."""
         for block, certificate in self._fillers:
             yield Forged(block=self._block)
             yield Forged(block=block, certificate=self._old_term.labelled(certificate))
@@ -210,7 +221,8 @@ class Forger:
         """Yield earlier messages, as they were and under the label of the victim's term."""
         for replica in self._world.instances:
             for message in self._random.sample(replica.sent, min(REPLAYS_PER_REPLICA, len(replica.sent))):
-                payload, block = self._holder.engine.encode(message), message.block if carries_block(message) else None
+                payload = self._holder.engine.encode(message)
+                block = message.block if carries_block(message) else None
                 yield Forged(payload, block)
                 if not isinstance(message, Approvals | Handover):
                     label = victim.engine.terms.current.label
@@ -225,12 +237,13 @@ class Forger:
         old, base = self._old_term, self._block.header
         # Run the old validators in a network of their own, which starts at the border and signs as in the old term.
         world = EngineWorld(self._world.factory, old.record.parameters, old.record.validators)
-        world.wire, world.now = False, self._world.now  # messages pass without encoding
+        world.wire = False  # messages pass without encoding
+        world.now = self._world.now
         # `domain` is the chain id in a term's signatures.
         world.new_chain = lambda: LightChain(old.domain, base)  # type: ignore[method-assign]
         world.start()
-        world.submit(b"retired")
-        chain = world[0].chain
+        world.submit(b"retired")  # a transaction, so that they make a block
+        chain = world[0].chain  # of the first old validator
 
         def certificate() -> bytes:
             header = chain.canonical(base.number + 1)
@@ -238,6 +251,7 @@ class Forger:
 
         if world.run_until(lambda: bool(certificate()), RETIRED_TIMEOUT_MS):
             block = chain.block(cast(Header, chain.canonical(base.number + 1)).hash)
+            # Neither label may pass: the old term has ended, and the signatures were not made for the new one.
             yield from (Forged(block=block, certificate=term.labelled(certificate())) for term in (old, self._new_term))
 
 

@@ -1,11 +1,17 @@
 """What the checkers of a meeting see: the node, and sync's state before and after a turn.
 
-A *meeting* tests the sync state machine against scripted peers, and a *turn* is one call of it. The checkers read
-sync's private attributes, but compute the expected behaviour without its methods.
+`Sync` is the state machine with which a node catches up. Peers *claim* a head in their status messages. Sync downloads
+headers from one that is ahead, queues each checked header as a `Wanted`, requests the bodies, and has them imported.
 
-Sync's *queue* has a `Wanted` entry for each checked header whose block is not imported yet; its `source` is the peer
-that sent the header. A peer *rests* during its back-off. A *term* is the period of one validator set, which an operator
-can end by a *reset*. Times are nanoseconds, and the rules REP-n are in spec/repetition.md.
+A *meeting* (`run.py`) tests it against scripted peers. After each call of sync, a *turn*, the checkers get a `Turn`
+with the earlier state and the call's effects, and the `SyncingNode` with the present state. Both read sync's private
+attributes, but work out what it should do without its methods, so that a bug there cannot confirm itself.
+
+- A *certificate* proves a block and its ancestors final. Mined chains have none.
+- A *term* is the period of one validator set, and its last block the *border*. An operator can end it by a *reset*.
+- A queue entry's `source` is the peer that sent its header, and `refused` has the peers that failed to send its body.
+
+Times are nanoseconds, and the rules REP-n are in spec/repetition.md.
 """
 
 from collections import Counter
@@ -26,7 +32,7 @@ def must_have_body(peer: bytes, wanted: Wanted) -> bool:
 
 @dataclass
 class SyncingNode:
-    """The node around sync, and the facts that its checkers collect."""
+    """The node around sync, and the test's own bookkeeping, which the runner and the checkers update."""
 
     sync: Sync
     chain: StoredBlocks
@@ -37,39 +43,39 @@ class SyncingNode:
     timers: dict[str, int] = field(default_factory=dict)  # name -> time at which it fires
     # Requests minus answers, by peer.
     owed: Counter[bytes] = field(default_factory=Counter)
-    # Ticks of the deadline timer that count against a request, by its id. The key -id has the ticks that were ignored
-    # because the peer's frames were waiting in the node's input queue.
+    # Sync measures deadlines in ticks of a periodic timer. `ticks[id]` counts those charged to the request `id`, which
+    # is positive; `ticks[-id]` those forgiven because the peer's messages were waiting in the node's input queue.
     ticks: Counter[int] = field(default_factory=Counter)
     # The greatest height that an answer has proven final since the last reset.
     proven: int = 0
-    # Invalid blocks, each with the time of its failure.
+    # Hash of an invalid block -> when its import failed.
     condemned: dict[bytes, int] = field(default_factory=dict)
-    # Work of the imports, in blocks, since sync last yielded to other events.
+    # Blocks imported since the import timer last began a batch. A large body counts as several blocks.
     imported: int = 0
-    has_reorganised: bool = False
+    has_reorganised: bool = False  # whether the head of a mined chain has ever switched to another branch
 
     def claims_more(self, peer_state: SyncPeer) -> bool:
         """Return whether the peer claims blocks or certificates that the node lacks."""
-        chain, stored_head = self.chain, self.chain.header(peer_state.head_hash)
+        chain = self.chain
+        stored_head = chain.header(peer_state.head_hash)  # None unless the node has the peer's head
         # The node needs a certificate for blocks that it began with, or for the peer's head if that ends a term.
         lacks_proof = self.bare > chain.finalized.number or (
             stored_head is not None and self.rules.is_unfinalised_term_end(stored_head)
         )
-        if lacks_proof and peer_state.final > chain.finalized.number:
+        if lacks_proof and peer_state.final > chain.finalized.number:  # `final` is the claimed final height
             return True
         if not peer_state.head_hash or stored_head is not None or peer_state.head_hash in self.sync._queue._wanted:
             return False  # the peer has named no head, or one that is stored or queued
         # Certified chains compare by height, mined ones by total work.
-        return (
-            peer_state.height > chain.head.number
-            if self.rules.needs_certificate
-            else peer_state.weight > chain.weight()
-        )
+        if self.rules.needs_certificate:
+            return peer_state.height > chain.head.number
+        return peer_state.weight > chain.weight()
 
     def peers_ahead(self) -> dict[bytes, int]:
         """Return the peers that claim more and have not pruned the next block, each with its earliest download time.
 
-        A peer's `first` is the lowest height that it has not pruned.
+        A peer's `first` is the lowest height that it has not pruned. Its back-off delays any request, and
+        `main_download_from` only a download of its best chain.
         """
         return {
             peer: max(state.backoff_end, state.main_download_from)
@@ -95,7 +101,7 @@ class SyncingNode:
         return [peer for peer in ready if not self.is_slow(peer)] or ready
 
     def peers_to_ask(self, wanted: Wanted) -> list[bytes]:
-        """Return the peers to ask for the body: after a refusal only its source, unless that rests or is slow."""
+        """Return the peers to ask for the body: after a refusal only its source, if that is ready and not slow."""
         ready = self.ready_peers(self.body_holders(wanted))
         is_source_next = wanted.refused and wanted.source in ready and not self.is_slow(wanted.source)
         return [wanted.source] if is_source_next else ready
@@ -105,22 +111,27 @@ class SyncingNode:
         return self.sync._peers[peer].slow_until > self.now
 
     def is_busy(self, peer: bytes, sent: int = 0) -> bool:
-        """Return whether the peer has its limit of open requests, without the last `sent` ones."""
+        """Return whether the peer has its limit of open requests, not counting `sent` that this turn has made."""
         peer_state = self.sync._peers[peer]
         # `patience` multiplies the deadline of a peer that has answered late. Such a peer gets one request at a time.
-        return peer_state.requests - sent >= (self.sync.limits.requests_per_peer if peer_state.patience == 1 else 1)
+        requests_max = self.sync.limits.requests_per_peer if peer_state.patience == 1 else 1
+        return peer_state.requests - sent >= requests_max
 
     def awaits_border(self) -> bool:
-        """Return whether a proven end of a term is queued, above which no header can be checked."""
+        """Return whether a proven border awaits import. Until then, no header of the next term can be checked."""
         return self.sync._check.border in self.sync._queue._wanted
 
 
 class Turn:
     """One call of sync. Create it before the call, to copy the state, and pass the call's effects to `record_effects`.
 
-    `event` names the event, such as "headers", "down" (a lost link) or "failed" (an import), or the timer that fired.
-    `backlogged_peers` are the peers whose frames wait in the node's input queue. `block_hash` names the block of a
-    "failed" or "fetch" event.
+    `event` says what sync is told, and which other arguments are set:
+    - "up", "down", "status": `peer` has connected, disconnected, or sent its claim.
+    - "headers", "bodies": `peer` has sent `answer`.
+    - "fetch": the consensus engine wants the block `block_hash` from `peer`.
+    - "failed": the import of `block_hash` has failed.
+    - "start", "imported", "reset": none.
+    - A timer's name: it has fired, while messages of the `backlogged_peers` wait in the node's input queue.
     """
 
     def __init__(
@@ -136,30 +147,33 @@ class Turn:
         self.event, self.peer, self.answer = event, peer, answer
         self.block_hash, self.backlogged_peers = block_hash, backlogged_peers
         sync = node.sync
-        # For every linked peer: its claim that sync disbelieves, or None.
+        # Each peer's claim that sync has suspended as doubtful, or None. The keys also tell which peers were linked.
         self.doubted_before = {key: state.doubted for key, state in sync._peers.items()}
         # The keys are block hashes. The copy is shallow, so its entries do show what the call changes in them.
         self.queue_before = dict(sync._queue._wanted)
         self.missing_bodies_before = {key for key, wanted in self.queue_before.items() if not wanted.body}
-        self.requests_before = dict(sync._requests._open)
+        self.requests_before = dict(sync._requests._open)  # by request id
         self.main_before = sync._downloads.main  # the download of a peer's best chain
         # The running and the deferred downloads of single blocks that the engine wants.
         self.fetches_before, self.deferred_before = dict(sync._downloads.fetches), dict(sync._downloads.deferred)
         self.useful_answers_before = sync.useful_answers
         self.is_unasked = answer is not None and not node.owed[peer]  # the sender owed no answer
         request_id = 0 if answer is None or self.is_unasked else answer.request  # 0 matches no request
-        # The request that is answered, in time or after its deadline (`_late`); None if it has been withdrawn.
+        # The request that is answered, in time or after its deadline (`_late`). None without a requested answer,
+        # or if sync has withdrawn the request.
         self.request = self.requests_before.get(request_id) or sync._requests._late.get(request_id)
         # A copy of the download that the answer continues. An answer after its deadline starts a new download, unless
         # sync has kept the old one among the `waiting` downloads.
         self.download: HeaderDownload | None = None
         if self.request is not None and (download := self.request.download) is not None:
             continues = not self.request.late or sync._downloads.waiting.get(peer) is download
-            # Copy the containers too, since the call changes them.
+            # The call changes these in place: the headers that are not queued yet, and two lists of checkpoint hashes.
             copied = {"held": list(download.held), "marks": download.marks.copy(), "noted": list(download.noted)}
-            self.download = (
-                HeaderDownload(**vars(download) | copied) if continues else HeaderDownload(peer, download.target)
-            )
+            if continues:
+                self.download = HeaderDownload(**(vars(download) | copied))
+            else:
+                self.download = HeaderDownload(peer, download.target)
+        # `record_effects` fills the remaining fields.
         self.sent_requests: list[Ask] = []
         self.imports: list[Import] = []
         self.penalties: list[Penalise] = []
@@ -176,7 +190,8 @@ class Turn:
         queue = node.sync._queue._wanted
         self.newly_queued = [wanted for block_hash, wanted in queue.items() if block_hash not in self.queue_before]
         if self.event != "reset":
-            # An entry was given up if it left the queue without being stored, unless the event is about that block.
+            # An entry was given up if it left the queue without being stored. Entries that a reset or their own
+            # failed import (`self.block_hash`) has removed do not count: they were not dropped for lack of a body.
             dequeued = {
                 block_hash: wanted for block_hash, wanted in self.queue_before.items() if block_hash not in queue
             }
