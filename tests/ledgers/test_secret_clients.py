@@ -57,7 +57,7 @@ def test_link_is_parsed_and_its_secret_is_in_no_message() -> None:
     )
     assert link.secret not in repr(link)
     for wrong in (url[:-1], url[:-1] + "0", url.partition("#")[0], link.secret):
-        with pytest.raises(Misuse, match="give the whole link|accepted: 22 letters") as error:
+        with pytest.raises(Misuse, match=r"give the whole link|accepted: 22 letters") as error:
             parse_link(wrong)
         assert link.secret[:10] not in str(error.value)
 

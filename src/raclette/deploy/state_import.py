@@ -235,7 +235,9 @@ def _verify_root(accounts: Accounts, root: bytes, document: Mapping[str, Any]) -
                 f"the storage of {address} differs from its root (the hash that the dump states for it); create the "
                 f"file again with `geth dump` without --nostorage, or {PREIMAGES}"
             )
-    raise ConfigError(f"{differs}: the dump is truncated or edited, or geth left accounts out; if so, {PREIMAGES}")
+    raise ConfigError(
+        f"{differs}: the dump is truncated or edited, or geth left accounts out; in the last case, {PREIMAGES}"
+    )
 
 
 def _with_unreachable_storage(accounts: Accounts) -> list[str]:

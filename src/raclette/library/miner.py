@@ -34,8 +34,8 @@ def draft(node: Node, genesis: Genesis, parent_hash: bytes, raw: bytes, now: int
     plan_block = declaration_of(genesis.protocol).draft
     if plan_block is None:
         raise Misuse(
-            f"{genesis.protocol} blocks need more than a nonce (proof of work), so mine_block takes no data; call "
-            "add_data(value), then mine_block()"
+            f"{genesis.protocol} blocks need more than a nonce, so mine_block(data) cannot make one by itself; "
+            "call add_data(value), then mine_block()"
         )
     parent = node.chain.header(parent_hash)
     if parent is None:

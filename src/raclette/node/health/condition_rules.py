@@ -98,7 +98,7 @@ def _disk_hung(facts: Facts, past: FactHistory) -> str | None:
 def _replaced(facts: Facts, past: FactHistory) -> str | None:
     if not facts.is_replaced:
         return None
-    return "the validators have given this node's vote to another copy of the node, so this one has left the network"
+    return "another copy of this node has been given its right to vote, so this copy has left the network"
 
 
 def _twin(facts: Facts, past: FactHistory) -> str | None:
@@ -256,7 +256,7 @@ def _lost_record(facts: Facts, past: FactHistory) -> str | None:
     # `code` is set only while the stored votes are lost. Validators name it in a *renewal*, their decision to let this
     # node sign again.
     return (
-        "this node has lost the record of its votes, so it does not sign: it could vote twice" if facts.code else None
+        "this node has lost the record of its votes, so it does not sign, to avoid voting twice" if facts.code else None
     )
 
 
@@ -473,7 +473,7 @@ def _new_key(facts: Facts, past: FactHistory) -> str | None:
         return None
     message = f"this folder belonged to node {facts.former_id.hex()[:ID_DIGITS]} and now has a different key"
     if facts.former_id in facts.voters:
-        return f"{message}: that node's vote is lost with its key"
+        return f"{message}: the new key cannot vote in its place"
     return message if facts.now - past.first.now < NEW_KEY_SHOWN else None
 
 
@@ -603,8 +603,8 @@ RULES = (
         _replaced,
         "This node neither signs nor takes transactions. Stop it and disable its service. If the other copy no longer "
         "exists, you can instead run `raclette db mark-lost data`, which keeps the blocks, and start this node again: "
-        "`raclette status` then says how to get the vote back. "
-        "To make it a standby, see `raclette docs backup-and-upgrade#keep-a-standby-machine`.",
+        "`raclette status` then says how to regain the right to vote. "
+        "To keep this node as a standby, see `raclette docs backup-and-upgrade#keep-a-standby-machine`.",
         is_ready=False,
     ),
     Rule(
@@ -708,7 +708,8 @@ RULES = (
         "unproven",
         _unproven,
         "This node takes no blocks without that proof. If the chain is long, wait. Otherwise check the trusted block "
-        "that you configured. If it is right, the peers or this node's database may hold a forged history.",
+        "that you configured. If it is right, the peers or this node's database may hold a forged history: "
+        "connect to a node whose operator you trust.",
         is_ready=False,
     ),
     Rule(
@@ -737,8 +738,9 @@ RULES = (
     Rule(
         "not-voting",
         _not_voting,
-        "This node does not vote. Check that it has a validator's node.key, links to the other validators, and enough "
-        "CPU time. If it should not vote, set active = false in node.toml.",
+        "This node does not vote. If its key may not vote, restore a validator's node.key. If its votes are only "
+        "missing from blocks, check its connections to the other validators and its CPU load. "
+        "If it should not vote, set active = false in node.toml.",
         begins_after=2 * SECOND,
         advise=_help_enroll,
     ),

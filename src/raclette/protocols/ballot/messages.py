@@ -73,7 +73,7 @@ class Candidate:
     def with_block(self, block: Block) -> "Candidate":
         """Return a copy with the body attached. Raises Misuse if it belongs to another header."""
         if block.hash != self.header.hash:
-            raise Misuse("cannot attach the block to this message, which announces another header")
+            raise Misuse("with_block got the wrong block; pass the block whose header this message contains")
         return replace(self, block=block)
 
 

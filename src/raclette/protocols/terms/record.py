@@ -91,7 +91,10 @@ class TermRecord:
         if sum(self.weights) > SEATS_MAX:
             raise ConfigError(f"the weights add up to {sum(self.weights)} seats (votes); accepted: at most {SEATS_MAX}")
         if not (0 <= self.number <= TERMS_MAX and 1 <= self.rules <= TERMS_MAX):
-            raise ConfigError(f"term {self.number} must be 0 to 2^32 - 1, and rules version {self.rules} 1 to 2^32 - 1")
+            raise ConfigError(
+                f"this validator set has the number {self.number} and the rules version {self.rules}; "
+                "the number must be 0 to 2^32 - 1, and the version must be 1 to 2^32 - 1"
+            )
         if self.number:  # Term 0 takes its parameters from genesis, and its record is never sent.
             _check_settings(self.settings)
 
