@@ -1,15 +1,24 @@
 """Races between an attacker and honest miners under a mining rule: positions, moves, and what the next block does.
 
-The model is that of Sapirshtein, Sompolinsky and Zohar 2016, section 3, with every decision left to the rule. The
-attacker mines one branch, publishes a prefix of it or abandons it. Blocks have equal work and come one interval apart.
-The share gamma of the honest miners receives the attacker's answer to an honest block before that block.
+To find the best attack on a *rule* (fork choice and rewards), the search solves a Markov decision process, that of
+Sapirshtein, Sompolinsky and Zohar 2016, section 3. This module supplies its transitions. From `start`, two steps
+alternate:
 
-A *rule* defines fork choice and rewards, and `decisions` calls it and checks its answers. *References* are uncles. To
-*adopt* is to abandon the attacker's branch. The model records only the properties in `Races.detail`; if the rule
-depends on another, `NeedsDetail` is raised, and the search starts again with it.
+1. The attacker moves (`options`): it waits, publishes a prefix of its private branch, or *adopts* the honest branch.
+2. Somebody finds a block (`outcomes`). Blocks have equal work and come one interval apart.
 
-The details are `arrivals` (how blocks reached honest miners), `times` (timestamps), `weights` (branches are not ranked
-by length), `history` (how many blocks below the fork matter) and `irregular` (blocks pay their ancestors differently).
+A race is *settled* when one branch joins the common chain; only then are its rewards counted. For example, under
+Bitcoin's rule, publishing two of three private blocks beats one honest block, and the third begins the next race.
+The rule is called through `decisions`, which checks its answers. A block's *references* are its uncles.
+
+To keep the states few, the model omits the following until the rule proves to depend on it. `NeedsDetail` makes the
+search start again with one more flag of `Races.detail` set.
+
+- `arrivals`: how blocks reached the honest miners.
+- `times`: timestamps and absolute arrival times.
+- `weights`: branches may be ranked by something other than length.
+- `irregular`: blocks may differ in what they pay their ancestors.
+- `history`, a count and not a flag: how many blocks below the fork belong to a state.
 """
 
 from collections.abc import Hashable, Iterator
@@ -45,9 +54,9 @@ class Position(NamedTuple):
     shown: int  # how many blocks of `ours` are published
     follow: float  # the fraction of the honest miners that mines on those published blocks
     is_fresh: bool  # the newest block is honest and still propagating, so the attacker can race it
-    tick: int  # the number of blocks found so far
+    tick: int  # the number of blocks found so far; a block's own `tick` identifies it
     arrivals: dict[int, Arrival]  # how the honest miners received each block, by the block's tick
-    luck: Luck | None = None  # the attacker's prospects, if hashes decide ties
+    luck: Luck | None = None  # the attacker's prospects if hashes decide ties (`hash_races`); else None
 
 
 class Option(NamedTuple):
@@ -71,18 +80,24 @@ class Outcome(NamedTuple):
 class Races(Reads):
     """The transitions between positions under one rule. Its methods raise NeedsDetail, or ConfigError for a bad rule.
 
-    Each `ModelBlock` refers back to this object, and logs in the fields of `Reads` what the rule reads. A block's
-    `number` is its height, `below` its parent, and `finder` its miner.
+    Every `ModelBlock` refers back to this object, and uses the fields inherited from `Reads`:
+
+    - `detail` says what the rule may read.
+    - `arrivals` and `floor` (the height of `base`) describe the position at hand. Set them before calling the rule.
+    - `reads_heights`, `reads_miners` and `reach` (blocks below the fork) log what the rule has read so far.
+
+    This class reads a block's height, parent and miner as `number`, `below` and `finder`, which are not logged.
     """
 
     rule: Rule
-    gamma: float
+    gamma: float  # the share of honest miners that get the attacker's answer to an honest block before that block
+    # These three flags are set when their case first occurs, and never cleared.
     omits_moves: bool = False  # a move was left out because honest miners would stay divided after their next block
     has_own_rewards: bool = False  # a block has paid anything other than one reward to its miner
     has_own_difficulty: bool = False  # the rule's difficulty differs from the default, or reads omitted properties
     # The maximum length of the list that `draws` returns.
     draws_max: int = 1
-    # What every block of a race pays to its ancestors, by distance.
+    # What every block of a race pays to its ancestors, as (distance, amount); None until the first is mined.
     _to_ancestors: list[tuple[int, Number]] | None = None
 
     def __post_init__(self) -> None:
@@ -104,7 +119,6 @@ class Races(Reads):
                     result = decisions.compare(self.rule, position.theirs[:theirs], position.ours[:ours])
                     if (result < 0, result > 0) != (theirs < ours, theirs > ours):  # not ranked by length
                         return False
-        # `reach` is how many blocks below a fork the rule has read.
         reads_more = self.reads_heights or self.reads_miners or self.reach
         return not (reads_more or self.has_own_rewards or self.has_own_difficulty)
 
@@ -129,9 +143,8 @@ class Races(Reads):
 
         The blocks are described by the rule's own `summary` if it has one and `summarise` is set, or else in full.
         """
-        # The rule reads blocks, which look up `self.arrivals` and the fork's height `self.floor`. Set both first.
-        base, ours, theirs, stale, shown, follow, is_fresh, _, self.arrivals, luck = position
-        self.floor = base.number
+        base, ours, theirs, stale, shown, follow, is_fresh, _, arrivals, luck = position
+        self.arrivals, self.floor = arrivals, base.number
         if self.ignores_losing_blocks and shown < len(theirs) and not follow:
             shown = 0  # a shorter public prefix has no effect
         summary = decisions.summary(self.rule, Race(base, ours, theirs, stale)) if summarise else None
@@ -152,7 +165,7 @@ class Races(Reads):
         def describe(block: ModelBlock) -> Hashable:
             arrival = position.arrivals.get(block.tick)
             relative_arrival = arrival and (arrival.head_height - block.number, arrival.delay_ms)
-            # `arrival[0]` is the arrival's `time_ms`.
+            # If recorded: (tick relative to now, seconds from timestamp to arrival). `arrival[0]` is `time_ms`.
             times = detail.times and (block.tick - position.tick, arrival and arrival[0] // 1000 - block.timestamp)
             # `below is None` marks a stale block whose parent is hidden from the rule (see `_referable`).
             return block.number - base_height, block.finder, block.below is None, relative_arrival, times
@@ -171,10 +184,12 @@ class Races(Reads):
     def options(self, position: Position, *, is_cut: bool) -> list[Option]:
         """Return the moves that can matter, with those that end the race first.
 
-        `is_cut` means that the race has reached the search's depth limit, where it must end.
+        `is_cut` means that the race has reached the search's depth limit, where it must end. If no move is left, the
+        attacker adopts.
         """
         waiting = position._replace(is_fresh=False)
-        wins, undecided, adoptions = [], [Option(show=0, adopt=False, paid=NOTHING_PAID, after=waiting)], []
+        wins, adoptions = [], []
+        undecided = [Option(show=0, adopt=False, paid=NOTHING_PAID, after=waiting)]  # moves that settle nothing
         if position.theirs and not position.follow:
             adoptions.append(self._adopt(waiting))
         previous_follow = position.follow
@@ -198,7 +213,7 @@ class Races(Reads):
         return [*ending, *continuing] or [self._adopt(waiting)]
 
     def play(self, position: Position, show: int, adopt: bool) -> Option:
-        """Return the result of a strategy's move."""
+        """Return the result of a given move (see `Option`). A `show` that `_publications` skips publishes nothing."""
         option = Option(show=0, adopt=False, paid=NOTHING_PAID, after=position._replace(is_fresh=False))
         for after, has_won in self._publications(position):
             if after.shown == show:
@@ -213,7 +228,8 @@ class Races(Reads):
         blocks first. They switch to them with probability `early_switch`, and are still on them after the honest tip
         has arrived with probability `early_follow`.
         """
-        rule, (base, ours, theirs, stale, shown, late_follow, is_fresh, tick, arrivals, _) = self.rule, position
+        rule = self.rule
+        base, ours, theirs, stale, shown, late_follow, is_fresh, tick, arrivals, _ = position
         self.floor = base.number
         early_switch, has_early_miners = 0.0, is_fresh and self.gamma > 0
         # Skip the prefixes that are shorter than the honest branch, if they can have no effect.
@@ -228,11 +244,10 @@ class Races(Reads):
                 arrivals, branch[-1], tick, base.number + followed_length, is_first
             )
             comparison = decisions.compare(rule, theirs, branch)  # negative if the attacker's branch is better
-            if not self.detail.weights and (comparison < 0, comparison > 0) != (
-                len(theirs) < count,
-                len(theirs) > count,
-            ):
-                raise NeedsDetail("weights")  # the rule has not ranked the branches by length
+            is_ranked_by_length = (comparison < 0, comparison > 0) == (len(theirs) < count, len(theirs) > count)
+            if not self.detail.weights and not is_ranked_by_length:
+                raise NeedsDetail("weights")
+            # Each published block is another chance for the miners that have not switched yet.
             late_switch = float(comparison < 0 if comparison else decisions.tie(rule, theirs, branch))
             late_follow += (1 - late_follow) * late_switch
             follow = late_follow
@@ -253,10 +268,14 @@ class Races(Reads):
                 tick=tick,
                 arrivals=arrivals,
             )
-            yield after, after.follow == 1 and comparison < 0
+            has_won = after.follow == 1 and comparison < 0  # a tie settles nothing, even if all miners follow
+            yield after, has_won
 
     def _honest_miners_reunite(self, position: Position) -> bool:
-        """Return whether all honest miners will follow their next block, whichever branch it extends."""
+        """Return whether all honest miners will follow their next block, whichever branch it extends.
+
+        `outcomes` assumes that they do. If not, the caller leaves the move out, which this notes in `omits_moves`.
+        """
         if not position.follow:
             return True
         shown, theirs = position.ours[: position.shown], position.theirs
@@ -294,7 +313,8 @@ class Races(Reads):
             public = (*position.stale, *lost)
             # Keep the blocks that the next block may reference, and those that are still too high for that.
             stale = (*self._referable(base, public), *(block for block in public if block.number > base.number))
-        # Keep only recent arrivals, so that positions do not grow with the chain.
+        # Keep only recent arrivals, so that positions do not grow with the chain. The 4 and the 64 set how far
+        # back the rule can look: older blocks appear to have no arrival.
         oldest_tick = base.tick - 4 * (self.rule.reference_depth + len(won) + len(withheld)) - 64
         arrivals = {tick: arrival for tick, arrival in position.arrivals.items() if tick >= oldest_tick}
         after = Position(
@@ -317,7 +337,8 @@ class Races(Reads):
 
         The attacker mines it; honest miners mine it on their own branch; or they mine it on the attacker's branch.
         """
-        base, ours, theirs, stale, shown, follow, _, tick, self.arrivals, _ = position
+        base, ours, theirs, stale, shown, follow, _, tick, _, _ = position
+        self.arrivals = position.arrivals
         block = self._mine(position, ours, ATTACKER)
         attacker_mined = Position(
             base,
@@ -377,7 +398,7 @@ class Races(Reads):
             self.has_own_difficulty = (
                 self.has_own_difficulty or decisions.difficulty(self.rule, parent, BLOCK_WORK) != BLOCK_WORK
             )
-        except NeedsDetail:
+        except NeedsDetail:  # work stays equal in this model, so note the dependence without restarting
             self.has_own_difficulty = True
         for payee, amount in payments:
             total_rewards += float(amount)
@@ -425,7 +446,10 @@ class Races(Reads):
     def _with_arrival(
         self, arrivals: dict[int, Arrival], block: ModelBlock, tick: int, head_height: int, is_first: bool
     ) -> dict[int, Arrival]:
-        """Return `arrivals` with the block added. Its delay is 0 if it `is_first` at its height, else one interval."""
+        """Return `arrivals` with the block added, received at `tick` by miners whose head is at `head_height`.
+
+        Its delay is 0 if it `is_first` among the public blocks of its height, else one interval.
+        """
         if not self.detail.arrivals:
             return arrivals
         arrival_type = Arrival if self.detail.times else ArrivalWithoutTime

@@ -1,18 +1,22 @@
-"""Breadth-first search of the state space by number of deviations.
+"""The model checker's search: all runs that differ from the fault-free run in a few deviations, fewest first.
 
-The last level costs most and can be split across processes, one part per replica at which the deviation happens. Parts
-start from the shared states and are independent, so their results are deterministic and can be merged.
+The `Machine` is the network under test. In each *round* it delivers the messages of the round before; a *calm* round
+has no deviation. A *deviation* (`Move`) is a delay, which costs 1, or a fault such as a loss or crash, which costs 2.
+*Level* n holds the states first reached at cost n. So level 2 comes from a delay in level 1 or a fault in level 0.
 
-Most time goes into fault-free continuations, which usually soon resemble a known state. Such continuations are
-deferred until all others have started, so a time-limited search sees unusual states first; an unlimited one sees all.
+After each deviation the search follows a *path* (`Continuation`) of calm rounds, until all transactions are final or
+the state is known by its *key*, a hash. A path that cycles or grows too long violates liveness. For other violations
+the machine raises `Broken`, whose `Breach` describes them.
 
-*Calm* means fault-free, and a *deviation* (`Move`) is a delay or a fault in one round. *Level* n holds the states that
-need n deviations, where a fault counts twice. A *place* is a replica's index. `Broken` is the exception for a
-violated invariant, and a `Breach` describes the violation.
+`Search.begin` explores level 0. There are two ways to explore each further level:
 
-The `Machine` is the network under test; in each *round* it delivers the messages of the round before. A *path*
-(`Continuation`) is the series of calm rounds after a deviation. A state's *key* is the hash that identifies it. States
-*resemble* each other if they share a *coarse hash*: of messages in flight, final blocks and next timers.
+- `deepen` explores all of it, and keeps its states for the following levels.
+- `try_part` explores the deviations at one *place* (a replica's index), and keeps no states. Such *parts* are
+  independent, so processes can share a large level.
+
+Most time goes into paths, which usually soon *resemble* a known state: they share its *coarse hash*, of messages in
+flight, final blocks and next timers. A part defers such paths until all others have started, so a time-limited search
+sees unusual states first; an unlimited one sees all.
 """
 
 from array import array
@@ -32,9 +36,9 @@ from raclette.sim.harness.slots import Slots
 CALM_ROUNDS_LIMIT = 400
 # A protocol that runs in time slots may need more rounds. It gets `CLOCKED_UNITS` times its `Slots.unit_ms` of time,
 # with `ROUNDS_PER_SLOT` rounds for each slot. Since waiting replicas retransmit, it gets one more round for every
-# `MS_PER_ROUND` milliseconds.
+# `MS_PER_ROUND` milliseconds. A unit is a slot, or a quarter of a transaction's latency if that is longer.
 CLOCKED_UNITS, ROUNDS_PER_SLOT, MS_PER_ROUND = 24, 8, 80
-# Most findings examined per part.
+# A part stops once it has this many findings, even if no replay has confirmed one.
 FOUND_MAX = 5
 
 
@@ -61,11 +65,11 @@ class Finding(NamedTuple):
 
 
 class Part(NamedTuple):
-    """Result of one more deviation at one place: findings, keys of new states, and whether it completed."""
+    """The result of `Search.try_part`."""
 
-    found: list[Finding]
-    states: "array[int]"
-    whole: bool
+    found: list[Finding]  # confirmed or not
+    states: "array[int]"  # the keys of the states that were new
+    whole: bool  # False if findings or `should_stop` ended the part early
 
 
 @dataclass(slots=True)
@@ -75,21 +79,24 @@ class Continuation:
     number: int  # identifies the path in `Search.seen`
     state: State | None  # None once all transactions are final
     origin: int  # an index into `Search._states`, or -1 for the start
-    move: Move | None
+    move: Move | None  # None for the path of level 0
     rounds: int = 0
     waited: bool = False  # the path was already deferred at its current state
 
 
 class Search:
-    """Search over one machine. `should_stop` is polled to stop early; `level` is the current number of deviations."""
+    """Search over one machine. `should_stop` is polled to stop early; `rounds_limit` bounds a path's length.
+
+    `begin` and `deepen` are generators: they explore only while the caller consumes their findings.
+    """
 
     def __init__(
         self, machine: Machine, should_stop: Callable[[], bool], rounds_limit: int = CALM_ROUNDS_LIMIT
     ) -> None:
         self._rounds_limit = rounds_limit
         self.machine = machine
-        self.level = 0
-        self.is_level_complete = True
+        self.level = 0  # the highest level that `deepen` has begun
+        self.is_level_complete = True  # False during `deepen`, and after it has stopped early
         self.should_stop = should_stop
         # The fraction of this level that is done, for the progress bar.
         self.share = 0.0
@@ -100,9 +107,10 @@ class Search:
         # The number of each path that ran into a known state -> the number of the path that it has merged into.
         self._merged_into: dict[int, int] = {}
         self._deferred: deque[Continuation] = deque()
-        # Coarse hashes (`Machine.coarse_hash`) of the known states.
+        # Coarse hashes (`Machine.coarse_hash`) of the known states. Only parts use them; each rebuilds the set.
         self._coarse_hashes: set[int] = set()
-        # States to expand, and the (previous state, move) that reached each; the move None is a calm round.
+        # Parallel lists: the kept states of all levels, and the (index of the previous state, move) that reached each.
+        # The move None is a calm round, and the first state has (-1, None).
         self._states: list[State] = []
         self._origins: list[tuple[int, Move | None]] = []
         # The index in `_states` of each level's first state.
@@ -146,9 +154,11 @@ class Search:
     def try_part(self, place: int, recurs: Callable[[Finding], bool]) -> Part:
         """Explore one more deviation at `place` until a finding is confirmed, then discard the new states.
 
-        `recurs` replays a finding and returns whether the violation recurs.
+        `recurs` replays a finding and returns whether the violation recurs, which confirms it.
         """
-        machine, findings, is_complete = self.machine, list[Finding](), True
+        machine = self.machine
+        findings: list[Finding] = []
+        is_complete = True
         # The tables are the lists and dicts of known values and cached steps. Note their sizes for the rollback below.
         tables = [(table, len(table)) for table in (*machine.tables(), *self._moves.tables(), self.seen)]
         # `machine.locals` lists the states of single replicas. Those that this part adds are rarely needed twice, so
@@ -202,7 +212,7 @@ class Search:
                 return
             except Broken as broken:
                 yield from _finding_unless_omitted(broken, self._moves_to(origin, broken.move))
-                return
+                return  # the exception has ended the generator, so this state's remaining moves are not tried
             if self.machine.key(state) not in self.seen:
                 yield from self._follow(self._begin_path(state, origin, move), keep=keep)
 
@@ -211,8 +221,12 @@ class Search:
         return Continuation(self._path_count, state, origin, move)
 
     def _follow(self, path: Continuation, *, keep: bool) -> Iterator[Finding]:
-        """Follow a path up to a known state. Without `keep`, defer it whenever it resembles a known one."""
-        machine, seen, origin, move = self.machine, self.seen, path.origin, path.move
+        """Follow a path until the run is complete or meets a known state; yield its violation, if any.
+
+        With `keep`, its states join `_states`. Without, the path is deferred whenever it resembles a known state.
+        """
+        machine, seen = self.machine, self.seen
+        origin, move = path.origin, path.move  # how the path's current state was reached
         try:
             while path.state is not None:
                 key = machine.key(path.state)
@@ -234,7 +248,10 @@ class Search:
             yield from _finding_unless_omitted(broken, self._moves_to(path.origin, path.move))
 
     def _merge(self, path: Continuation, other: int) -> None:
-        """Merge a path into another. Raises Broken if that forms a cycle, in which the run would never end."""
+        """Record that `path` goes on as the path numbered `other`.
+
+        Raises Broken if that leads back to `path`: calm rounds are deterministic, so the run would cycle for ever.
+        """
         while other in self._merged_into:
             other = self._merged_into[other]
         if other == path.number:

@@ -4,10 +4,18 @@ The first describes the attack or fault and its effect; the last names violation
 stated only if they were counted at honest nodes, and a setting is never worded as an event. A sentence about one of
 several runs names its seed.
 
-Each run has a *report* (`SimReport.to_json()`) and an *analysis* (the `RunAnalysis` of its events). A *liar* is a
-Byzantine node, and its *lie* is a role with parameters. A *race* (fidelity "instant") simulates mining without a
-network. A report's `attack.groups` has each group of miners with its `hash_share` and its blocks on the `main` chain. A
-*mining rule* is a variant of Bitcoin's rules.
+`summarise_runs` joins the sentences of the `_describe_*` functions, which give none if their topic does not apply.
+Each run has an optional *analysis* (the `RunAnalysis` of its events) and a *report* (`SimReport.to_json()`). All runs
+share their settings, so those are read from the first report. A report's less obvious keys are:
+
+- "height": the length of the chain; missing if the run raised an exception.
+- "submitted" and "transactions": how many transactions were sent, and how many executed.
+- "fidelity": "instant" for a *race*, which simulates mining without a network.
+- "liars": the Byzantine nodes. A *lie* is a *role* with parameters, such as "private-chain confirmations=2".
+- "attack": its "groups" of miners are keyed by lie or "honest"; a race's liars are under "attacker". A group has its
+  "hash_share", its count of blocks on the "main" chain, and its share of the rewards ("revenue").
+
+A protocol is *mined* if it declares `final_by_work`. A *mining rule* is a variant of Bitcoin's fork choice or rewards.
 
 `say(x, "0 to 1")` formats a fraction as a percentage, and `say_time` takes ms. An analysis has its times in ns unless
 noted. `mean` returns an estimate, whose `value` is the number.
@@ -49,6 +57,8 @@ def summarise_runs(
 
     The sentences cover attacks, faults, validator changes, reorganisations and the workload, in this order. If there
     is nothing to say about those, they describe the performance. The checkers' verdict comes last.
+
+    `reports` must not be empty. `analyses` is empty, or has the same runs in the same order.
     """
     # A run that raised an exception has no height.
     completed = [report for report in reports if "height" in report]
@@ -81,13 +91,10 @@ def summarise_runs(
         sentences.insert(0, f"The ledger's code failed: {error}.")
     several = len(reports) > 1
     selected_checkers = scenario.checkers if scenario is not None else ()
-    return [
-        *sentences,
-        *(
-            _describe_violations(reports, several=several)
-            or _describe_passed_checks(completed, analyses, selected_checkers, several=several)
-        ),
-    ]
+    ending = _describe_violations(reports, several=several)
+    if not ending:
+        ending = _describe_passed_checks(completed, analyses, selected_checkers, several=several)
+    return [*sentences, *ending]
 
 
 def attack_result(reports: Sequence[Report]) -> str:
@@ -131,8 +138,8 @@ def _describe_validator_changes(analyses: Sequence[RunAnalysis]) -> Iterator[str
 def _describe_race(reports: Sequence[Report]) -> Iterator[str]:
     """Describe the attacker's revenue or double spends, and the formula's value."""
     groups = [report["attack"]["groups"]["attacker"] for report in reports]
-    # "published" has the values that the papers' formulas predict.
-    share, theory = say(groups[0]["hash_share"], "0 to 1"), reports[0]["attack"].get("published", {})
+    share = say(groups[0]["hash_share"], "0 to 1")
+    theory = reports[0]["attack"].get("published", {})  # the values that the papers' formulas predict
     won = sum(group.get("successes", 0) for group in groups)
     attempts = won + sum(group.get("failures", 0) for group in groups)
     if attempts:  # the attacker tried double spends
@@ -146,6 +153,7 @@ def _describe_race(reports: Sequence[Report]) -> Iterator[str]:
     chain_share = _format_ratio(sum(group["main"] for group in groups), chain_blocks)
     yield f"The attacker had {share} of the hash power and made {chain_share} of the main chain."
     yield from _describe_rewards(groups, reports)
+    # Mention the formula only if it predicts something other than the fair share.
     if "revenue" in theory and theory["revenue"] != groups[0]["hash_share"]:
         yield f"The formula of Eyal and Sirer gives {say(theory['revenue'], '0 to 1')}."
 
@@ -173,18 +181,20 @@ def _parameter(lie: str, name: str) -> str:
 def _describe_attack_revenue(
     reports: Sequence[Report], analyses: Sequence[RunAnalysis], scenario: "Scenario | None"
 ) -> Iterator[str]:
-    """Describe what each attack earned."""
+    """Compare each attacking group's share of the main chain with its hash power, over all runs that have the group."""
     # (report, lie, results of the miners with that lie), for each group of each run.
     groups = [(report, *item) for report in reports for item in report.get("attack", {}).get("groups", {}).items()]
     for lie in dict.fromkeys(lie for _, lie, _ in groups if lie != "honest"):
         attackers = [group for _, name, group in groups if name == lie]
-        shares, role = [group["hash_share"] for group in attackers], lie.split()[0]
+        shares = [group["hash_share"] for group in attackers]  # one for each run
+        role = lie.split()[0]
         if role in _CHAIN_SHARE_ROLES:
             chain_blocks = sum(report["attack"]["height"] for report, name, _ in groups if name == lie)
             chain_share = _format_ratio(sum(group["main"] for group in attackers), chain_blocks)
             who = "The pool" if role in (*POOL_ROLES, "private-chain") else "The attackers"
             yield f"{who} had {say_shares(shares)} of the hash power and made {chain_share} of the main chain."
             yield from _describe_rewards(attackers, reports)
+            # The formula takes a single share below one half, and assumes Bitcoin's rules.
             is_constant_minority = len(set(shares)) == 1 and 2 * shares[0] < 1
             if role == "selfish" and is_constant_minority and not has_mining_rule(reports[0]["protocol"]):
                 yield _describe_selfish_formula(shares[0])
@@ -211,10 +221,11 @@ def _describe_selfish_formula(share: float) -> str:
 def _describe_liars(reports: Sequence[Report], plans: "Sequence[Resolved]") -> Iterator[str]:
     """State the liars' roles and voting power, without repeating what `_describe_attack_revenue` says about them."""
     roles = roles_of(reports)
-    is_one_pool = len(roles) == 1 and roles[0] in _CHAIN_SHARE_ROLES
-    yield from (say_role(reports, role) for role in roles if not (is_one_pool and role in POOL_ROLES))
+    # The sentence on revenue gives a sole mining attack's hash power, and for `POOL_ROLES` replaces that on the role.
+    is_sole_mining_attack = len(roles) == 1 and roles[0] in _CHAIN_SHARE_ROLES
+    yield from (say_role(reports, role) for role in roles if not (is_sole_mining_attack and role in POOL_ROLES))
     # Without plans, `say_power` omits the liars' share, and says only whether the protocol's tolerance was exceeded.
-    yield from say_power(reports, () if is_one_pool else plans)
+    yield from say_power(reports, () if is_sole_mining_attack else plans)
 
 
 def _describe_slippage(reports: Sequence[Report]) -> Iterator[str]:
@@ -264,8 +275,9 @@ def _describe_calls(calls: "Sequence[Call]") -> Iterator[str]:
 def _describe_performance(reports: Sequence[Report], analyses: Sequence[RunAnalysis]) -> Iterator[str]:
     """Describe an uneventful run: propagation and stale blocks under mining, otherwise latency and messages."""
     first = reports[0]
+    averaged = _mean_remark(reports)
     # `largest` has the largest miner's shares (of the hash power, of the main chain).
-    shares, averaged = [analysis.largest[0] for analysis in analyses], _mean_remark(reports)
+    shares = [analysis.largest[0] for analysis in analyses]
     if declaration_of(first["protocol"]).final_by_work and analyses:
         stale, blocks = sum(analysis.lost for analysis in analyses), sum(analysis.made for analysis in analyses)
         if min(shares) > 2 / first["nodes"]:  # more than twice an equal share
@@ -284,7 +296,8 @@ def _describe_performance(reports: Sequence[Report], analyses: Sequence[RunAnaly
     yield from _describe_latency(reports, analyses)
     measured = [analysis.messages for analysis in analyses if analysis.messages is not None]  # per block
     # The reports' totals include the warm-up, so they can replace the measured values only if no run had one.
-    is_known = len(measured) == len(reports) or not (measured or any(analysis.warm_up for analysis in analyses))
+    can_use_totals = not measured and not any(analysis.warm_up for analysis in analyses)
+    is_known = len(measured) == len(reports) or can_use_totals
     if is_known and all(report["height"] and report["messages"] for report in reports):
         per_block = mean(measured or [sum(report["messages"].values()) / report["height"] for report in reports]).value
         has_finality_times = bool(analyses) and all(analysis.final for analysis in analyses)
@@ -294,10 +307,11 @@ def _describe_performance(reports: Sequence[Report], analyses: Sequence[RunAnaly
 
 
 def _describe_latency(reports: Sequence[Report], analyses: Sequence[RunAnalysis]) -> Iterator[str]:
-    """State the median latency, and the 99th percentile if it is much higher. Each needs a value from every run."""
+    """State the median latency, and the 99th percentile if over 1.5 times as high. Omit one that is None in a run."""
     # Each run's (median, 99th percentile) in ms, from the reports if no analysis has them.
     waits = [analysis.waits for analysis in analyses if analysis.waits] or [(r["p50_ms"], r["p99_ms"]) for r in reports]
-    p50s, p99s = ([wait for each in waits if (wait := each[column]) is not None] for column in (0, 1))
+    p50s = [p50 for p50, _ in waits if p50 is not None]
+    p99s = [p99 for _, p99 in waits if p99 is not None]
     if len(p50s) == len(waits):
         median = mean(p50s).value
         p99 = mean(p99s).value if len(p99s) == len(waits) else 0
@@ -343,7 +357,7 @@ def _describe_passed_checks(
         and (not selected_checkers or "agreement" in selected_checkers)
     ):
         clauses.append("no two honest nodes finalised different blocks")
-    proofs = max(report.get("evidence", 0) for report in reports)
+    proofs = max(report.get("evidence", 0) for report in reports)  # stored at one node
     if proofs:
         clauses.append(f"a node held {'up to ' if several else ''}{counted(proofs, 'proof')} of misbehaviour")
     return [f"{capital(listed(clauses))}."] if clauses else [f"{verdict}{runs}."]
@@ -351,6 +365,7 @@ def _describe_passed_checks(
 
 def _describe_violations(reports: Sequence[Report], *, several: bool) -> list[str]:
     """Return a sentence for each violated property, and one for the responsible nodes."""
+    # By checker: the text of its first violation, shown for a single run; its failed runs, shown for `several`.
     first_details: dict[str, str] = {}
     run_counts: dict[str, int] = {}
     for report in reports:

@@ -1,11 +1,17 @@
 """Checker `evidence`: an honest node stores evidence of every equivocation that it receives itself.
 
-It tracks each replica's last vote per kind and height, from the messages that pass the node's gate and not from the
-engine's log. A second vote in the same view for another block must be in the store at the next check, unless the node
-has crashed since. `accountability` covers equivocations that only two nodes together can see.
+A voter equivocates by voting for two blocks at one *position*: (kind of vote, view, height, voter's index). The checker
+finds such pairs in the messages that a node receives, so that it does not depend on the engine's own bookkeeping.
 
-A node's *gate* decodes and verifies its peers' frames. A node runs one *bare* engine, the protocol's own, for each
-*term* (period of one validator set). A vote's *position* is (kind, view, height, voter).
+1. The simulator calls `heard` with each message that a node has decoded and verified. A conflicting vote is noted.
+2. It calls `look` periodically. By then the node must have stored the evidence, unless it has crashed since.
+
+Only a voter's highest view per kind and height is tracked, so conflicts in older views go unchecked. The checker
+`accountability` covers equivocations that only two nodes together can see.
+
+A `Host` is the simulated machine that runs a node. If validators can change, the node's engine is a `TermsEngine`,
+which runs one `instance` per *term* (period of one validator set). `bare_engine` unwraps the protocol's own `engine`,
+and gives its term's `number`.
 """
 
 from raclette.engine.message import carries_block
@@ -24,16 +30,17 @@ from raclette.store.contract import Table
 
 
 class EvidenceKept(Base):
-    """Checker for protocols that declare a `VoteLog`."""
+    """Checker for protocols that declare a `VoteLog`. The inherited `report` records a violation under `name`."""
 
     name = "evidence"
 
     def __init__(self, subject: Subject, log: VoteLog) -> None:
         super().__init__(subject.view_of)
-        # The protocol's two decoders: of the vote in a message, and of the position in a piece of evidence.
+        # `_vote_in(engine, message)` returns the vote that the engine must remember, or None.
+        # `_position_of(engine, evidence)` returns the position of the two votes in the evidence.
         self._vote_in, self._position_of = log
         # (node, its crash count, term, kind, height, voter) -> (view, block hash) of the first vote in the highest
-        # view.
+        # view. With the crash count in the key, a restarted node need not remember earlier votes.
         self._last_votes: dict[tuple[int, int, int, str, int, int], tuple[int, bytes]] = {}
         # (node, its crash count, term) -> the positions for which it must hold evidence, as an ordered set.
         self._expected_evidence: dict[tuple[int, int, int], dict[tuple[str, int, int, int], None]] = {}
@@ -41,11 +48,11 @@ class EvidenceKept(Base):
         self._bare_engine_cache: dict[int, tuple[object, BareEngine | None]] = {}
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
-        """Compare a received vote with the same replica's previous one."""
+        """Compare a vote with its voter's previous one. `peer` has delivered it, and need not be the voter."""
         node, content = host.node, parcel.content
         if not host.honest or not isinstance(content, ConsensusMessage) or not isinstance(node, Node):
             return
-        # Find the bare engine. A `TermsEngine` is the wrapper that runs one `instance` for each term.
+        # A restart or a new term replaces `current_engine`, which invalidates the cached bare engine.
         current_engine: object = node.engine
         if isinstance(current_engine, TermsEngine):
             current_engine = current_engine.instance
@@ -63,11 +70,11 @@ class EvidenceKept(Base):
             return
         process_and_term = (host.index, host.crashes, bare.number)
         key = (*process_and_term, vote.kind, vote.height, vote.sender)
-        view, block_hash = self._last_votes.get(key, (-1, b""))
-        if vote.view > view:
+        known_view, known_hash = self._last_votes.get(key, (-1, b""))  # -1: any first vote has a higher view
+        if vote.view > known_view:
             self._last_votes[key] = (vote.view, vote.block_hash)
         # A vote inside a proposal is exempt: it counts only once the block's body is complete, which may never happen.
-        elif vote.view == view and vote.block_hash != block_hash and not carries_block(content.message):
+        elif vote.view == known_view and vote.block_hash != known_hash and not carries_block(content.message):
             position = (vote.kind, vote.view, vote.height, vote.sender)
             self._expected_evidence.setdefault(process_and_term, {})[position] = None
 
@@ -76,18 +83,20 @@ class EvidenceKept(Base):
         for index, crashes, term in list(self._expected_evidence):
             host = world.hosts[index]
             if host.crashes == crashes and host.ready_at > world.kernel.now:
-                continue  # the node has not processed the votes yet
-            expected_positions, node = self._expected_evidence.pop((index, crashes, term)), host.node
+                continue  # busy until `ready_at`, so the votes may be unprocessed; try again at the next call
+            expected_positions = self._expected_evidence.pop((index, crashes, term))
+            node = host.node
             if host.crashes != crashes or not isinstance(node, Node):
                 continue
-            # The evidence follows the first zero byte of a row. Its label, a prefix, names its term.
+            # A stored value is the accusation's reason, a zero byte, and the evidence.
             stored = [value.partition(b"\0")[2] for _, value in node.store.scan(Table.EVIDENCE)]
             if len(stored) >= EVIDENCE_COUNT_MAX:
                 continue
             terms = node.view.terms()
-            # Once a term has ended (at a *border*), use the term's own `judge`: an engine that only decodes and
-            # verifies.
+            # Once any term has ended (`borders`), the running engine may be of another term than the votes. Then use
+            # their term's `judge`, an engine that only decodes and verifies.
             engine = terms.all[term].judge if terms is not None and terms.borders else node.engine
+            # A prefix labels evidence with (term number, base height). Evidence without a label is of term 0.
             stored_positions = {
                 self._position_of(engine, unlabelled(each)) for each in stored if label_of(each)[0] == term
             }

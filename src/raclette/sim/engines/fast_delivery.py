@@ -1,17 +1,25 @@
 """Message delivery between simulated consensus engines in the fast kernel, which queues no event per counted vote.
 
-Votes are held back until their count at a node reaches a *threshold*, such as a quorum. A *ballot* describes a vote:
-its *place* is its phase, view and height, and its *statement* the value that it supports. A broadcast's arrival times
-are known when it is sent, so the vote is inserted into its place's *row*, a sorted list for each receiver
-(`compiled.VoteTable`). One event per row, its *wake*, is queued for the first count that reaches a threshold. The run's
-trace equals that of `delivery.ReferenceDelivery`.
+With n voters, one phase of voting has n * n arrivals. But an engine acts only when its count reaches a *threshold*,
+such as a quorum, and arrival times are known when a vote is sent. So this module sorts each receiver's votes by arrival
+in advance. For a threshold of 67, a single event at the 67th arrival, a *wake*, hands the engine the votes *held* so
+far, as one `Gathered`. The run's trace must equal that of `delivery.ReferenceDelivery`, which queues every arrival.
 
-A place without a row is *closed* if its votes can affect no node, or *slow* if the plain Python tallies count them. It
-becomes slow in rare cases: its votes conflict, a crash reopens it, or the rows run out. Relayed votes (`is_word`) are
-queued hop by hop. A vote marked `alone` counts in its row, but is delivered singly.
+A *ballot* (`VoteInfo`) describes a vote: its *place* is its phase, view and height, and its *statement* the value that
+it supports. An envelope without a ballot is not counted. A known place is in one of three states:
 
-An engine receives released votes together, in one `Gathered` event. `content` is the hash of a message, or the sum for
-several, for the run's trace. `number` is a copy's frame number, which breaks ties between arrivals from one sender.
+- It has a *row* of `compiled.VoteTable`, with each receiver's sorted votes. Only the row's earliest wake is pending.
+- It is *closed*: its votes can affect no node any more, so its row was freed.
+- It is *slow*: each arrival is an event, counted by the base class. This happens if its votes conflict, if the rows run
+  out, or if a node crashes while the place is closed.
+
+Votes that neighbours relay (`is_word`) bypass the rows. A message that holds more than a vote (`alone`) counts in its
+row, but is delivered by its own event. A *copy* is one transmission to one receiver, and `number` its serial number on
+that link. `content` is the hash of a message, or the sum for several, for the run's trace.
+
+`table.votes[row, receiver]` lists `filled` votes, arrived or in flight, of which the engine has the first `handed`.
+Each has a time, an *order* that breaks ties (see `_current_order`), and a *tag*. A tag below `ALONE` is the author's
+index. A higher one adds a flag for a vote that is never held: an `alone` one, or the receiver's own.
 """
 
 from collections.abc import Hashable, Mapping, Sequence
@@ -58,7 +66,11 @@ _ARRIVAL = place(Kind.ARRIVAL, 0)
 
 
 class FastDelivery(Delivery):
-    """A `Delivery` that counts votes in compiled rows."""
+    """A `Delivery` that counts votes in compiled rows, each with room for `voters` votes per receiver.
+
+    The base class chooses receivers and calls `_send_own` or `_transmit`. It owns the event loop `_world`, each node's
+    Python vote counter in `_tallies`, and the statistics `lost`, `last_arrival` and `_late_arrivals`.
+    """
 
     kernel = "fast"
 
@@ -100,7 +112,7 @@ class FastDelivery(Delivery):
             super()._send_own(envelope, node, receivers)
 
     def _row_of(self, ballot: VoteInfo) -> Row | None:
-        """Return the row for a ballot, or None if its place is slow or closed."""
+        """Find or open the ballot's row; None if its place is closed or slow. A conflicting ballot makes it slow."""
         rows = self._rows
         row = rows.by_place.get(ballot.place)
         if row is not None:
@@ -185,8 +197,10 @@ class FastDelivery(Delivery):
         """Write the vote that was launched last into its row."""
         world, table = self._world, self._rows.table
         is_alone = envelope.ballot is not None and envelope.ballot.alone
-        tag, own_order = sender | ALONE if is_alone else sender, self._current_order(sender)
-        final_height, fates = world.nodes[sender].chain.finalized.number, self._links.fates
+        tag = (sender | ALONE) if is_alone else sender
+        own_order = self._current_order(sender)  # the sender counts its own vote at once
+        final_height = world.nodes[sender].chain.finalized.number
+        fates = self._links.fates
         # The results: the threshold that the sender's own vote reaches (0: none), the number of surplus copies, and the
         # row's next wake.
         reached, repeats, time, node, order = insert_broadcast(
@@ -215,7 +229,11 @@ class FastDelivery(Delivery):
             self._set_wake(row, (time, node, order))
 
     def _queue_repeats(self, current: Envelope | None, previous: Envelope | None, sender: int, repeats: int) -> None:
-        """Queue the copies that `insert_broadcast` left out, of the `current` vote or an overtaken `previous` one."""
+        """Queue an event for each of the `repeats` surplus copies that `insert_broadcast` wrote to `table.again`.
+
+        A row keeps only an author's earliest copy at each receiver. The surplus one is of the `current` envelope, or of
+        the `previous` one if the new copy overtakes it. None stands for an `alone` vote, which `_queue_all` queues.
+        """
         for receiver, arrival, number, is_overtaken in self._rows.table.again[:repeats].tolist():
             envelope = previous if is_overtaken else current
             if envelope is not None:
@@ -309,8 +327,6 @@ class FastDelivery(Delivery):
             if is_alone:
                 world.deliver(receiver, envelope)
             return
-        # The first `handed` votes are delivered. A tag is the author's index; from ALONE up it also has a flag, which
-        # marks a vote that is never held (an `alone` one, or the receiver's own).
         is_held = (
             index >= rows.table.handed[row.index, receiver]
             and rows.table.votes[row.index, receiver, index, VOTE_TAG] < ALONE
@@ -342,20 +358,18 @@ class FastDelivery(Delivery):
 
     def _held_votes(self, row: Row, node: int, count: int) -> list[HeldVote]:
         """Return those of the first `count` votes that the engine has not received."""
-        rows, index = self._rows, row.index
+        table = self._rows.table
         held = []
-        for position in range(int(rows.table.handed[index, node]), count):
-            author = int(rows.table.votes[index, node, position, VOTE_TAG])
+        for position in range(int(table.handed[row.index, node]), count):
+            author = int(table.votes[row.index, node, position, VOTE_TAG])
             if author < ALONE:  # a tag with a flag marks a vote that is never held
-                number = int(rows.table.votes[index, node, position, VOTE_ORDER]) & _NUMBER_MASK
-                held.append(
-                    HeldVote(
-                        int(rows.table.votes[index, node, position, VOTE_TIME]), author, number, row.envelopes[author]
-                    )
-                )
+                number = int(table.votes[row.index, node, position, VOTE_ORDER]) & _NUMBER_MASK
+                arrival = int(table.votes[row.index, node, position, VOTE_TIME])
+                held.append(HeldVote(arrival, author, number, row.envelopes[author]))
         return held
 
     def on_crash(self, node: int) -> None:
+        """Forget the votes that have reached the node, so that it counts from zero after a restart."""
         super().on_crash(node)
         for row in self._rows.by_place.values():
             self._rows.drop_arrived(row, node, self._world.now)
@@ -393,7 +407,7 @@ class FastDelivery(Delivery):
             self._move_to_tallies(next(iter(rows.by_place.values())))
 
     def _move_to_tallies(self, row: Row) -> None:
-        """Move a row's place to the reference tallies."""
+        """Make the row's place slow: copy each node's count and held votes to its tally, and free the row."""
         rows, world, ballot = self._rows, self._world, row.ballot
         for node in world.nodes:
             receiver = node.index
@@ -409,12 +423,7 @@ class FastDelivery(Delivery):
                 author = int(rows.table.votes[row.index, receiver, position, VOTE_TAG])
                 if author < ALONE:
                     number = int(rows.table.votes[row.index, receiver, position, VOTE_ORDER]) & _NUMBER_MASK
-                    self._queue_copy(
-                        row.envelopes[author],
-                        author,
-                        receiver,
-                        int(rows.table.votes[row.index, receiver, position, VOTE_TIME]),
-                        number,
-                    )
+                    arrival = int(rows.table.votes[row.index, receiver, position, VOTE_TIME])
+                    self._queue_copy(row.envelopes[author], author, receiver, arrival, number)
         self._slow_places[ballot.place] = ballot
         rows.close(row)

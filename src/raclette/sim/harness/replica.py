@@ -41,8 +41,8 @@ if TYPE_CHECKING:
     from raclette.sim.harness.world import EngineWorld
 
 CHAIN_ID = 7
-# Kinds of critical crash points: just after a send (WORD) or a finalisation (FINAL), while writes of the same event are
-# still to come.
+# Values of `Replica.dies_when`: crash just after a send (WORD) or a finalisation (FINAL), if a write of the same event
+# is still to come. This exposes an engine that acts before it has persisted what it must remember.
 WORD, FINAL = "word", "final"
 _CHAIN_EFFECTS = (Adopt, Finalize, Certify)
 _SEND_EFFECTS = (Broadcast, Publish, Send)
@@ -50,12 +50,15 @@ _SEND_EFFECTS = (Broadcast, Publish, Send)
 
 @dataclass
 class Disk:
-    """Durable state: engine records, and final blocks with certificates. `journal` holds unsynced writes."""
+    """What a replica restarts from. A write is a record (`Persist`), or a final block with its certificate.
+
+    `write` puts it in the `journal`, of which a crash keeps only a prefix. `sync` moves it to `records` or `finals`.
+    """
 
     records: dict[bytes, bytes] = field(default_factory=dict)
     finals: list[tuple[Block, bytes]] = field(default_factory=list)
-    # With `world.keeps_all_blocks`: adopted blocks and certificates by hash, and the head's hash. They bypass the
-    # journal.
+    # Used only with `world.keeps_all_blocks`, where blocks that are not final survive too: adopted blocks (parents
+    # first) and certificates by hash, and the head's hash (empty: none). These and `finals` then bypass the journal.
     blocks: dict[bytes, Block] = field(default_factory=dict)
     certificates: dict[bytes, bytes] = field(default_factory=dict)
     head: bytes = b""
@@ -71,7 +74,7 @@ class Disk:
             self.sync()
 
     def store(self, entry: Persist | tuple[Block, bytes]) -> None:
-        """Make one write durable."""
+        """Make one write durable. A record with the value None deletes its key."""
         if not isinstance(entry, Persist):
             self.finals.append(entry)
         elif entry.value is None:
@@ -128,7 +131,7 @@ def feed(engine: Engine, chain: LightChain, event: Event | bytes) -> tuple[Effec
 
 
 def replica_name(place: int, number: int | None = None) -> str:
-    """Return the name of the instance at this place. The second instance of the twin `number` is like r1'(4)."""
+    """Return the name of the instance at this place. A twin at place 4 that shares the key of r1 is r1'(4)."""
     return f"r{place}" if number in (None, place) else f"r{number}'({place})"
 
 
@@ -136,6 +139,9 @@ class Replica:
     """One running engine instance. `place` is its index in the world, and `number` the index of its key.
 
     The two differ only for the second of two *twins*: instances that share a key, and therefore equivocate.
+
+    The object outlives crashes. It is down until `start`, which rebuilds `chain` from `disk`, calls `boot` for a new
+    `engine`, and hands it `Started`. Events then go through `handle` until `crash`.
     """
 
     def __init__(self, world: "EngineWorld", place: int, number: int, node_id: bytes) -> None:
@@ -145,22 +151,24 @@ class Replica:
         self.node_id = node_id
         self.disk = Disk()
         self.up = False
-        # Due time of each timer.
+        # Name -> due time (ns, on the world's clock). `world.timer` adds an entry; removing it cancels the timer.
         self.timers: dict[str, int] = {}
-        self.finalized: list[bytes] = []  # hashes of the final blocks from height 1 on, without gaps
+        # The world appends to these two histories, and a crash does not clear them.
+        self.finalized: list[bytes] = []  # if honest: hashes of the final blocks from height 1 on, without gaps
         self.sent: list[Message] = []
-        self.boots = 0
+        self.boots = 0  # the number of calls of `start`
         self.skew = 0  # ns by which the local clock is ahead
-        self.power = 0  # hashes per second
+        self.power = 0  # hashes per second; 0 if it does not mine
         # The replica crashes after carrying out this many more effects; -1 if no such crash is planned.
         self.dies_after = -1
         # The kind of crash point at which it crashes next: WORD or FINAL; empty: none.
         self.dies_when = ""
-        # Called when such a crash is due; the callback must crash the replica.
+        # Whoever sets `dies_after` or `dies_when` must also set this to a callback that calls `crash`. With the
+        # default, the event's remaining effects are dropped but the replica stays up.
         self.on_death: Callable[[Replica], None] = lambda replica: None
-        self.chain = LightChain(CHAIN_ID)
-        self.engine: Any = None
-        # The proof of work that is being searched.
+        self.chain = LightChain(CHAIN_ID)  # blocks and transaction `pool`, in memory; a placeholder until `boot`
+        self.engine: Any = None  # an `Engine` from `boot` on; `Any` lets checkers read its protocol's own fields
+        # The engine's request for the proof of work that is being searched; None while it is not mining.
         self.search: Seal | None = None
         # Counts the changes of `search`, so that the result of a replaced search is ignored.
         self._searches = 0
@@ -231,7 +239,10 @@ class Replica:
         self.handle(Started(self.clock))
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
-        """Pass an event to the engine, execute its effects in order, show them to the checkers, and return them."""
+        """Pass an event to the engine, execute its effects in order, show them to the checkers, and return them.
+
+        If a planned crash interrupts them, the result still includes those that were not executed.
+        """
         if not self.up:
             return ()
         world = self.world
@@ -244,7 +255,7 @@ class Replica:
         adopted = False
         for index, effect in enumerate(effects):
             if self.dies_after >= 0:
-                if not self.dies_after:
+                if self.dies_after == 0:
                     self._die_during(event, effects[:index])
                     return effects
                 self.dies_after -= 1
@@ -280,7 +291,7 @@ class Replica:
         self.on_death(self)
 
     def carry_out(self, effect: Effect) -> None:
-        """Execute one effect."""
+        """Execute one effect. The frequent kinds are tested here, and the rest in `_carry_out_rare`."""
         world = self.world
         if isinstance(effect, SetTimer):
             world.timer(self, effect.name, effect.delay)
@@ -305,7 +316,7 @@ class Replica:
                 apply_to_chain(self.chain, effect)
                 if world.keeps_all_blocks:
                     self.disk.certificates[block_hash] = certificate
-            case Fetch():
+            case Fetch():  # asks peers for a block, so it syncs the disk as a send does
                 self.disk.barrier()
                 world.fetch(self, effect)
             case Accuse():
@@ -352,7 +363,7 @@ class Replica:
         self._searches += 1
 
     def _seal(self, effect: Seal) -> None:
-        """Replace the running search by one for this header."""
+        """Replace the running search by one for this header. Its duration is drawn at random, by `power`."""
         self._set_search(effect)
         world, search_number = self.world, self._searches
 
@@ -382,7 +393,7 @@ class Replica:
         self.world.note(self, "crash", {"wiped": wipe})
 
     def submit(self, transaction: bytes) -> None:
-        """Add a client's transaction to the pool."""
+        """Add a client's transaction to the pool. If that was empty, `Pending` tells the engine that there is work."""
         if not self.up:
             return
         if self.world.sink is not None:

@@ -1,11 +1,19 @@
 """The simulated clients of a `Usage`: payments, attempts to use or change permissions, and a secret election.
 
+A `Usage` is the part of a simulation's config that scripts these clients. They test that nodes lose no transaction.
+
 A node that acknowledges a transaction *promises* to get it executed or to report its drop (REP-5 in
 spec/repetition.md). These clients do not resend a promised transaction. If the node loses it, `missing` keeps reporting
 it and the run fails.
 
-An *attempt* is a member's transaction that the chain may refuse; it is offered only once. Payments and the election's
-transactions are *required*: they must be executed.
+An *order* is a transaction with the state of its submission. Orders have three sources:
+
+- A *payment* is a transfer to oneself. It is *required*: it, or a rival with the same nonce, must be executed.
+- An *attempt* is a transaction of a *member*, an account that may lack the permission for it. It is offered only once.
+- The election is a script of *steps*, each a batch of required transactions. A step is sent when the one before it is
+  final; an empty step waits for the election's deadline.
+
+A `Host` is the simulated machine that runs a node. The world passes each of its notices to `observe`.
 """
 
 from collections import Counter
@@ -42,28 +50,28 @@ class _Order:
     transaction: Transaction
     node: int  # where the search for the next node to try begins, modulo the number of nodes
     required: bool  # it must be executed, and so is retried
-    promiser: Host | None = None  # the node that has acknowledged it
+    promiser: Host | None = None  # the last honest node to acknowledge it; None before that, or once a drop frees it
     crashes: int = 0  # that node's number of crashes at the acknowledgement
 
 
 class UsageClients:
-    """Schedule of payments, attempts and the election's steps. `counts` has the answers that they got.
+    """All clients of one run. Creating the object schedules their submissions; `decode` parses a raw transaction.
 
     `subject` gives access to the run under test: its config, its genesis, and the chain of each node (`view_of`).
     """
 
     def __init__(self, world: World, subject: Subject, decode: Callable[[bytes], Transaction]) -> None:
         self._world, self._subject, self._decode = world, subject, decode
-        self._faults_end_at = quiet_from(subject.config.faults)
+        self._faults_end_at = quiet_from(subject.config.faults)  # ns; a node that is down later stays down
         self._orders: dict[bytes, _Order] = {}  # by encoded transaction
-        self.counts: Counter[str] = Counter()
+        self.counts: Counter[str] = Counter()  # answers: "acknowledged", "refused:<reason>", "dropped:<reason>"
         usage = subject.config.usage
         # The election's remaining steps, each a tuple of transactions.
         self._remaining_steps = (
             list(script_of(usage.election, subject.genesis.chain_id).steps) if usage.election else []
         )
         self._payers = {payer_key(payment.payer).address for payment in usage.payments}
-        self._current_step: tuple[bytes, ...] | None = None  # the step that was sent and is not final yet
+        self._current_step: tuple[bytes, ...] | None = None  # the step sent last; None while the next is scheduled
         for payment in usage.payments:
             self._schedule(payment.at, partial(self._pay, payment))
         for number, attempt in enumerate(usage.attempts):
@@ -73,7 +81,7 @@ class UsageClients:
         world.observers.append(self)
 
     def _schedule(self, at: int, action: Callable[[], None]) -> None:
-        """Schedule an action; those of one time run in the order of these calls."""
+        """Schedule an action for the time `at` (ns); those of one time run in the order of these calls."""
         self._world.plan(at, Kind.CLIENT, node=0, content=0, action=lambda _: action(), argument=None)
 
     def _pay(self, payment: Payment) -> None:
@@ -98,23 +106,27 @@ class UsageClients:
         if host is not None and not self._is_promised(order):
             order.node = host.index + 1
             self._submit(order, host)
-        # Retry if no honest node runs, or if this node's final chain has not used the order's nonce yet.
-        if host is None or self._next_nonces(self._subject.view_of(host).finalized)[order.transaction.sender] <= (
-            order.transaction.nonce or 0
-        ):
-            self._schedule(self._world.kernel.now + RETRY_NS, partial(self._submit_until_final, order))
+        if host is not None:
+            final_nonces = self._next_nonces(self._subject.view_of(host).finalized)
+            # A transaction without a nonce counts as its sender's first.
+            if final_nonces[order.transaction.sender] > (order.transaction.nonce or 0):
+                return
+        # Keep polling a promised order too, since the promise may end.
+        self._schedule(self._world.kernel.now + RETRY_NS, partial(self._submit_until_final, order))
 
     def _submit_attempt(self, attempt: Attempt, number: int) -> None:
-        """Offer an attempt once. A Byzantine node gets it with the nonce that an honest one expects.
+        """Offer an attempt once, with the nonce that an honest node expects; skip it if no honest node runs.
 
+        It goes to `attempt.node` if that is Byzantine, and otherwise to the first running honest node from there on.
         On a ledger without nonces, the attempt's serial `number` makes it unique.
         """
         genesis, honest = self._subject.genesis, self._find_honest_host(attempt.node)
         if honest is None:
             return
-        if has_nonces(genesis.ledger):
-            number = self._subject.view_of(honest).next_nonce(member_key(attempt.member).address) + attempt.ahead
-        raw = sign_attempt(attempt, genesis, number)
+        nonce = number
+        if has_nonces(genesis.ledger):  # a positive `ahead` leaves a gap in the member's nonces
+            nonce = self._subject.view_of(honest).next_nonce(member_key(attempt.member).address) + attempt.ahead
+        raw = sign_attempt(attempt, genesis, nonce)
         order = self._orders.setdefault(raw, _Order(self._decode(raw), attempt.node, required=False))
         host = self._world.hosts[attempt.node % len(self._world.hosts)]
         self._submit(order, honest if host.honest else host)
@@ -171,7 +183,7 @@ class UsageClients:
             for order in self._orders.values():
                 if order.promiser is host and order.transaction.hash.hex() == notice.detail["hash"]:
                     # A payment stays valid until its nonce is used, so only a drop for its age ends the promise
-                    # (REP-5).
+                    # (REP-5). Any reported drop ends the promise for other orders.
                     is_owed = order.transaction.sender in self._payers and notice.detail["reason"] != "too-old"
                     order.promiser = host if is_owed else None
 
@@ -182,7 +194,7 @@ class UsageClients:
 
     def _executed(self, head: Header) -> Iterable[bytes]:
         """Return these clients' transactions in the chain up to `head`."""
-        branch = self._subject.archive.branch(head)
+        branch = self._subject.archive.branch(head)  # from the simulator's own record of blocks
         return (raw for block in branch for raw in block.transactions if raw in self._orders)
 
     def _next_nonces(self, head: Header) -> Counter[bytes]:

@@ -3,10 +3,14 @@
 Whatever one peer sends, the late node must catch up in bounded time, store no invalid certificate, penalise provable
 lies and nothing else, and release its sync state.
 
-The *late node* (index `LATE_NODE`) is the node whose sync is tested. A *return* is one absence of it and
-the sync that follows. The *liar* is the one peer whose frames the `Interceptor` corrupts in a return. Each check of
-`ReturnRunner` gives (checker's name, description) for a violation, or None. `network.node()` without an index is the
-late node. A fault's `answer` is the kind of frame that it corrupts, and its `way` the corruption.
+The entry point is the function `play`. A schedule has two parts, of which either may be empty:
+
+- *Meetings* run the sync state machine alone, against scripted peers.
+- *Returns* run in one simulated network. In each, the *late node* (`LATE_NODE`) is away while the `ONLINE_NODES`
+  execute *bursts* of a few transactions, and then comes back and syncs.
+
+During that sync, the `Interceptor` corrupts the frames (network messages) of at most one peer, the return's *liar*. A
+fault names a kind of frame (`answer`) and a corruption (`way`): ("headers", "reversed") reverses a list of headers.
 """
 
 from collections import Counter
@@ -33,9 +37,10 @@ CATCH_UP_TIMEOUT_NS = 40 * SECOND
 CLEANUP_TIMEOUT_NS = 30 * SECOND
 # Limit of responses in one return: several times the number needed to request the chain block by block.
 ANSWERS_MAX = 300
-# Faults that an honest peer with a slow or broken link can show.
+# The ways that a slow or broken link explains: a frame is dropped, delayed, or lost with its connection.
 LINK_FAULTS = frozenset((SILENT, LATE, GONE))
 # Responses that an honest peer never sends, as (kind of frame, key of `faulty_responses.ROW_CORRUPTIONS`).
+# "crossed" rotates the values among the rows; "renamed" corrupts the last row's key, and "changed" its value.
 PROVABLE_LIES = frozenset(
     (answer, way)
     for answer, ways in {
@@ -47,14 +52,18 @@ PROVABLE_LIES = frozenset(
 
 
 class ReturnRunner:
-    """Runner of returns; `breaches` collects the violations."""
+    """Plays returns one after another on the same network, which logs to `sink`. `breaches` collects the violations.
+
+    Each `_await_*` and `_find_*` method is a check: it returns (checker's name, description) of a violation, or None.
+    `network.node()` without an index is the late node, and `network.now` is in ns.
+    """
 
     def __init__(self, schedule: LateSchedule, sink: Sink | None) -> None:
         self.network = LateNetwork(schedule, sink)
         self.breaches: list[Breach] = []
         self.happened: Counter[str] = Counter()  # statistics for the outcome
         self._interceptor = Interceptor(self.network.world, LATE_NODE, Random(schedule.seed, _STREAM))
-        # Peers that have lied to the late node since it started.
+        # Ids of all liars since the late node last started. Answers that they still owe do not count as leftover state.
         self._liars: set[bytes] = set()
         # The (block hash, certificate) pairs that are already verified.
         self._verified: set[tuple[bytes, bytes]] = set()
@@ -62,24 +71,24 @@ class ReturnRunner:
     def play(self, plan: Return) -> None:
         """Take the late node away, bring it back, and run the checks.
 
-        The node is away for `apart` idle seconds and `missed` bursts of transactions. During its sync, `live` more
-        bursts follow, the faults in `wrongs` are injected, and a `deaf` node gets no gossiped transactions.
+        By the fields of `plan`, the node is away for `apart` idle seconds and `missed` bursts. During its sync, `live`
+        more bursts follow, each slowing its links by `slow` ms. Meanwhile the faults in `wrongs` are injected, and a
+        `deaf` node gets no gossiped transactions. At most one violation is recorded.
         """
         network, interceptor = self.network, self._interceptor
-        network.leave(plan.absence, plan.apart * SECOND)
+        network.leave(plan.absence, plan.apart * SECOND)  # also clears the penalties of the previous return
         for _ in range(plan.missed):
             network.submit_burst()
         interceptor.begin(plan.wrongs, deaf=plan.deaf)
         network.come_back(plan.absence)
-        if plan.absence != ALONE:  # every absence but a partition restarts the node
+        if plan.absence != ALONE:  # ALONE is a partition; every other absence restarts the node
             self._liars.clear()
         began = network.now
         self._submit_during_sync(plan.live, plan.slow * MILLISECOND)
         violation = self._await_catch_up()
         if not violation:
-            self.happened["slowest-return-ms"] = max(
-                self.happened["slowest-return-ms"], (network.now - began) // MILLISECOND
-            )
+            catch_up_ms = (network.now - began) // MILLISECOND
+            self.happened["slowest-return-ms"] = max(self.happened["slowest-return-ms"], catch_up_ms)
             interceptor.stop_injecting()
             if interceptor.liar >= 0:  # -1 if no fault was injected
                 self._liars.add(network.node(interceptor.liar).node_id)
@@ -106,7 +115,7 @@ class ReturnRunner:
             network.add_link_delay(extra_ns)
             network.advance(SETTLE_NS + extra_ns)
             network.submit_burst(wait=False)
-        network.add_link_delay(-burst_count * extra_ns)
+        network.add_link_delay(-burst_count * extra_ns)  # restores the original delay
 
     def _await_catch_up(self) -> tuple[str, str] | None:
         """Advance the simulation until the late node has caught up; return a violation if that takes too long."""
@@ -147,8 +156,8 @@ class ReturnRunner:
     def _find_unjust_penalty(self) -> tuple[str, str] | None:
         """Find a penalty against a node that was honest or merely slow, including the late node."""
         # A liar that has shown only link faults counts as honest.
-        is_slow = all(fault.way in LINK_FAULTS for fault in self._interceptor.injected)
-        honest = [other for other in ONLINE_NODES if is_slow or other != self._interceptor.liar]
+        only_link_faults = all(fault.way in LINK_FAULTS for fault in self._interceptor.injected)
+        honest = [other for other in ONLINE_NODES if only_link_faults or other != self._interceptor.liar]
         for judge, blamed in [pair for other in honest for pair in ((LATE_NODE, other), (other, LATE_NODE))]:
             if self._is_penalised(blamed, judge):
                 counts = self.network.node(judge).penalties.counts()
@@ -174,7 +183,8 @@ class ReturnRunner:
 
     def _find_false_certificate(self) -> tuple[str, str] | None:
         """Find a stored certificate that another node's engine rejects."""
-        engine, chain = self.network.node(0).engine, self.network.node().chain
+        engine = self.network.node(0).engine  # of a node that stayed online
+        chain = self.network.node().chain
         verify_signature = self.network.world.verifier.holds
         for number in range(1, chain.finalized.number + 1):
             header = chain.canonical(number)
@@ -182,6 +192,7 @@ class ReturnRunner:
             if header is None or not certificate or (header.hash, certificate) in self._verified:
                 continue
             try:
+                # The engine checks the structure, and returns the signatures that remain to be verified.
                 is_valid = all(map(verify_signature, engine.check_certificate(header, certificate)))
             except PeerFault:
                 is_valid = False
@@ -203,17 +214,21 @@ def _play_meetings(schedule: LateSchedule, tactic: str) -> Outcome:
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail),)
     counts = dict(sorted(happened.items()))
-    return Outcome(schedule.seed, tactic, breaches, counts, sha256(repr(counts).encode()).hexdigest()[:16])
+    digest = sha256(repr(counts).encode()).hexdigest()[:16]  # stands in for a simulation's fingerprint of the run
+    return Outcome(schedule.seed, tactic, breaches, counts, digest)
 
 
 def play(schedule: LateSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule until a meeting or a return fails."""
+    """Run the schedule until a meeting or a return fails. `tactic` only labels the outcome.
+
+    If returns are played, the outcome has their statistics alone, without those of the meetings.
+    """
     if schedule.meetings:
         outcome = _play_meetings(schedule, tactic)
         if outcome.failed or not schedule.returns:
             return outcome
     run = ReturnRunner(schedule, sink)
-    run.network.build_initial_chain(schedule.grown)
+    run.network.build_initial_chain(schedule.grown)  # a number of bursts
     for plan in schedule.returns:
         if not run.breaches:
             run.play(plan)

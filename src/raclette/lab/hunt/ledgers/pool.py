@@ -1,9 +1,12 @@
 """Reference model of the mempool: two lists, from which everything else is recomputed.
 
-`run_pool_schedule` compares it with `chain/mempool.py`, whose documented limits are the source of these rules.
+A randomised test, `run_pool_schedule`, applies the same operations to this model and to `chain/mempool.py`, and
+compares them. The rules come from the real pool's documented limits (`MempoolLimits`).
 
-- A *lane* is one sender's transactions by nonce, and its *tail* has the highest. A *loose* transaction has no nonce.
-- A transaction is *pending* if no nonce is missing before it.
+- A *lane* is one sender's transactions by nonce, and its *tail* has the highest. Only tails are evicted.
+- A *loose* transaction has no nonce, as on a ledger of coins. It is a lane by itself.
+- A transaction is *pending* if no nonce is missing before it. If the chain expects nonce 3 and the lane has 3, 4 and 6,
+  then 3 and 4 are pending, 5 is the *first missing* nonce, and the tail 6 waits behind that *gap*.
 - *Rivals* exclude each other: they have the same sender and nonce, or share a conflict key, such as a spent coin.
 - A *held* transaction depends on another in the pool, and waits outside the lanes until that one has left.
 - `Sent` is a test transaction: `raw` has its bytes, and `reading` its decoded fields.
@@ -21,8 +24,12 @@ from raclette.primitives.units import SECOND
 class PoolRules(Protocol):
     """The part of a ledger's `Model` that a pool depends on.
 
-    `admit` returns the sender's funds and the transaction's maximum cost (a `Standing`), or None to refuse it.
-    `awaited` returns the raw, unconfirmed transaction on which `sent` depends, if any.
+    All answers are for the block after the current head, so they change as the caller executes or undoes blocks.
+
+    - `price` is what the transaction pays per gas, or None if that block cannot include it at any fee.
+    - `base_fee` is the lowest price that the block includes.
+    - `admit` returns the sender's funds and the transaction's maximum cost (a `Standing`), or None to refuse it.
+    - `awaited` returns the raw, unconfirmed transaction on which `sent` depends, if any.
     """
 
     base_fee: int
@@ -37,12 +44,12 @@ class PoolRules(Protocol):
 
 
 class PoolEntry(NamedTuple):
-    """A pooled transaction, with its maximum `cost`, its arrival number `place` and its arrival time `since` (ns)."""
+    """A pooled transaction."""
 
     sent: Sent
-    cost: int
-    place: int
-    since: int
+    cost: int  # the most that it can take from the sender's funds
+    place: int  # its serial number in the order of arrival, which identifies the entry
+    since: int  # its arrival time (ns), from which its age counts
 
     @property
     def sender(self) -> bytes:
@@ -50,6 +57,7 @@ class PoolEntry(NamedTuple):
 
     @property
     def nonce(self) -> int:
+        """The position in its lane; 0 for a loose transaction."""
         return self.sent.reading.nonce or 0
 
     @property
@@ -69,13 +77,14 @@ def _without(transactions: Iterable[PoolEntry], gone: Iterable[PoolEntry]) -> li
 
 
 def _lane_of(member: PoolEntry, transactions: Iterable[PoolEntry]) -> dict[int, PoolEntry]:
+    """Return the lane of `member` among `transactions`, by nonce."""
     if member.is_loose:
         return {0: member}
     return {entry.nonce: entry for entry in transactions if entry.sender == member.sender}
 
 
 class PoolModel:
-    """Mempool model on the chain of `model`.
+    """The expected contents of a mempool. It reads the chain's state from `model`, and never changes that.
 
     `in_lanes` has the transactions in lanes, so not the `held` ones. `evicted` collects those that were removed to make
     room, until the caller clears it.
@@ -87,17 +96,18 @@ class PoolModel:
         self.in_lanes: list[PoolEntry] = []
         self.held: list[PoolEntry] = []
         self.evicted: list[PoolEntry] = []
-        self._arrivals = 0
+        self._arrivals = 0  # the last `PoolEntry.place` given out
         self._nonces_before: dict[bytes, int] = {}  # by sender; see `record_nonces`
 
     def __len__(self) -> int:
         return len(self.in_lanes) + len(self.held)
 
     def __contains__(self, raw: bytes | None) -> bool:
+        """Return whether the transaction is in a lane or held. None (nothing `awaited`) is never in the pool."""
         return any(entry.sent.raw == raw for entry in (*self.in_lanes, *self.held))
 
     def first_missing_nonce(self, sender: bytes) -> int:
-        """Return the sender's first missing nonce."""
+        """Return the sender's lowest nonce that is neither used on the chain nor in its lane."""
         pooled_nonces = {entry.nonce for entry in self.in_lanes if entry.sender == sender}
         nonce = self._ledger.next_nonce(sender)
         while nonce in pooled_nonces:
@@ -109,7 +119,7 @@ class PoolModel:
         return entry.is_loose or entry.nonce < self.first_missing_nonce(entry.sender)
 
     def _lowest_price(self, entry: PoolEntry) -> int:
-        """Return the lowest price among this transaction and its direct predecessors, which must be mined first."""
+        """Return the lowest price from this transaction down its lane to any gap: those must be mined first."""
         lane, nonce, lowest = _lane_of(entry, self.in_lanes), entry.nonce, self._price(entry)
         while nonce in lane:
             lowest = min(lowest, self._price(lane[nonce]))
@@ -129,27 +139,28 @@ class PoolModel:
         Unlike a client's transaction, one that a peer has `relayed` may pay less than the base fee, or be *futile*:
         sure to fail when executed.
         """
-        limits, fee, standing = self._limits, self._ledger.price(sent), self._ledger.admit(sent)
+        limits = self._limits
+        price = self._ledger.price(sent)
+        standing = self._ledger.admit(sent)
         if sent.raw in self or len(sent.raw) > limits.transaction_bytes_max or standing is None:
             return False
-        if fee is None or fee < max(limits.fee_min, 0 if relayed else self._ledger.base_fee):
+        if price is None or price < max(limits.fee_min, 0 if relayed else self._ledger.base_fee):
             return False
         self._arrivals += 1
         new = PoolEntry(sent, standing.cost, self._arrivals, now)
         if self._ledger.awaited(sent) is not None:
             return self._hold(new)
-        # A transaction may replace at most one rival, and must outbid it.
         rivals = [entry for entry in self.in_lanes if _are_rivals(entry, new)]
-        if (
-            (standing.futile and not relayed)
-            or len(rivals) > 1
-            or not all(self._outbids(fee, entry) for entry in rivals)
-        ):
+        if standing.futile and not relayed:
+            return False
+        # A transaction may replace at most one rival, and must outbid it.
+        if len(rivals) > 1 or not all(self._outbids(price, entry) for entry in rivals):
             return False
         own = [entry for entry in _without(self.in_lanes, rivals) if entry.sender == new.sender]
         if not new.is_loose and not self._fits_lane(new, own, standing):
             return False
-        # Make room, first within the sender's limits and then within the pool's.
+        # Make room, first within the sender's limits and then within the pool's. `evicted` includes `displaced`, but
+        # not the replaced rival.
         displaced = self._displaced_by(new, own)
         evicted = None if displaced is None else self._evicted_by(new, rivals, displaced)
         if evicted is None:
@@ -168,18 +179,18 @@ class PoolModel:
         self.held = held
         return True
 
-    def _outbids(self, fee: int, rival: PoolEntry) -> bool:
-        """Return whether `fee` exceeds the rival's price, by at least `price_bump` percent."""
-        return fee > self._price(rival) and 100 * fee >= self._price(rival) * (100 + self._limits.price_bump)
+    def _outbids(self, price: int, rival: PoolEntry) -> bool:
+        """Return whether `price` exceeds the rival's price, by at least `price_bump` percent."""
+        return price > self._price(rival) and 100 * price >= self._price(rival) * (100 + self._limits.price_bump)
 
     def _fits_lane(self, new: PoolEntry, own: Sequence[PoolEntry], standing: Standing) -> bool:
         """Return whether the nonce is in range, and the sender can pay for `new` and its `own` other transactions."""
-        is_near = (
+        is_nonce_in_range = (
             self._ledger.next_nonce(new.sender)
             <= new.nonce
             <= self.first_missing_nonce(new.sender) + self._limits.gap_max
         )
-        return is_near and sum(entry.cost for entry in (*own, new)) <= standing.funds
+        return is_nonce_in_range and sum(entry.cost for entry in (*own, new)) <= standing.funds
 
     def _closes_gap(self, new: PoolEntry, later: PoolEntry) -> bool:
         """Return whether `new` has its sender's first missing nonce, for which `later` waits."""
@@ -203,7 +214,10 @@ class PoolModel:
     def _evicted_by(
         self, new: PoolEntry, rivals: Sequence[PoolEntry], displaced: Sequence[PoolEntry]
     ) -> list[PoolEntry] | None:
-        """Return the displaced transactions and the worst tails that make room; None if one of those must stay."""
+        """Return `displaced` plus the tails that must go to keep the whole pool's limits; None to refuse `new`.
+
+        Tails are taken strictly worst first. If the worst is the rival or may not be evicted, no other is tried.
+        """
         # `rest` are the candidates for eviction. They include the displaced transactions, which may be picked again.
         leaving, rest = list(displaced), self.in_lanes
         while self._overflows([*_without(self.in_lanes, (*rivals, *leaving)), *self.held, new]):
@@ -227,8 +241,8 @@ class PoolModel:
         """
         if tail.sender == new.sender and not tail.is_loose:
             return self._closes_gap(new, tail)
-        is_minable = new.is_loose or new.nonce <= self.first_missing_nonce(new.sender)
-        return not self.is_pending(tail) or (is_minable and self._lowest_price(tail) < self._price(new))
+        would_be_pending = new.is_loose or new.nonce <= self.first_missing_nonce(new.sender)
+        return not self.is_pending(tail) or (would_be_pending and self._lowest_price(tail) < self._price(new))
 
     # Removing
 
@@ -242,7 +256,7 @@ class PoolModel:
         self.drop(lambda entry: now - entry.since > self._limits.age_max)
 
     def record_nonces(self) -> None:
-        """Record each sender's next nonce before a block."""
+        """Record each sender's next nonce before a block, so that `follow` rechecks only the lanes that it advances."""
         self._nonces_before = {
             entry.sender: self._ledger.next_nonce(entry.sender) for entry in self.in_lanes if not entry.is_loose
         }
@@ -273,10 +287,13 @@ class PoolModel:
         while ready := [entry for entry in self.held if self._ledger.awaited(entry.sent) not in self]:
             self.held = _without(self.held, ready)
             for entry in ready:
-                self.add(entry.sent, entry.since)
+                self.add(entry.sent, entry.since)  # it keeps its age, and is lost if refused
 
     def revert(self, block: Sequence[Sent], now: int) -> None:
-        """Take back the transactions of an undone block; try those that found no room once more."""
+        """Take back the transactions of an undone block, under the laxer rules for relayed ones.
+
+        If any is refused and the pool is below `count_max`, all that are not in the pool get a second try.
+        """
         refused = [sent for sent in block if not self.add(sent, now, relayed=True)]
         self._release_held()
         if refused and len(self) < self._limits.count_max:
@@ -305,7 +322,7 @@ def _are_rivals(old: PoolEntry, new: PoolEntry) -> bool:
 
 
 def draw_limits(random: Random) -> dict[str, Any]:
-    """Draw limits that a few transactions reach."""
+    """Draw fields of `MempoolLimits` so small that a few transactions reach them. Repeated choices are likelier."""
     return {
         "count_max": random.between(1, 8),
         "sender_count_max": random.choice((1, 2, 3, 100)),

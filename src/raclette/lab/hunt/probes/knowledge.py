@@ -1,10 +1,15 @@
 """What Byzantine replicas learn by listening, so that `forger` can imitate a protocol without knowing its rules.
 
-`Knowledge` has the messages of one *walk* (random run). `ProtocolModel` has statistics over all walks of a seed.
+A message with random fields would nearly always be rejected. So for each field of an honest message, this module lists
+where its value might have come from, and counts which guesses were right. If honest votes always have the height after
+the sender's final block, the guess "after final" gains weight, and the forger mostly fills in heights that way.
+
+`Knowledge` stores the messages of one *walk* (random run) and lists the guesses. `ProtocolModel` keeps the counts over
+all walks of a seed.
 
 - A *word* is a signed message, a *note* an unsigned one, and a *kind* a message class. A `BlockWord` proposes a block.
 - A *scalar* field is a number, hash or header. All other fields, such as quorums, count as *proofs*.
-- An *origin* is a guess at where a scalar comes from, such as "the round of the enclosed quorum, plus one".
+- An *origin* is one such guess about a scalar. It has a label, and gives one or more *candidate* values.
 
 `fields` are a message's values by field name. A `Replica` is a consensus engine, and its `final` the header of its last
 final block. A *follower* is a replica that does not lead the round. `ODDS` has the forger's tuning constants.
@@ -44,11 +49,12 @@ class ProtocolModel:
     """How honest replicas fill their messages, and who signs which."""
 
     def __init__(self) -> None:
-        # The kinds of votes on a proposal, in order of use.
+        # The kinds of votes on a proposal, in order of use. Empty until `draw.py` copies a walk's
+        # `Knowledge.vote_kinds()` here.
         self.vote_kinds: list[Kind] = []
         # The kinds of words, besides proposals, that a replica has signed in a round that it did not lead.
         self.follower_kinds: set[Kind] = set()
-        # Whether blocks are proposed on parents that are not final.
+        # Set once an engine has proposed a block on a parent that was not final there.
         self.is_chained = False
         # By `_statistics_key` and origin: the number of candidates, and how many equalled the honest value.
         self._candidate_counts: defaultdict[Hashable, Counter[str]] = defaultdict(Counter)
@@ -72,7 +78,7 @@ class ProtocolModel:
         # Add half a match and one candidate, so that an origin without statistics has a match rate of one half.
         scale = ODDS.origin_scale  # the rates are integers, in units of 1 / scale
         match_rates = ((scale * matches[origin] + scale // 2) // (candidate_counts[origin] + 1) for origin in origins)
-        return [1 + rate**ODDS.origin_exponent for rate in match_rates]
+        return [1 + rate**ODDS.origin_exponent for rate in match_rates]  # the 1 keeps every origin possible
 
 
 def _statistics_key(kind: Kind, name: str, fields: Fields) -> Hashable:
@@ -85,14 +91,19 @@ class Knowledge:
     """The words, notes and blocks that were sent in a walk, oldest first."""
 
     def __init__(self, blocks: LightChain, model: ProtocolModel) -> None:
-        self.blocks, self.model = blocks, model  # `blocks` stores the valid proposals
-        self.proposed = [Block(blocks.genesis)]
+        self.blocks = blocks  # validates proposed blocks, and finds them by hash
+        self.model = model
+        self.proposed = [Block(blocks.genesis)]  # genesis, then the block of each valid proposal
         self.words: defaultdict[Kind, dict[int, list[Word]]] = defaultdict(dict)  # by kind and round
         self.notes: defaultdict[Kind, list[Note]] = defaultdict(list)
         self._known_signatures: set[Claim] = set()  # a word's `claim` is its signature with its author
 
     def record(self, value: object, sender: Replica | None = None) -> None:
-        """Record a message and all that it holds. If an engine `sender` has just sent it, also train the model."""
+        """Record a message and all that it holds.
+
+        `value` is a message or, in the recursion, any field's value; scalars are ignored. `sender` is the engine that
+        has just sent it. For a forged message that is None, so that the model does not learn from forgeries.
+        """
         if isinstance(value, tuple):
             for item in value:
                 self.record(item, sender)
@@ -130,11 +141,14 @@ class Knowledge:
             model.is_chained |= message.header.number > sender.final.number + 1
         elif isinstance(message, Word) and not sender.leads(message.round):
             model.follower_kinds.add(kind)
-        # Explain each scalar only by the fields that the forger draws before it.
+        # Explain each scalar only by the fields that the forger draws before it. `scalar_names` has the order of
+        # drawing, so popping from its end leaves the proofs and the earlier scalars.
         for name in reversed(scalar_names(kind)):
             value = fields.pop(name)
             origins = self.origins(kind, name, fields, sender)
-            model.observe(kind, name, fields, origins, value.parent_hash if isinstance(value, Header) else value)
+            # A new header is explained by the block that it extends; see `Origins`.
+            observed = value.parent_hash if isinstance(value, Header) else value
+            model.observe(kind, name, fields, origins, observed)
 
     def vote_kinds(self) -> list[Kind]:
         """Return the kinds of followers' words that name the block of their round, in the order of their first use."""
@@ -146,10 +160,18 @@ class Knowledge:
         return [word for rounds in self.words.values() for words in rounds.values() for word in words]
 
     def origins(self, kind: Kind, name: str, fields: Fields, engine: Replica) -> Origins:
-        """Return the candidates for the scalar field `name`, given the other `fields` and a replica's state."""
-        shape = shapes_of(kind)[name]  # the field's declared type
-        round = fields.get("round") or engine.round
-        # A `path` names a field, perhaps a nested one. The origins' labels serve only as keys of the statistics.
+        """Return the candidates for the scalar field `name`, given the other `fields` and a replica's state.
+
+        Labels serve only as keys of the statistics. The less obvious ones are:
+
+        - "current": the engine's round, or the recent blocks of the message's round.
+        - "previous": the round before the message's, or the recent blocks of any other round.
+        - "nothing": 0, or the placeholder hash `NO_BLOCK`. "absent" is None, for an optional field.
+        """
+        shape = shapes_of(kind)[name]  # the declared type: `base`, or also None if `is_optional`
+        round = fields.get("round") or engine.round  # the engine's stands in if the message's is missing or 0
+        # (path, value) of the numbers and hashes in the other fields; a path is dotted, such as "quorum.round".
+        # `headers` resolves the hashes, with None for an unknown block.
         scalars = [scalar for other, value in fields.items() for scalar in scalars_in(value, other)]
         headers = [(path, self.blocks.header(value)) for path, value in scalars if isinstance(value, bytes)]
         candidates: list[tuple[str, object]] = [("absent", None)] if shape.is_optional else []
@@ -157,7 +179,7 @@ class Knowledge:
             numbers = [(path, value) for path, value in scalars if isinstance(value, int)]
             for path, header in headers:
                 if header is not None and path in fields:  # a known block in a top-level field
-                    parent = self.blocks.header(header.parent_hash) or header
+                    parent = self.blocks.header(header.parent_hash) or header  # genesis has no parent
                     candidates += [(f"height of {path}", header.number), (f"round of {path}", engine.round_of(header))]
                     candidates.append((f"round below {path}", engine.round_of(parent)))
             for path, number in (*numbers, ("final", engine.final.number), ("nothing", 0)):

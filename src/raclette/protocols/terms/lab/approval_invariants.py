@@ -1,15 +1,24 @@
 """Invariants of one replica's approvals (TERM-12 to TERM-20), computed from the messages that it was shown.
 
-A *term* is the period of one validator set. An *approval* is a dated signature of the next set's *record*, and a
-*withdrawal* is one with `expires` 0. Approvals are *complete* with quorums of both sets and every *newcomer*. A leader
-then proposes the *border*, the term's last block, whose *mark* has the nonce `BORDER` and the record's hash. A replica
-*lists* the approvals that its `engine.proposals` returns. The rules are in spec/terms.md.
+A network changes its validators by collecting signatures (spec/terms.md). The checker keeps its own account of the
+signatures that each replica has received, and compares the engine's behaviour with it. A change goes as follows:
+
+1. A *term* is the period of one validator set. A *record* describes the next term, whose `number` it bears; the
+   outgoing set is that of term `record.number - 1`.
+2. Validators sign *approvals* of the record, each with a *date* (`issued`) and an expiry. A *withdrawal* is an approval
+   with `expires` 0, and cancels its signer's earlier ones.
+3. Approvals are *complete* with quorums of both sets and every *newcomer*, a member of only the new set.
+4. A leader then proposes the *border*, the term's last block.
+
+The checker asks the engine two things:
+
+- Which approvals count? It *lists* them in `engine.proposals`, by record. These proposals are not blocks.
+- Would it propose a border now? `engine.instance` runs the term's consensus, and its `frame.mark(parent, now_ns)` gives
+  two header fields of the block that it would build. A border has the `nonce` `BORDER`, and the record's hash as
+  `mix_hash`. The parent passed here is the term's `base`, the block from which the term starts.
 
 The simulator calls `before` and `after` around each event, and `said` for each message that an honest replica sends. A
 *place* is a replica's index. `now` and dates are in seconds, while `now_ns` and `event.now` are in nanoseconds.
-
-`engine.instance` runs the current term's consensus, and its `frame.mark` gives the mark of the block that it would
-build on a parent. That parent is here the term's `base`, the block from which the term starts.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -24,9 +33,8 @@ from raclette.protocols.terms.lab.invariants import APPROVED, TermScope
 from raclette.protocols.terms.record import BORDER, Approval, Approvals, TermRecord
 from raclette.sim.harness.world import Checker, Replica, Violation
 
-# How far an approval's date may be ahead of the clock (TERM-12), and how long it must still be valid when its border is
-# proposed (TERM-20).
-CLOCK_DRIFT_S, EXPIRY_MARGIN_S = 60, 20
+CLOCK_DRIFT_S = 60  # a date further ahead of the clock is *dated ahead*, and ranks below all others (TERM-12)
+EXPIRY_MARGIN_S = 20  # how long an approval must still last when its border is proposed (TERM-20)
 
 
 @dataclass
@@ -34,7 +42,7 @@ class _ReplicaState:
     """What one replica knows in one term."""
 
     term: bytes  # the term's id, which the next term's record names as `previous`
-    shown: dict[TermRecord, set[Approval]] = field(default_factory=dict)  # all approvals that it received
+    shown: dict[TermRecord, set[Approval]] = field(default_factory=dict)  # all received, even before a crash
     latest: dict[bytes, int] = field(default_factory=dict)  # validator -> date of its last approval or withdrawal
     withdrawn: dict[bytes, int] = field(default_factory=dict)  # validator -> date of its last withdrawal
     stored: dict[bytes, int] = field(default_factory=dict)  # the part of `withdrawn` that must survive a crash
@@ -68,7 +76,9 @@ class ApprovalRules(Checker):
             self._ticking.discard(replica.place)
             for (place, _), state in self._states.items():
                 if place == replica.place:
-                    state.latest, state.withdrawn, state.repeats = dict(state.stored), dict(state.stored), False
+                    state.latest = dict(state.stored)
+                    state.withdrawn = dict(state.stored)
+                    state.repeats = False
         # The exact type excludes the subclass `SignsOfLife`, which holds heartbeats.
         elif isinstance(event, Received) and type(event.message) is Approvals:
             record = event.message.record
@@ -80,6 +90,7 @@ class ApprovalRules(Checker):
         state.stored.update(state.withdrawn)
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        """Check an honest replica after a start, a `TICK`, or a message with approvals or heartbeats."""
         message = event.message if isinstance(event, Received) else None
         is_tick = isinstance(event, TimerFired) and event.name == TICK
         if not replica.honest or not (is_tick or isinstance(event, Started) or isinstance(message, Approvals)):
@@ -94,7 +105,8 @@ class ApprovalRules(Checker):
         # `shortfall` says what an incomplete proposal still waits for. There, a signer's newer approval cancels its
         # older one. In a complete proposal, only a withdrawal cancels an approval.
         for approvals, shortfall in proposals:
-            self._check_listed(replica, approvals, now, state.latest if shortfall else state.withdrawn)
+            cancelling_dates = state.latest if shortfall else state.withdrawn
+            self._check_listed(replica, approvals, now, cancelling_dates)
         self._check_proposed(replica, state, event.now)
         self._check_repeated(replica, state, effects, is_tick=is_tick)
         if is_tick:
@@ -114,11 +126,14 @@ class ApprovalRules(Checker):
     def _record_dates(self, state: _ReplicaState, approvals: Approvals, now: int) -> None:
         """Record the dates of current validators' approvals and withdrawals, unless they are too far ahead."""
         validators = self._terms[approvals.record.number - 1].ids
-        for approval in approvals.signed if approvals.record in self._listed_records else ():
-            if approval.signer in validators and approval.issued <= now + CLOCK_DRIFT_S:
-                # A withdrawal (`expires` 0) goes into both dictionaries.
-                for dates in (state.latest,) if approval.expires else (state.latest, state.withdrawn):
-                    dates[approval.signer] = max(approval.issued, dates.get(approval.signer, 0))
+        if approvals.record not in self._listed_records:
+            return  # the replica may rightly have ignored the record
+        for approval in approvals.signed:
+            signer = approval.signer
+            if signer in validators and approval.issued <= now + CLOCK_DRIFT_S:
+                state.latest[signer] = max(approval.issued, state.latest.get(signer, 0))
+                if not approval.expires:
+                    state.withdrawn[signer] = max(approval.issued, state.withdrawn.get(signer, 0))
 
     def _check_listed(self, replica: Replica, approvals: Approvals, now: int, dates: dict[bytes, int]) -> None:
         """Check that no listed approval has expired or predates its signer's entry in `dates` (TERM-12, TERM-19)."""
@@ -152,7 +167,7 @@ class ApprovalRules(Checker):
         """Check that the replica would propose the lowest record hash with complete, lasting approvals (TERM-20)."""
         instance, now = replica.engine.instance, now_ns // SECOND
         if instance is None or replica.engine.attempts.height:  # nonzero once it has built a border
-            return  # it may be backing off, which the tests `term-rules` check
+            return  # stopped, or perhaps pausing after a failed border; the tests `term-rules` check that pause
         if any(approval.issued > now + CLOCK_DRIFT_S for shown in state.shown.values() for approval in shown):
             return  # whether an approval that is dated ahead counts changes with time
         mark = instance.frame.mark(instance.term.base, now_ns)
@@ -182,7 +197,11 @@ class ApprovalRules(Checker):
     def _check_repeated(
         self, replica: Replica, state: _ReplicaState, effects: tuple[Effect, ...], *, is_tick: bool
     ) -> None:
-        """Check that a validator which has sent complete approvals does so every second (TERM-14)."""
+        """Check that a validator which has sent complete approvals does so every second (TERM-14).
+
+        Its one-shot timer `TICK` must always be set again, and each tick must broadcast. Any `Broadcast` of approvals
+        for the next term is taken to be complete.
+        """
         if is_tick:
             self._ticking.discard(replica.place)
         if any(isinstance(effect, SetTimer) and effect.name == TICK and effect.delay <= SECOND for effect in effects):
@@ -193,7 +212,8 @@ class ApprovalRules(Checker):
             if isinstance(effect, Broadcast) and isinstance(effect.message, Approvals)
         ]
         is_sent = any(approvals.record.previous == state.term for approvals in sent)
-        state.repeats |= is_sent and replica.node_id in replica.engine.terms.current.record.validators
+        if is_sent and replica.node_id in replica.engine.terms.current.record.validators:
+            state.repeats = True
         if state.repeats and (replica.place not in self._ticking or (is_tick and not is_sent)):
             raise Violation(APPROVED, f"{replica.name} does not repeat its complete approvals", replica.number)
 
