@@ -205,7 +205,7 @@ def test_sole_validator_is_healthy_without_peers() -> None:
 def test_new_key_that_replaces_a_validator_key_is_reported_until_it_can_vote() -> None:
     life = Life(replace(VOTER, has_vote=False, former_id=IDS[0])).wait(3_600)
     assert life.word == "new-key"
-    assert life.conditions.standing[0].detail.endswith("that node's vote is lost with its key")
+    assert life.conditions.standing[0].detail.endswith("the new key cannot vote in its place")
     life.wait(1, has_vote=True)
     assert life.word == "level"
 
