@@ -2,19 +2,24 @@
 
 A *ledger* is the application that executes transactions; `bank`, `coins`, `poll` and `data` are built-in ones. Its
 *parameters* are the section `config.ledger` of the genesis file. A *capability* is a feature that clients can use.
+
+A ledger's module exports, for example, `traits = Traits(model="accounts", also=(ELECTIONS,))`: it has the capabilities
+of `bank`, and elections too. Commands, RPC and tools read this through `ledgers.traits_of(name, parameters)`, which
+also resolves the fields `optional_*` for the chain with those parameters.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-# Capabilities, which RPC reports and commands ask for. The first two name a format: Ethereum's transactions with a
-# nonce, or spent outputs. `CONTRACTS` is also the parameter of a ledger with `optional_contracts`.
+# Capabilities. A node reports them by RPC, so that commands can tell what its chain supports. The first two name a
+# transaction format: Ethereum's, with accounts and nonces, or one that spends outputs, as in Bitcoin.
 ACCOUNTS, OUTPUTS = "accounts", "outputs"
+# Clients can move money, register names for addresses, send encrypted messages, and vote in polls.
 PAYMENTS, NAMES, MESSAGES, ELECTIONS = "payments", "names", "messages", "elections"
-# Entries are arbitrary values appended to the chain; stamps are records of files' hashes.
+# Clients can append arbitrary values to the chain, record files' hashes, and run EVM contracts.
 ENTRIES, STAMPS, CONTRACTS = "entries", "stamps", "contracts"
-# A currency of the chain's own. This is also the parameter of a ledger with `optional_treasury`.
+# The chain issues a community's own currency (spec/treasury.md).
 TREASURY = "treasury"
 _CAPABILITIES_BY_MODEL = {
     "accounts": (ACCOUNTS, PAYMENTS, NAMES, MESSAGES),
@@ -32,19 +37,20 @@ def has_own_entries(capabilities: Collection[str]) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Traits:
-    """Value of `traits` in a ledger's module. Optional for a custom ledger."""
+    """What a ledger declares. A ledger whose module exports no `traits` gets these defaults."""
 
+    # One line for lists of ledgers.
     description: str = ""
-    # Transaction format that commands and tools may rely on: that of `bank` (Ethereum's transfers, names, encrypted
-    # messages), `coins`, `poll` or `data`. Empty for any other.
+    # The built-in ledger whose transactions this one accepts: "accounts" for `bank`, "outputs" for `coins`, "votes" for
+    # `poll`, "entries" for `data`, or "" for none. A model is not a capability, but implies a set of them.
     model: Literal["accounts", "outputs", "votes", "entries", ""] = ""
     # The ledger runs EVM contracts.
     contracts: bool = False
-    # Accounts without stake may enter the validator registry. The ledger then has the parameter `rollByStake`, with
-    # which a higher stake displaces the lowest one from a full registry.
+    # Accounts without stake may register as validators, and so could fill the bounded registry. The ledger must then
+    # accept the parameter `rollByStake`, with which a higher stake displaces the lowest one.
     open_registry: bool = False
-    # Parameters that are written into each new genesis. They cannot be defaults, since an absent parameter must keep
-    # the rule that existing chains follow.
+    # Parameters that are written into each new genesis, unless the user chooses otherwise. Better values go here, since
+    # changing a parameter's default would change the rules of existing chains that omit it.
     recommended: Mapping[str, Any] = field(default_factory=dict)
     # Keys of `recommended` that simulations omit. No workload needs them, and adding them to the simulated genesis
     # would change the run that each seed gives.
@@ -56,19 +62,20 @@ class Traits:
     hunt_weight: int = 1
     # Plural noun for its transactions in reports.
     noun: str = "transactions"
-    # For each command that the ledger does not support: the reason, and the command to use instead.
+    # Advice by the name of an unsupported wallet command, in the form "reason: command to use instead".
     unsupported: Mapping[str, str] = field(default_factory=dict)
-    # Path and title of its own explorer pages.
+    # (URL path, title) of each page that the ledger adds to the block explorer, such as ("/entries", "Entries").
     pages: tuple[tuple[str, str], ...] = ()
-    # Return the example commands that `raclette up` prints, given the parameters and one or two account names.
+    # Given the parameters and one or two account names, returns commands that `raclette up` suggests after it has
+    # started a network. None if the ledger suggests none.
     examples: Callable[[Mapping[str, Any], Sequence[str]], list[str]] | None = None
     # Capabilities beyond those of its `model`.
     also: tuple[str, ...] = ()
-    # The parameter `contracts` decides whether it runs contracts: see `ledgers.traits_of`.
+    # Each chain chooses whether to run contracts. If its parameter "contracts" (`CONTRACTS`) is true, `traits_of` sets
+    # the field `contracts`, and merges `recommended_with_contracts` into `recommended`.
     optional_contracts: bool = False
-    # Further `recommended` parameters for a chain that chooses those contracts.
     recommended_with_contracts: Mapping[str, Any] = field(default_factory=dict)
-    # The parameter `treasury` gives it a currency of its own (`spec/treasury.md`).
+    # If a chain has the parameter "treasury" (`TREASURY`), `traits_of` adds the capability of that name to `also`.
     optional_treasury: bool = False
 
     @property
@@ -83,7 +90,7 @@ class Traits:
 
     @property
     def has_pages(self) -> bool:
-        """Whether a node's web app has anything to serve: the wallet page, or the pages of secret elections."""
+        """Whether the web app has a wallet or voting page to serve. Unrelated to `pages`, which are the explorer's."""
         return self.has_wallet_page or ELECTIONS in self.capabilities
 
     @property

@@ -11,7 +11,8 @@ So they never compare protocol names, but read the `DECLARATION` that its module
 - An *election* is a vote among several candidate blocks of one height.
 - `hybrid` is the protocol in which mining chooses committees, each of which runs a BFT protocol for one *day*.
 
-In callbacks, `parameters` are the protocol's settings, and `consensus_state` (or `state`) is its engine's `status()`.
+In callbacks, `parameters` are the protocol's settings in genesis. `consensus_state` (or `state`) is the result of
+`status()` of its *engine*, the state machine that runs the protocol in a node. `members` are the enrolled nodes.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -64,28 +65,27 @@ class Declaration:
 
     Attributes:
         description: One line for lists; by default the first line of the module's docstring.
-        research: It implements a research design: no published proof covers it, only the argument of its specification.
+        research: No published proof covers the protocol, only the argument in its specification.
         parameter_notes: For parameters whose names mislead, the note that a simulation prints if its scenario sets one.
         seals: Blocks carry proof of work. The module's `make_engine` must accept `seal_check`, which verifies it.
         enrolls: Votes are weighted by the stake of enrolled nodes (`chain.validator_registry`).
-        vote_weights: `vote_weights(parameters, members)` returns the enrolled nodes' weights by node id, or None if
-            they are proportional to stake.
-        enroll_delay_max: The most blocks after which an enrolment takes effect.
+        vote_weights: `vote_weights(parameters, members)` tells the simulator the enrolled nodes' voting weights at
+            genesis, by node id. None, the default result, means that they are proportional to stake.
+        enroll_delay_max: The most blocks until an enrolment takes effect. Commands assume this delay if a node does not
+            report its own.
         final_by_work: There are no votes; a block is as safe as the work on top of it.
         fixed_committee: Genesis names the validators, with one vote each unless it sets `weights`.
-        nests: A committee of `hybrid` can run it (`engine.nesting`); for built-in protocols only. It must have
-            the parameters `weights` (seats), `alternate` (spreads out a leader's turns), `clock_drift_s`, and an upper
-            limit for the growth of its `leader_timeout`. Its module `promise_reader` must export `READER`, with which
-            the node checks outgoing votes against the stored ones.
-        draft: `draft(parameters, chain, parent, node_id, now_s)` plans the block after `parent`, for protocols whose
-            blocks need only mining. With it, users of the library's class `Blockchain` can mine on any parent.
-        liars: `liars(n)` returns how many of n nodes may be Byzantine. By default fewer than a third, or none if the
-            parameters say `bears_liars = False`.
-        claim: If set, scenarios are checked against it instead of `liars`. Unlike that count, it can weigh stake or
-            hash power, and cite a source.
+        nests: A committee of `hybrid` can run this protocol. The comment at the field lists the requirements.
+        draft: `draft(parameters, chain, parent, node_id, now_s)` plans the block after `parent`, so that the library's
+            class `Blockchain` can mine on any parent. None unless mining alone makes a block valid.
+        liars: `liars(n)` returns how many of n nodes may be Byzantine. With None, the protocol's subclass of
+            `ProtocolParameters` decides: 0 if its author has set the class variable `bears_liars` to False (only
+            crashes are tolerated), else the bound of its `faults_and_quorum`, by default fewer than a third.
+        claim: If set, the simulator checks scenarios against this claim instead of the count `liars`. A claim can also
+            weigh stake or hash power, and cite a source.
         exam: Parameters that make blocks come soon, one set for each run of `raclette exam`.
-        explore: Parameters for `raclette lab explore`, whose runs have very few blocks. They shorten logs and windows
-            so that two blocks suffice to advance them.
+        explore: Parameters for `raclette lab explore`, whose runs have very few blocks and must still reach periodic
+            work. For example, PBFT sets `checkpoint_interval` to 1, so that every block causes a checkpoint.
         no_timeouts: Parameters for benchmarks and experiments: no timer fires in ten minutes without faults.
         fit: `fit(nodes, chosen)` returns parameters that `raclette lab compare` adds so that one Byzantine node is
             within the claim. `chosen` are the parameters that are already set.
@@ -97,20 +97,23 @@ class Declaration:
         signing: The explorer's caption of the table of signatures.
         proposer: `proposer(header, known)` returns the id of the node that made a block, or b"". `known` are candidate
             ids, for headers that hold only a prefix.
-        election: `election(chain_id, header, certificate)` returns the voters' ids by candidate's hash. None if the
-            protocol has no elections.
-        election_weights: `election_weights(consensus_state, members)` returns the weights by node id in such an
-            election, from the enrolled nodes at the parent.
-        election_rules: `election_rules(consensus_state)` describes such elections under the chain's parameters.
-        draw: `draw(history, header)` returns a block's committee (the next one's for None), where stake draws one for
-            each block. `history` is a view of the node's chain (`protocols.committee_reports`).
+        election: `election(chain_id, header, certificate)` decodes a block's stored votes, its `certificate`, into the
+            voters' ids by candidate's hash. The field is None if the protocol has no elections.
+        election_weights: `election_weights(consensus_state, members)` tells RPC and the explorer the weights by node id
+            in one block's election; `members` are those at its parent. {} means that the weights are unknown. Like
+            `vote_weights`, this only reports what the engine does, and has no effect on consensus.
+        election_rules: `election_rules(consensus_state)` describes this chain's elections; None if there are none.
+        draw: Set if each block's committee is drawn by stake. `draw(history, header)` returns that of `header`, or of
+            the next block if `header` is None. `history` reads the node's chain (`protocols.committee_reports`).
         rotation: `rotation(history)` returns the latest committees, where mining chooses them.
-        day: `day(header)` returns the number of the committee that ordered a block; 0 unless they take turns.
-        votes_needed: `votes_needed(consensus_state, header)` returns the quorum for that block, or 0 if it is unknown
-            because the voters have changed since.
-        all_propose: A block needs proposals from a quorum, not from one leader. When an empty block is due at a
-            deadline, nodes then demand it at once, without the grace period for a leader (`node.consensus.idle`).
-        leaders_decide: Only leaders get the deciding votes, so the other validators need their announcement of a block.
+        day: `day(header)` returns the number of the block's day under `hybrid`; by default always 0.
+        votes_needed: `votes_needed(consensus_state, header)` returns the quorum for that block, or 0 if unknown, as
+            after a change of voters. The default returns the engine's present quorum.
+        all_propose: A block needs proposals from a quorum, not from one leader. This matters when the application needs
+            a block at a set time, as to close a poll. Nodes normally allow for a leader's slow clock before they try to
+            replace that leader; with this flag they allow no such delay (`node.consensus.idle`).
+        leaders_decide: Only leaders get the deciding votes, so other validators depend on a leader's announcement of
+            each final block. The node then does not let gossip peers opt out of the blocks that it publishes itself.
     """
 
     description: str = ""
@@ -122,6 +125,12 @@ class Declaration:
     enroll_delay_max: int = 0
     final_by_work: bool = False
     fixed_committee: bool = False
+    # Only a built-in protocol can nest (see `engine.nesting`). It must provide:
+    # - the parameter `weights`: each validator's seats;
+    # - the parameter `alternate`: a validator with several seats does not take its turns as leader in a row;
+    # - the parameter `clock_drift_s`: how far a block's time may be ahead of the local clock;
+    # - a `leader_timeout` that names a parameter `X_ms`, and a parameter `X_cap_ms` that caps that timeout's growth;
+    # - `READER` in its module `promise_reader`, with which the node checks outgoing votes against the stored ones.
     nests: bool = False
     draft: Callable[[Values, ChainView, Header, bytes, int], Draft] | None = None
 
@@ -176,11 +185,11 @@ def at_most_one_in(parts: int, nodes: str, bound: str, condition: str) -> FaultT
     """
 
     def check(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
-        amounts = power[:voters] or (1,) * voters
-        faulty = [amounts[node] for node in liars if node < len(amounts)]
-        if parts * sum(faulty) <= sum(amounts):
+        powers = power[:voters] or (1,) * voters
+        faulty = [powers[node] for node in liars if node < len(powers)]
+        if parts * sum(faulty) <= sum(powers):
             return ""
-        share_text = f", with {100 * sum(faulty) / sum(amounts):.4g}% of the votes" if len(set(amounts)) > 1 else ""
+        share_text = f", with {100 * sum(faulty) / sum(powers):.4g}% of the votes" if len(set(powers)) > 1 else ""
         return f"{len(faulty)} of {voters} {nodes} are Byzantine{share_text}; the protocol tolerates at most {bound}"
 
     return FaultTolerance(f"{bound}, {condition}", check)

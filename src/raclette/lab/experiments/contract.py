@@ -1,7 +1,10 @@
 """Data types of experiments: parameters, settings, rows and results.
 
-A row has a simulated and a published value, a tolerance with its reason, and a verdict. Reference figures come from
-`data/published.json` or from formulas; no simulation reads them.
+An `Experiment` tests a paper's claim by simulation. `Experiment.settings` checks the user's choices against its
+`Parameter`s and returns `Settings`. `Experiment.result` runs with these and returns a `Result`, in which each `Row`
+compares one simulated number with its *references*: the values that the paper or theory predicts.
+
+References come from `data/published.json` or from formulas; no simulation reads them.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -42,7 +45,8 @@ class Paper:
 class Parameter:
     """A number, or a list of numbers, that the user may set, from `low` to `high` inclusive.
 
-    `quick` replaces the default in quick runs. A list is a grid: there is a row for each of its points.
+    The parameter takes a list if `default` is a tuple; the experiment then measures at each listed value. `meaning` is
+    the help text. `quick`, unless None, replaces `default` in a quick run, which trades precision for time.
     """
 
     name: str
@@ -55,7 +59,7 @@ class Parameter:
 
     @property
     def many(self) -> bool:
-        """Whether it takes a list."""
+        """Whether the parameter takes a list."""
         return isinstance(self.default, tuple)
 
     def parse(self, text: str) -> Value:
@@ -63,7 +67,7 @@ class Parameter:
         return self.check([_number(part.strip(), self) for part in text.split(",")])
 
     def check(self, values: Sequence[Number]) -> Value:
-        """Return the values after checking their count and bounds. Raises ConfigError."""
+        """Check the count and bounds of one or more values; return a tuple if `many`, else one. Raises ConfigError."""
         if len(values) > (LIST_MAX if self.many else 1):
             limit = f"at most {LIST_MAX}" if self.many else "only one"
             raise ConfigError(f"{self.name}: {len(values)} values are too many; give {limit}")
@@ -91,7 +95,10 @@ def _number(text: str, parameter: Parameter) -> Number:
 
 @dataclass(frozen=True)
 class Settings:
-    """All inputs of a run; equal settings give equal rows on any machine."""
+    """All inputs of a run; equal settings give equal rows on any machine.
+
+    `values` has every parameter by name. In a `quick` run, the quick defaults are already filled in.
+    """
 
     values: Mapping[str, Value]
     seed: int
@@ -118,37 +125,38 @@ class Settings:
         return tuple(int(entry) for entry in self.numbers(name))
 
 
+# Where `Row.published` comes from:
+# - "formula", "printed", "measured", "bound": the source's formula, number in a table or text, measurement, or bound;
+# - "own": we computed it with another program or search;
+# - "unchecked": a source that we could not open;
+# - "": the row has no published value.
 Origin: TypeAlias = Literal["", "formula", "printed", "measured", "bound", "own", "unchecked"]
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One comparison.
+    """A simulated value, its references, and the verdict, which `compare` or `compare_to_bounds` has computed.
 
-    `quantity` names the value; `simulated` with its interval `low` to `high` is ours, `published` is the source's, and
-    `origin` tells how the source gives it: by a formula, printed in a table or text, measured, or as a bound;
-    "own" marks a reference that we computed with another program or search, and "unchecked" one whose source we
-    could not open.
-    `closed_form` is our own evaluation of theory where there is one. `tolerance` is the largest accepted distance
-    between `simulated` and each of those two, and `grounds` is its reason. `trials` counts the blocks, races or runs.
-    `relation` is "at least" or "at most" if `published` bounds the value from one side.
+    There are up to two references, each None if absent: `published` is the source's value, and `closed_form` our own
+    evaluation of the theory. To pass, `simulated` must be within `tolerance` of each. If `published` is a bound (see
+    `relation`), `simulated` may instead violate it by at most `tolerance`.
     """
 
-    quantity: str
-    parameters: Mapping[str, Number]
+    quantity: str  # the name of what was measured
+    parameters: Mapping[str, Number]  # the point at which it was measured, such as {"n": 4}
     simulated: float
-    low: float
+    low: float  # `low` to `high` is the uncertainty of `simulated`; the verdict does not use it
     high: float
     published: float | None
     origin: Origin
     closed_form: float | None
-    tolerance: float
-    grounds: str
+    tolerance: float  # absolute, in the unit of `simulated`
+    grounds: str  # why the tolerance has this size
     verdict: str  # PASS, FAIL, or UNJUDGED if there is no reference
-    trials: int
+    trials: int  # the sample size, such as the number of blocks or runs
     seed: int
-    source: str = ""
-    relation: str = ""
+    source: str = ""  # the citation for `published`
+    relation: str = ""  # `simulated` should be "at least" or "at most" `published`; "" means equal to it
 
     def to_json(self) -> dict[str, Any]:
         """Return the fields for JSON, in a fixed order."""
@@ -173,7 +181,7 @@ class Row:
 
 @dataclass(frozen=True)
 class Result:
-    """The output of an experiment."""
+    """The output of an experiment: comparisons, plots, and remarks for the reader."""
 
     rows: tuple[Row, ...]
     figures: tuple[Figure, ...] = ()
@@ -183,24 +191,26 @@ class Result:
     def verdict(self) -> str:
         """Fail if a row failed, pass if one passed, else unjudged: there was nothing to compare with."""
         verdicts = [row.verdict for row in self.rows]
-        return FAIL if FAIL in verdicts else PASS if PASS in verdicts else UNJUDGED
+        if FAIL in verdicts:
+            return FAIL
+        return PASS if PASS in verdicts else UNJUDGED
 
 
 @dataclass(frozen=True)
 class Experiment:
-    """A claim that can be run. `run` gets checked settings and may call `progress` as often as it likes.
-
-    An experiment in a protocol's folder is listed after the one with the id `follows`, or else last. `departures`
-    names the parameters in which its runs of a protocol differ from the defaults of a new network.
-    """
+    """A claim from `papers`, and the simulation that tests it."""
 
     id: str
     title: str
     claim: str
     papers: tuple[Paper, ...]
     parameters: tuple[Parameter, ...]
+    # Simulates with checked settings, and may report progress at any time. Call it through `result`.
     run: Callable[[Settings, Progress], Result]
+    # Only for experiments defined in a protocol's package: the `id` after which lists show this one; "" for last.
     follows: str = ""
+    # How the simulated protocol's parameters differ from those of a newly created network; "" if they do not. The text
+    # completes the sentence in `result`, for example "a fixed difficulty".
     departures: str = ""
 
     def result(self, settings: Settings, progress: Progress) -> Result:
@@ -213,7 +223,7 @@ class Experiment:
         return Result(result.rows, figures, (*result.notes, note))
 
     def settings(self, chosen: Mapping[str, str | Value], *, seed: int = 1, quick: bool = False) -> Settings:
-        """Return the defaults overridden by `chosen`. Raises ConfigError."""
+        """Return the defaults overridden by `chosen`, whose strings are parsed as user input. Raises ConfigError."""
         known = {parameter.name: parameter for parameter in self.parameters}
         values: dict[str, Value] = {}
         for parameter in self.parameters:

@@ -3,17 +3,23 @@
 Sync catches up from peers that may be slow or lie, so these limits bound the time and memory that a peer can cost.
 
 Headers come first. The one *main download* follows a peer that claims a better head; such peers take *turns*. A *fetch*
-gets one block that the consensus *engine* needs, with its ancestors. A header passes through three stages:
+downloads one block that the *engine* (the consensus protocol) needs, with its ancestors. A header has three stages:
 
-1. *Held*, until its branch qualifies. "With certificates", that is, in protocols whose blocks need a quorum's
-   signatures, these must prove it. In the others, such as proof of work, it must outweigh our branch.
-2. *Queued*, while its body is requested from any peer that may have it.
+1. *Held* by its download, until its branch *qualifies*. Under proof of work, the branch must outweigh ours. In
+   protocols with *certificates* (a quorum's signatures), the header or a descendant must come with a certificate.
+   A fetched branch qualifies at once, unless it forks far below our head.
+2. *Queued* in the one queue of all downloads, while the body is requested from any peer that may have it.
 3. *Imported* with its body, in the chain's order.
 
-A branch too long to hold is cut into *spans* of `headers_max / 2` headers, and only the last hash of each is noted.
-Once the branch qualifies, it is downloaded again and checked against those hashes.
+A branch too long to hold is *folded*: of each *span* of `headers_max / 2` headers, only the last hash is noted. Once
+the branch qualifies, it is downloaded again and checked against those hashes.
 
-A peer that *rests* (is backed off) gets no requests. The *gate* decodes and verifies incoming messages (*frames*).
+With the defaults, an unanswered request has this timeline:
+
+- After 1 s (`overtake_ticks`), a faster peer, if there is one, is asked instead. A late answer is still used.
+- Otherwise the request expires after 4 s (`deadline`), and its peer *rests*: gets no new work (`backoff_first`).
+- Both clocks stop for up to 30 s (`unheard_ticks`) while the answer may be on its way: the peer's link is busy, or its
+  messages wait for this node to verify them. A busy link delays expiry further, up to `requests.MOVING_TIME_MAX`.
 """
 
 from dataclasses import dataclass
@@ -27,27 +33,27 @@ from raclette.primitives.units import KIBIBYTE, MEBIBYTE, MILLISECOND, MINUTE, S
 class SyncLimits:
     """Limits of sync. Delays and ages are in nanoseconds."""
 
-    # How long a peer may be silent after a request for headers or bodies: a slow round trip, and a slow disk.
+    # The time for an answer with headers or bodies. It allows for a slow round trip and a slow disk.
     deadline: Nanoseconds = 4 * SECOND
-    # Deadlines are counted in ticks of this length, small enough that one more or less does not matter.
+    # The period of the one timer that ages all requests, and the unit of the fields named `*_ticks`.
     tick: Nanoseconds = SECOND // 2
     # A late answer doubles the time that its peer gets for later requests, up to this multiple of `deadline`.
     patience_max: int = 8
-    # After this many ticks, a request is *overtaken*: a faster peer, if there is one, is asked as well. Blocks are
-    # imported in order, so one missing body holds up all later ones.
+    # Ticks until a faster peer is asked. Few, since one missing body holds up the import of all later blocks.
     overtake_ticks: int = 2
-    # For this long after it has kept a request waiting for `overtake_ticks`, a peer is asked only if no faster one is
-    # available. Despite the name, this is no back-off, and is unrelated to `slow` below.
+    # A peer that has kept a request waiting for `overtake_ticks` is the last choice for this long. Despite the name,
+    # the peer does not rest, and the field `slow` plays no part.
     slow_rest: Nanoseconds = 2 * MINUTE
-    # The most ticks that do not count against a deadline because the peer's frames are queued at our gate or its link
-    # is busy. That lets a slow processor clear a few full queues. Without a limit, a peer could hold a request for ever
-    # by flooding the gate or by sending slowly. It also bounds the wait for a body that is arriving outside sync.
+    # Bounds two waits, which a peer could otherwise prolong for ever by flooding us or by sending slowly: (1) the ticks
+    # for which a request's clocks stop, see the timeline above; (2) the ticks for which sync puts off requesting a body
+    # that is already arriving outside sync. If too low, an overloaded node blames honest peers.
     unheard_ticks: int = 60
-    # If an answer with headers takes longer, our own work included, the number of headers per request to that peer
-    # stops growing, and another peer may take over the main download.
+    # An answer with headers is slow if we handle it more than this long after the request. Requests to that peer then
+    # stop growing towards `headers_per_request`, and another peer may take over the main download.
     slow: Nanoseconds = 1 * SECOND
-    # Back-off after a failure, doubling with each consecutive one up to the maximum.
+    # A peer's rest after a failure, such as an expired request. Each further failure in a row doubles the rest.
     backoff_first: Nanoseconds = 1 * SECOND
+    # The longest such rest. Also how long we ignore the claimed head of a peer that has failed to deliver it.
     backoff_max: Nanoseconds = 2 * MINUTE
     # How long a peer rests after the engine has declined its block without finding it invalid. The engine is then
     # waiting, for the clock or for other blocks, and that takes longer than a round trip.
@@ -55,11 +61,12 @@ class SyncLimits:
     # Headers and bodies in one request of ours; at most what peers accept.
     headers_per_request: int = HEADERS_PER_REQUEST_MAX
     bodies_per_request: int = BODIES_PER_REQUEST_MAX
-    # A block can be proven by a descendant's certificate and the headers that link the two. This node puts at most this
-    # many headers into such a proof.
+    # Read by engines, not by sync. A block's certificate may consist of a descendant's signatures and the headers that
+    # link the two. A block that would need more headers than this gets no certificate of its own.
     descendants_max: int = DESCENDANTS_MAX
-    # Capacity of the queue, in headers of about 2 KiB each. A download pauses if its next answer might not fit, until
-    # the queue is half empty. It may also hold this many, plus one answer's, and overfill the queue when they qualify.
+    # Bounds headers in memory (about 2 KiB each) in two places. (1) The queue: a download stops requesting if its held
+    # headers and next answer might not fit, until the queue is half empty. (2) Each download: it folds its branch once
+    # an answer leaves it holding this many. Headers that qualify are queued even if that overfills the queue.
     headers_max: int = 4_096
     # A download is given up once it has noted the hashes of more spans than this. That is 130 million headers, twenty
     # years of blocks every five seconds, and takes 100 bytes of memory per span.
@@ -67,13 +74,15 @@ class SyncLimits:
     # A peer's turn as the main download ends after this many headers of an unqualified branch, if another peer claims
     # a better head. Otherwise an endless branch of little weight could occupy sync.
     turn_headers: int = 16_384
-    # If there is such another peer, any turn also ends after this time. A quick peer sends 10,000 headers within it.
+    # If another peer claims a better head, a turn also ends after this time, whether or not the branch has qualified.
     turn_time: Nanoseconds = 2 * SECOND
-    # With certificates: the most answers in a row that prove no block. The peer then rests for `backoff_first` times
-    # this number, after which its download continues.
+    # Only with certificates: the most *barren* answers in a row, which neither queue a header nor bring a missing
+    # certificate. An honest peer sends them if the next certificate is far ahead, but a liar can invent them at no
+    # cost. At the limit, the peer's main download waits one `backoff_first` per barren answer (32 s), then resumes.
     barren_max: int = 32
-    # The most downloads that keep their held headers, some 4 MiB each, while they wait for their next turn. Beyond
-    # that, one is dropped, or with certificates normally shrunk to its last header and the hashes of its spans.
+    # The most downloads that keep their held headers, some 4 MiB each, between turns. Beyond that, the one with the
+    # lightest branch is dropped. With certificates it is only folded, lest invented headers displace honest ones. A
+    # download that is already getting its folded branch again is chosen last, and is dropped in either case.
     waiting_max: int = 8
     # The most bodies that are requested or received, but not imported yet: enough to keep four peers busy.
     bodies_ahead_max: int = 128
@@ -81,16 +90,17 @@ class SyncLimits:
     bytes_ahead_max: int = 64 * MEBIBYTE
     # Body requests under way with one peer: one travels while the next is prepared.
     requests_per_peer: int = 2
-    # The most fetches, active or *deferred* (waiting to start), in total and per peer. A full table drops deferred
-    # fetches of the peers that have most, non-validators first.
+    # The most fetches, active or *deferred* (waiting to start), in total and per peer that named the block. At the
+    # total, a new fetch may evict a deferred one: first of a non-validator, then of the peer that has most.
     fetches_max: int = 32
     fetches_per_peer: int = 8
     # The most active fetches: enough for two competing heads and an ancestor of each.
     fetches_at_once: int = 4
-    # The node counts as far behind if the queue or one download has more headers than this. New fetches are then
-    # deferred, since the main download brings their blocks. Also the most headers in a fetch's first request.
+    # The distance in blocks that counts as far behind. (1) While the queue or one download has more headers, new
+    # fetches are deferred, since the main download brings their blocks. (2) A fetch first requests at most this many
+    # headers. (3) While more decided blocks are queued, votes further above our head are useless (`Sync.ceiling`).
     fetch_gap: int = 32
-    # After this long one deferred fetch starts anyway: a stalled main download must not withhold what a vote needs.
+    # At this interval one deferred fetch starts anyway, lest a stalled main download withhold a block to vote on.
     fetch_pause: Nanoseconds = 1 * SECOND
     # Peers that one fetch asks for headers before it is given up.
     fetch_peers_max: int = 4

@@ -1,7 +1,15 @@
 """Genesis parameters of a proof-of-work chain (`config.protocol`).
 
-`asert` and `ema` are difficulty adjustments (see `difficulty`). `asert` follows a *schedule* of one block per interval
-since genesis; `ema` follows a moving average of recent block times.
+A block's *difficulty* is the expected number of hashes needed to mine it. A *difficulty rule* (module `difficulty`)
+can adjust it, so that blocks keep their interval as miners come and go:
+
+- `asert` follows a *schedule* of one block per interval since genesis, and so makes up for blocks missed in a pause.
+- `ema` follows a moving average of recent block times, and so forgets a pause.
+- `rising` is `asert`, and `rising-ema` is `ema`, but never below a *floor* that grows with the height:
+  2 ** (4 * rise_start_digits + rise_bits_per_step * floor(cbrt(height))). By default that is 2**14 at heights 8 to 26.
+
+A node never reverts a *final* block. If a heavier branch replaces that block at other nodes, the chain splits for good.
+*Cautions* are warnings to the operator about such valid but risky values.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -34,7 +42,7 @@ Difficulty = Annotated[int, Field(ge=1, le=2**200)]
 
 
 def cautions_of_difficulty(rule: str) -> Iterator[str]:
-    """Warn of rules whose schedule counts from genesis."""
+    """Warn of rules that make up for missed blocks. The stated speed-up assumes the default minimum difficulty."""
     if rule in ("asert", "rising"):
         yield (
             f"difficulty_rule {rule}: after a pause in mining, blocks come up to {SCHEDULED_PARTS} times too "
@@ -45,24 +53,31 @@ def cautions_of_difficulty(rule: str) -> Iterator[str]:
 class Parameters(ProtocolParameters):
     """Consensus parameters, which all nodes of a chain must share.
 
+    The base class is an immutable Pydantic model. It adds `idle_interval_ms`, and uses `fresh` and `cautions`.
+
     Attributes:
-        fork_choice: `heaviest` (most cumulative work) or `ghost` (heaviest subtree).
+        fork_choice: how a node picks its head. `heaviest` takes the branch with the most work; `ghost` takes, at each
+            fork, the child whose whole subtree has the most work.
         difficulty_rule: `fixed`, `asert`, `ema`, or one of the last two over a floor that rises with the height:
             `rising` (asert) and `rising-ema`.
         initial_difficulty: expected hashes of the first block.
-        minimum_difficulty: lower limit for every rule, and for an orphan block to be kept. 0: a 64th of the
-            initial difficulty, with `ema` a 1,024th.
-        block_interval_s: the interval that asert and ema steer to.
-        half_life_s: seconds of lag that halve the difficulty of asert and ema; a lead doubles it.
-        rise_start_digits: leading zero hex digits that the rising floor starts from.
-        rise_bits_per_step: zero bits added each time the height passes a cube (4: a whole hex digit).
-        future_limit_s: how far a timestamp may be ahead of the local clock.
+        minimum_difficulty: no rule goes below this difficulty, and a block with an unknown parent is kept only if it
+            has at least this much. 0: a 64th of the initial difficulty, or a 1,024th with `ema` and `rising-ema`.
+        block_interval_s: the average seconds between blocks that every rule but `fixed` aims at. A shorter interval
+            causes more forks.
+        half_life_s: the difficulty halves when blocks fall this many seconds behind their intervals in total, and
+            doubles when they get as far ahead. A lower value reacts faster, but fluctuates more.
+        rise_start_digits: the rising floor at height 0, as the number of leading zero hex digits of a valid hash.
+        rise_bits_per_step: how many times the rising floor doubles at each of the heights 1, 8, 27, 64 and so on.
+        future_limit_s: how many seconds a block's timestamp may be ahead of the local clock. A block further ahead
+            normally waits for the clock.
         reward: paid to the beneficiary of a block before the first halving, in the ledger's smallest unit.
         halving_interval: blocks after which the reward halves.
-        finality_depth: depth below the head at which a block counts as final; 0: never.
+        finality_depth: a node never reverts a block that is this far below its head; 0: no block becomes final. A low
+            depth risks a permanent split of the chain.
         mine_empty: mine blocks without transactions too.
-        refresh_ms: least time between two candidates on one head because of new transactions.
-        time_refresh_ms: time after which a candidate gets a new timestamp.
+        refresh_ms: a miner rebuilds the block that it is mining to add new transactions, but at most this often.
+        time_refresh_ms: a miner rebuilds the block that it is mining after this time, to update the timestamp.
     """
 
     # Values that a new genesis file gets. The defaults below apply if an existing file omits a parameter.
@@ -94,16 +109,22 @@ class Parameters(ProtocolParameters):
         return self
 
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:
-        """Return the probability that the chain halts with `offline` nodes down: 1 if that is all of them, else 0."""
+        """Return the probability that the chain halts with `offline` nodes down: 1 if that is all of them, else 0.
+
+        `stakes` has one entry per node. The amounts do not matter here, since any one miner can extend the chain.
+        """
         return Fraction(offline >= len(stakes))
 
     def cautions(self) -> Iterator[str]:
         """Warn of a `finality_depth` that can split the chain permanently, and of scheduled difficulty."""
         if 0 < self.finality_depth < FINALITY_DEPTH:
-            # The effective honest hash power: work that is done while a block propagates is wasted.
-            honest = (1 - ATTACKER_SHARE) / (1 + (1 - ATTACKER_SHARE) * PROPAGATION_INTERVALS)
-            # The chance that a secretly mined branch replaces a final block and the blocks on top of it.
-            chance = by_reorganisation(ATTACKER_SHARE / (ATTACKER_SHARE + honest), self.finality_depth + 1)
+            # Rates are in blocks per interval. An honest block takes 1 / honest_share intervals to mine, and must then
+            # propagate before others build on it. The attacker has no such delay, so its rate equals its share.
+            honest_share = 1 - ATTACKER_SHARE
+            honest_rate = honest_share / (1 + honest_share * PROPAGATION_INTERVALS)
+            effective_attacker_share = ATTACKER_SHARE / (ATTACKER_SHARE + honest_rate)
+            # The chance that a secret branch replaces a final block (the + 1) and the `finality_depth` blocks above it.
+            chance = by_reorganisation(effective_attacker_share, self.finality_depth + 1)
             yield (
                 f"finality_depth {self.finality_depth}: a tenth of the hash power can replace one final block in "
                 f"{round(1 / chance):,}, and so split the chain; a depth of {FINALITY_DEPTH} is safe if blocks reach "
@@ -124,6 +145,9 @@ class Parameters(ProtocolParameters):
 
 
 def parameters_of(protocol: str, given: Mapping[str, Any]) -> Parameters:
-    """Parse the parameters of nakamoto, or of a mining rule that extends them. Raises ConfigError."""
+    """Parse `given` as proof-of-work parameters. Raises ConfigError.
+
+    If the named protocol has a subclass of `Parameters`, that is used, so that its additional keys are accepted.
+    """
     model = find_protocol(protocol).parameters
     return parse_parameters(model if issubclass(model, Parameters) else Parameters, given)

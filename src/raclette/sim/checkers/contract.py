@@ -1,7 +1,8 @@
 """Interface of a checker, which observes all honest nodes of a simulated run and checks one property.
 
-A property must hold *always*, or happen *sometimes* (a run without it proves nothing). Byzantine nodes are not checked.
-Expected values are computed without the consensus engine where possible, so that a faulty engine cannot confirm itself.
+To write one, subclass `Base`, set `name`, override some hooks of `RunChecker`, and call `report` for each violation.
+Hooks see Byzantine nodes too, so test `host.honest`. Where possible, compute expected values without the consensus
+code under test, so that a bug cannot confirm itself.
 
 The *world* is the simulated network, a *host* the simulated machine of one node, and a *notice* a node's report of an
 event such as a new head. TERM-n are rules of spec/terms.md.
@@ -25,6 +26,8 @@ from raclette.sim.resets import Resets
 from raclette.sim.upkeep import Upkeep
 from raclette.sim.world import World
 
+# "always": an invariant. "sometimes": an event, such as progress, without which the run proves nothing; the checker
+# itself must report its absence. A violation fails the run in both modes, but the report also lists the second kind.
 Mode: TypeAlias = Literal["always", "sometimes"]
 ViewOf: TypeAlias = Callable[[Host], NodeView]
 
@@ -40,32 +43,34 @@ class RunViolation(NamedTuple):
 
 @dataclass(frozen=True)
 class Subject:
-    """The run under check.
-
-    `view_of` reads an honest node, but takes its blocks from `archive`, so none is pruned. `replayer` audits a chain.
-    `submitted` tells whether a client made a transaction; `missing` returns why the run has not settled, or "".
-
-    Each call of `view_of` also copies the node's current branch into `archive`. `resets` records the operators'
-    replacements of validators, and `upkeep` the snapshots that nodes have installed.
-    """
+    """What checkers may read of the run, besides the world. The simulator builds one for all of them."""
 
     config: SimConfig
     genesis: Genesis
+    # Returns a read-only view of an honest node. Each call first copies the node's current branch into `archive`, from
+    # which the view reads, so that it also has the blocks that the node has since pruned.
     view_of: ViewOf
+    # Executes a chain again from genesis, to audit it.
     replayer: Replayer
+    # Returns whether a simulated client or attacker really signed this encoded transaction for this chain.
     submitted: Callable[[bytes], bool]
+    # Returns why the run has not *settled*, or "" if it has: the required honest nodes run and share a head that is
+    # high enough, validator changes are complete, and the chain contains the clients' transactions.
     missing: Callable[[World], str]
     archive: BlockArchive = field(default_factory=BlockArchive)
+    # Records filled during the run: operators' forced replacements of validators, and (`upkeep`) the state snapshots
+    # that nodes have installed. The simulator passes its own; the defaults are empty.
     resets: Resets = field(default_factory=Resets)
     upkeep: Upkeep = field(default_factory=lambda: Upkeep(SimConfig()))
 
     @property
     def forgetful(self) -> frozenset[int]:
-        """The nodes that sign without all their stored votes, and so may contradict them.
+        """The indexes of the nodes whose scheduled faults may make them forget, and so contradict, their own votes.
 
-        Such a node restarts with an empty disk, is told by its operator to sign despite a loss (`SignAgain`), or runs
-        from the outdated copy that a `Move` left behind. That copy signs until it meets a vote of its successor
-        (TERM-58).
+        - `config.wiped`: the node restarts with an empty disk.
+        - `SignAgain`: its operator tells it to sign although its record of votes is lost.
+        - `Move` and `OldMachine`: it moves to a new machine, and the old one later starts with its outdated disk. The
+          old machine signs until it sees a vote of the new one (TERM-58).
         """
         told_to_sign, moved, old_copy_started = (
             {fault.node for fault in self.config.faults if isinstance(fault, kind)}
@@ -77,8 +82,10 @@ class Subject:
 class RunChecker(Protocol):
     """Checker of the property `name`. It must not affect the run.
 
-    Two further hooks are optional: `booted(world, host)` when a node is about to start, and `heard(world, host, peer,
-    parcel)` for each decoded frame that a node receives.
+    The simulator also calls these hooks if a checker defines them:
+
+    - `booted(world, host)`, when a node is about to start.
+    - `heard(world, host, peer, parcel)`, before a node handles `parcel`, a decoded message from the node id `peer`.
     """
 
     name: str
@@ -96,7 +103,7 @@ class RunChecker(Protocol):
 
 
 class Base:
-    """Base class of checkers, whose hooks do nothing by default."""
+    """A `RunChecker` whose hooks do nothing. Subclasses set `name`, and pass `Subject.view_of` to the constructor."""
 
     name: str = ""
     mode: Mode = "always"
@@ -120,14 +127,20 @@ class Base:
 
 
 def on_nodes(protocol: str) -> OnNodes:
-    """Return what the protocol's `lab.invariants` declares for whole nodes."""
+    """Return the protocol's own checks for runs of whole nodes, as opposed to runs of its consensus code alone.
+
+    They are `ON_NODES` in the module `lab.invariants` of the protocol's package. If either is absent, defaults apply.
+    """
     return getattr(find_protocol(protocol).lab("invariants"), "ON_NODES", OnNodes())
 
 
 def declared(protocol: str, name: str) -> Any:
     """Return the function `name` of a custom protocol's `lab.node_invariants`, or None if it has none.
 
-    The module may define `checkers(subject, shared)`, which returns the checkers to use in place of the protocol's
-    default ones `shared`, and `sizes(engine)` for the checker `memory`.
+    That optional module adjusts the checks beyond `on_nodes`. `name` is one of:
+
+    - "checkers": `checkers(subject, shared)` gets the protocol's default checkers, `shared`, and returns those to run.
+    - "sizes": `sizes(engine)` yields the fields of a `memory.Size` for each data structure that must stay bounded.
+      `ON_NODES.sizes`, if set, takes precedence.
     """
     return getattr(find_protocol(protocol).lab("node_invariants"), name, None)
