@@ -37,7 +37,6 @@ IDLE_BLOCKS_MIN = 64
 # Most blocks in one such call, which holds the event loop for about 0.1 s. This must not exceed
 # `ChainLimits.side_blocks_max`: a rollback into the middle of these blocks keeps the removed ones as a side branch.
 IDLE_BLOCKS_PER_TURN = 1_536
-IDLE_BLOCKS_MIN, IDLE_BLOCKS_PER_TURN = 64, 1_536
 
 
 class Mode(NamedTuple):
